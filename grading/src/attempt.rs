@@ -33,11 +33,11 @@ impl Limits {
     /// `programs` is the number of programs that run in parallel and share the processors.
     pub fn new(seeds: u64, programs: usize) -> Limits {
         let total_seconds = 600_u64.saturating_add(seeds.saturating_mul(6));
-        let scenarios = (default_jobs() / programs.max(1)).max(1);
+        let parallel_scenarios = (default_jobs() / programs.max(1)).max(1);
         Limits {
             per_run: Duration::from_secs(60),
             total: Duration::from_secs(total_seconds),
-            parallelism: scenarios,
+            parallelism: parallel_scenarios,
         }
     }
 }
@@ -92,17 +92,18 @@ pub fn run(suites: &[Suite], seeds: u64, limits: Limits) -> Result<Attempt, CliE
 /// Like [`run`]. If everything passes, repeats the first seed of the fast scenarios without the hooks in the C library,
 /// which macOS and Windows lack.
 pub fn run_with_and_without_hooks(suites: &[Suite], seeds: u64, limits: Limits) -> Result<Attempt, CliError> {
-    const NO_HOOKS: &str = "RAFTLAB_UNPROTECTED";
+    const NO_HOOKS_VAR: &str = "RAFTLAB_UNPROTECTED";
     let with_hooks = run(suites, seeds, limits)?;
     if !with_hooks.findings.is_empty() {
         return Ok(with_hooks);
     }
-    let suites: Vec<Suite> = suites.iter().map(|suite| suite.with_variable(NO_HOOKS, "1")).collect();
+    let suites: Vec<Suite> = suites.iter().map(|suite| suite.with_variable(NO_HOOKS_VAR, "1")).collect();
     let mut attempt = run_matching(&suites, 1, limits, |scenario| !is_slow(scenario))?;
     attempt.runs += with_hooks.runs;
     for finding in &mut attempt.findings {
         let report = finding.report.as_deref().unwrap_or(finding.message());
-        finding.report = Some(format!("This fails only with {NO_HOOKS}=1, as on macOS and Windows.\n\n{report}"));
+        finding.report =
+            Some(format!("This fails only with {NO_HOOKS_VAR}=1, as on macOS and Windows.\n\n{report}"));
     }
     Ok(attempt)
 }

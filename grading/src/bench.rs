@@ -74,8 +74,8 @@ pub struct TestBench<'a> {
 
 impl<'a> TestBench<'a> {
     /// Builds the reference and, where possible, all mutants together; then runs the reference's scenarios.
-    pub fn set_up(course: &'a Course, order: BenchConfig<'_>) -> Result<TestBench<'a>, CliError> {
-        let BenchConfig { packages, changes, scenarios, seeds, jobs } = order;
+    pub fn set_up(course: &'a Course, config: BenchConfig<'_>) -> Result<TestBench<'a>, CliError> {
+        let BenchConfig { packages, changes, scenarios, seeds, jobs } = config;
         let mut tree = Tree::open(&course.workspace.root, &course.files)?;
         let mut reference = BTreeMap::new();
         let mut combined_programs = Vec::new();
@@ -108,14 +108,14 @@ impl<'a> TestBench<'a> {
         job: usize,
         (id, package, edits): Change<'_>,
     ) -> Result<(BuildOutcome, u64), CliError> {
-        let mut built = match self.combined.iter().find_map(|program| program.mutant(id)) {
+        let mut build_result = match self.combined.iter().find_map(|program| program.mutant(id)) {
             Some((suites, build_ms)) => (BuildOutcome::Suites(suites), build_ms),
             None => self.build_edited(job, package, edits)?,
         };
-        if let BuildOutcome::Suites(suites) = &mut built.0 {
+        if let BuildOutcome::Suites(suites) = &mut build_result.0 {
             keep_scenarios(suites, &self.scenarios);
         }
-        Ok(built)
+        Ok(build_result)
     }
 
     /// Returns a package's program with these edits applied, and the wall-clock build time in milliseconds. The program
@@ -129,8 +129,8 @@ impl<'a> TestBench<'a> {
         let mut tree = self.tree.lock().expect("building does not panic");
         // Informational only: no verdict depends on the build time.
         let started_at = Instant::now();
-        let built = edit::build(&mut tree, edits, package, &format!("job-{job}"))?;
-        Ok((built, elapsed_ms(started_at)))
+        let outcome = edit::build(&mut tree, edits, package, &format!("job-{job}"))?;
+        Ok((outcome, elapsed_ms(started_at)))
     }
 
     /// Returns the results header for each package, for this number of seeds.
@@ -138,7 +138,7 @@ impl<'a> TestBench<'a> {
         let arguments: Vec<String> = std::env::args().skip(1).collect();
         let command = format!("cargo kit {}", arguments.join(" "));
         let commit = Git::at(&course.workspace.root).head_commit().ok();
-        let header = |(package, suites): (&String, &Vec<Suite>)| {
+        let header_for = |(package, suites): (&String, &Vec<Suite>)| {
             let scenarios = suites.iter().flat_map(|suite| &suite.scenarios);
             let unseeded = scenarios.clone().filter(|scenario| !scenario.seeded);
             Header {
@@ -151,13 +151,13 @@ impl<'a> TestBench<'a> {
                 points: scenarios.map(|scenario| (scenario.name.clone(), scenario.points)).collect(),
             }
         };
-        self.reference.iter().map(header).collect()
+        self.reference.iter().map(header_for).collect()
     }
 }
 
-fn keep_scenarios(suites: &mut [Suite], texts: &[String]) {
-    for suite in suites.iter_mut().filter(|_| !texts.is_empty()) {
-        suite.scenarios.retain(|scenario| texts.iter().any(|text| scenario.name.contains(text)));
+fn keep_scenarios(suites: &mut [Suite], filters: &[String]) {
+    for suite in suites.iter_mut().filter(|_| !filters.is_empty()) {
+        suite.scenarios.retain(|scenario| filters.iter().any(|text| scenario.name.contains(text)));
     }
 }
 
@@ -181,11 +181,11 @@ pub struct TrialResult {
 
 /// Runs the built program and measures how long it takes.
 pub fn attempt(
-    (built, build_ms): (BuildOutcome, u64),
+    (outcome, build_ms): (BuildOutcome, u64),
     run: impl FnOnce(&[Suite]) -> Result<Attempt, CliError>,
 ) -> Result<TrialResult, CliError> {
     let started_at = Instant::now();
-    let (attempt, compiler) = match built {
+    let (attempt, compiler) = match outcome {
         BuildOutcome::Suites(suites) => (run(&suites)?, None),
         BuildOutcome::CompileError(errors) => (Attempt::default(), Some(errors)),
     };

@@ -14,9 +14,9 @@ use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Directory of the mutants.
-pub const MUTANTS: &str = "grading/mutants";
+pub const MUTANTS_DIR: &str = "grading/mutants";
 /// Directory of the correct variants.
-pub const VARIANTS: &str = "grading/variants";
+pub const VARIANTS_DIR: &str = "grading/variants";
 /// The default package for mutants and variants. It is the only package that supports exploration, and it also runs the
 /// demos.
 pub const DEFAULT_PACKAGE: &str = "raft";
@@ -100,7 +100,7 @@ impl Variant {
 pub fn mutants(files: &Files) -> Result<Vec<Mutant>, CliError> {
     let text = files.get(student_files::PATH).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
     let student_files = StudentFiles::parse(&text).map_err(CliError::usage)?;
-    let students = student_files.files();
+    let student_paths = student_files.files();
     let sources = Sources::parse(files).map_err(CliError::usage)?;
     let scenarios = fingerprint::packages(files).into_iter().map(|package| {
         let names = scenarios(files, &package).into_iter().collect();
@@ -108,18 +108,18 @@ pub fn mutants(files: &Files) -> Result<Vec<Mutant>, CliError> {
     });
     let scenarios: Scenarios = scenarios.collect();
     let mut mutants: BTreeMap<u32, Mutant> = BTreeMap::new();
-    for (id, mutant) in read::<Mutant>(files, MUTANTS)? {
-        let invalid_file = |error| invalid_file_error(MUTANTS, &id, error);
+    for (id, mutant) in read::<Mutant>(files, MUTANTS_DIR)? {
+        let file_error = |error| invalid_file_error(MUTANTS_DIR, &id, error);
         let number = number(&id)
             .context(
                 "the file name must be at least two digits followed by words, for example 01-votes-twice",
             )
-            .map_err(invalid_file)?;
-        check(&mutant, &scenarios).map_err(invalid_file)?;
-        let edited = edited_files(&mutant.edits, &sources).map_err(invalid_file)?;
-        let kit = edited.iter().any(|file| !students.contains(&file.as_str()));
+            .map_err(file_error)?;
+        check(&mutant, &scenarios).map_err(file_error)?;
+        let edited = edited_files(&mutant.edits, &sources).map_err(file_error)?;
+        let kit = edited.iter().any(|file| !student_paths.contains(&file.as_str()));
         if let Some(other) = mutants.insert(number, Mutant { id: id.clone(), kit, ..mutant }) {
-            return Err(invalid_file(anyhow!("{} has the same number; choose a different one", other.id)));
+            return Err(file_error(anyhow!("{} has the same number; choose a different one", other.id)));
         }
     }
     Ok(mutants.into_values().collect())
@@ -132,16 +132,16 @@ pub fn mutants(files: &Files) -> Result<Vec<Mutant>, CliError> {
 pub fn variants(files: &Files) -> Result<Vec<Variant>, CliError> {
     let sources = Sources::parse(files).map_err(CliError::usage)?;
     let mut variants = Vec::new();
-    for (id, variant) in read::<Variant>(files, VARIANTS)? {
-        let invalid_file = |error| invalid_file_error(VARIANTS, &id, error);
-        check_package(&variant.package, &fingerprint::packages(files)).map_err(invalid_file)?;
+    for (id, variant) in read::<Variant>(files, VARIANTS_DIR)? {
+        let file_error = |error| invalid_file_error(VARIANTS_DIR, &id, error);
+        check_package(&variant.package, &fingerprint::packages(files)).map_err(file_error)?;
         if variant.only_raft.is_some() && variant.package != DEFAULT_PACKAGE {
             let package = &variant.package;
-            return Err(invalid_file(anyhow!(
+            return Err(file_error(anyhow!(
                 "`only_raft` conflicts with the package {package}; remove one of them"
             )));
         }
-        edited_files(&variant.edits, &sources).map_err(invalid_file)?;
+        edited_files(&variant.edits, &sources).map_err(file_error)?;
         variants.push(Variant { id, ..variant });
     }
     Ok(variants)
@@ -175,8 +175,8 @@ pub(crate) fn read<T: DeserializeOwned>(
 /// Returns the number at the start of a mutant's id.
 fn number(id: &str) -> Option<u32> {
     let (number, words) = id.split_once('-')?;
-    let digits = number.len() >= 2 && number.bytes().all(|byte| byte.is_ascii_digit());
-    number.parse().ok().filter(|_| digits && !words.is_empty())
+    let is_numeric = number.len() >= 2 && number.bytes().all(|byte| byte.is_ascii_digit());
+    number.parse().ok().filter(|_| is_numeric && !words.is_empty())
 }
 
 /// Names of scenarios, by package.
@@ -258,18 +258,18 @@ pub fn scenarios(files: &Files, package: &str) -> BTreeSet<String> {
 /// Returns an error for an unknown name. The message suggests the closest matches.
 pub fn select<T>(
     items: Vec<T>,
-    id: impl Fn(&T) -> &str,
+    id_of: impl Fn(&T) -> &str,
     requested: &[String],
     kind: &str,
 ) -> Result<Vec<T>, CliError> {
     // Only the number counts, so a mutant's former name still selects it.
     let number_of = |name: &str| name.split('-').next()?.parse::<u32>().ok();
     let is_match = |item: &T, name: &str| {
-        id(item) == name || number_of(name).is_some_and(|number| number_of(id(item)) == Some(number))
+        id_of(item) == name || number_of(name).is_some_and(|number| number_of(id_of(item)) == Some(number))
     };
     for name in requested {
         if !items.iter().any(|item| is_match(item, name)) {
-            let ids: Vec<String> = items.iter().map(|item| id(item).to_owned()).collect();
+            let ids: Vec<String> = items.iter().map(|item| id_of(item).to_owned()).collect();
             let suggestions = suggest::nearest(name, &ids);
             let hint = match &suggestions[..] {
                 [] => format!("valid names range from {} to {}", ids[0], ids[ids.len() - 1]),
@@ -289,19 +289,19 @@ pub fn select<T>(
 /// Returns an error if a text matches no scenario of their packages.
 pub fn keep_with_scenarios<T>(
     changes: &mut Vec<T>,
-    package: fn(&T) -> &String,
+    package_of: fn(&T) -> &String,
     files: &Files,
-    texts: &[String],
+    filters: &[String],
 ) -> Result<(), CliError> {
-    let names: BTreeMap<String, _> = packages(changes.iter().map(package))
+    let names: BTreeMap<String, _> = packages(changes.iter().map(package_of))
         .into_iter()
         .map(|name| (name.clone(), scenarios(files, &name)))
         .collect();
     let all_names: Vec<String> = names.values().flatten().cloned().collect();
-    if let Some(unknown) = texts.iter().find(|text| !all_names.iter().any(|name| name.contains(*text))) {
+    if let Some(unknown) = filters.iter().find(|text| !all_names.iter().any(|name| name.contains(*text))) {
         return Err(CliError::usage(suggest::unknown_prefix(unknown, &all_names)));
     }
-    let is_wanted = |name: &String| texts.iter().any(|text| name.contains(text));
-    changes.retain(|change| texts.is_empty() || names[package(change)].iter().any(is_wanted));
+    let is_wanted = |name: &String| filters.iter().any(|text| name.contains(text));
+    changes.retain(|change| filters.is_empty() || names[package_of(change)].iter().any(is_wanted));
     Ok(())
 }

@@ -19,7 +19,9 @@ election or every read fails most tests, and so does one in the kit's own code, 
 ";
 
 /// Returns the bugs of each part with their costs, the cheapest first.
-fn by_part<'a>(mutants: impl Iterator<Item = &'a MutantResult>) -> BTreeMap<&'a str, Vec<(u32, &'a str)>> {
+fn group_by_part<'a>(
+    mutants: impl Iterator<Item = &'a MutantResult>,
+) -> BTreeMap<&'a str, Vec<(u32, &'a str)>> {
     let mut parts: BTreeMap<&str, Vec<(u32, &str)>> = BTreeMap::new();
     for mutant in mutants {
         let Some(first) = mutant.costs.keys().next() else { continue };
@@ -32,14 +34,15 @@ fn by_part<'a>(mutants: impl Iterator<Item = &'a MutantResult>) -> BTreeMap<&'a 
 
 /// Returns the section, or an empty string if no cost is known.
 pub(crate) fn section<'a>(mutants: impl Iterator<Item = &'a MutantResult>) -> String {
-    let parts = by_part(mutants);
+    let parts = group_by_part(mutants);
     if parts.is_empty() {
         return String::new();
     }
     let mut table = INTRODUCTION.to_owned();
     for (part, bugs) in parts {
-        let expensive = bugs.iter().filter(|(cost, _)| *cost > HALF_LAB_POINTS).count();
-        let _ = writeln!(table, "| {part} | {} | {} | {expensive} |", bugs.len(), bugs[bugs.len() / 2].0);
+        let expensive_count = bugs.iter().filter(|(cost, _)| *cost > HALF_LAB_POINTS).count();
+        let _ =
+            writeln!(table, "| {part} | {} | {} | {expensive_count} |", bugs.len(), bugs[bugs.len() / 2].0);
     }
     table
 }
@@ -47,7 +50,7 @@ pub(crate) fn section<'a>(mutants: impl Iterator<Item = &'a MutantResult>) -> St
 /// Returns the cost of each bug.
 pub(crate) fn list<'a>(mutants: impl Iterator<Item = &'a MutantResult>) -> String {
     let mut text = "The points that each bug costs:\n\n".to_owned();
-    for (part, bugs) in by_part(mutants) {
+    for (part, bugs) in group_by_part(mutants) {
         let costs: Vec<String> = bugs.iter().map(|(cost, id)| format!("`{id}` {cost}")).collect();
         let _ = writeln!(text, "- **{part}:** {}", costs.join(", "));
     }

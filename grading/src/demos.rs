@@ -16,7 +16,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 /// Directory of the scripts and recordings.
-const DEMOS: &str = "labs/demos";
+const DEMOS_DIR: &str = "labs/demos";
 
 /// Runs the command.
 pub fn main(arguments: &DemosArguments) -> Result<ExitCode, CliError> {
@@ -28,17 +28,17 @@ pub fn main(arguments: &DemosArguments) -> Result<ExitCode, CliError> {
     let folder = bench::temporary_directory()?;
     let mut changed = Vec::new();
     for files in &STORIES {
-        let script = root.join(DEMOS).join(format!("{}.script", files.name));
+        let script = root.join(DEMOS_DIR).join(format!("{}.script", files.name));
         let mut record = |suites: &[Suite], script: &Path, side: &str| -> Result<(), CliError> {
             let file = format!("{}.{side}.jsonl", files.name);
             let trace = recording(suites, script, &folder.path().join(&file))?;
-            let stored_path = root.join(DEMOS).join(&file);
+            let stored_path = root.join(DEMOS_DIR).join(&file);
             if std::fs::read(&stored_path).ok().as_ref() != Some(&trace) {
-                changed.push(format!("{DEMOS}/{file}"));
+                changed.push(format!("{DEMOS_DIR}/{file}"));
                 if !arguments.check {
-                    let failed =
+                    let write_error =
                         |error| CliError::failed(format!("cannot write {}: {error}", stored_path.display()));
-                    std::fs::write(&stored_path, trace).map_err(failed)?;
+                    std::fs::write(&stored_path, trace).map_err(write_error)?;
                 }
             }
             Ok(())
@@ -59,11 +59,12 @@ pub fn main(arguments: &DemosArguments) -> Result<ExitCode, CliError> {
         let mutant = mutants.iter().find(|mutant| mutant.id == *id).ok_or_else(|| {
             CliError::usage(format!("the demo {} names the mutant {id}, which does not exist", files.name))
         })?;
-        let BuildOutcome::Suites(mutated) = edit::build(&mut tree, &mutant.edits, DEFAULT_PACKAGE, "wrong")?
+        let BuildOutcome::Suites(mutant_suites) =
+            edit::build(&mut tree, &mutant.edits, DEFAULT_PACKAGE, "wrong")?
         else {
             return Err(CliError::failed(format!("{} does not compile, so nothing was recorded", mutant.id)));
         };
-        record(&mutated, &script, "wrong")?;
+        record(&mutant_suites, &script, "wrong")?;
     }
     Ok(update_status::finish(&changed, arguments.check, "cargo kit demos"))
 }

@@ -129,12 +129,12 @@ impl<'a> Sources<'a> {
             return Ok(((*path).to_owned(), new.clone()));
         }
         let [old, new] = [old.trim(), new.trim()];
-        let parsed = |key, text| {
+        let parse_fragment = |key, text| {
             Fragment::parse(text)
                 .map_err(|_| anyhow!("`{key}` is incomplete: brackets and quotes must be balanced"))
         };
-        let fragment = parsed("old", old)?;
-        let replacement = parsed("new", new)?;
+        let fragment = parse_fragment("old", old)?;
+        let replacement = parse_fragment("new", new)?;
         if fragment.tokens.is_empty() {
             bail!("`old` is empty; set it to the code to be replaced");
         }
@@ -248,7 +248,7 @@ fn collect(items: &[Item], definitions: &mut Items) {
 struct Fragment {
     tokens: Vec<Token>,
     /// Whether the fragment ends with a comma.
-    comma: bool,
+    has_trailing_comma: bool,
 }
 
 /// An identifier, a literal, an operator character or a bracket.
@@ -256,12 +256,12 @@ struct Token {
     text: String,
     bytes: Range<usize>,
     /// The end offset of the comma between this token and a closing bracket, if there is one.
-    comma: Option<usize>,
+    comma_end: Option<usize>,
 }
 
 impl PartialEq for Fragment {
     fn eq(&self, other: &Fragment) -> bool {
-        self.comma == other.comma && self.tokens == other.tokens
+        self.has_trailing_comma == other.has_trailing_comma && self.tokens == other.tokens
     }
 }
 
@@ -275,8 +275,8 @@ impl Fragment {
     fn parse(text: &str) -> Result<Fragment, LexError> {
         let mut tokens = Vec::new();
         flatten(text.parse()?, text, &mut tokens);
-        let comma = tokens.pop_if(|last| last.text == ",").is_some();
-        Ok(Fragment { tokens, comma })
+        let has_trailing_comma = tokens.pop_if(|last| last.text == ",").is_some();
+        Ok(Fragment { tokens, has_trailing_comma })
     }
 
     /// Returns the byte ranges of `code` that match this fragment.
@@ -287,10 +287,10 @@ impl Fragment {
             let window = &tokens[end - self.tokens.len()..end];
             let last = window.last().filter(|_| window == self.tokens)?;
             let end = match tokens.get(end) {
-                _ if !self.comma => last.bytes.end,
+                _ if !self.has_trailing_comma => last.bytes.end,
                 Some(next) if next.text == "," => next.bytes.end,
                 Some(next) if matches!(next.text.as_str(), ")" | "]" | "}") => {
-                    last.comma.unwrap_or(last.bytes.end)
+                    last.comma_end.unwrap_or(last.bytes.end)
                 }
                 _ => return None,
             };
@@ -300,22 +300,23 @@ impl Fragment {
 }
 
 fn flatten(stream: TokenStream, text: &str, tokens: &mut Vec<Token>) {
-    let token = |bytes: Range<usize>| Token { text: text[bytes.clone()].to_owned(), bytes, comma: None };
+    let token_at =
+        |bytes: Range<usize>| Token { text: text[bytes.clone()].to_owned(), bytes, comma_end: None };
     for tree in stream {
         match tree {
             // The parser turns `/// …` into `#[doc = "…"]`, and each of these tokens spans the whole comment.
             tree if text[tree.span().byte_range()].starts_with("//") => {}
             TokenTree::Group(group) => {
-                tokens.push(token(group.span_open().byte_range()));
+                tokens.push(token_at(group.span_open().byte_range()));
                 flatten(group.stream(), text, tokens);
                 if let Some(comma) = tokens.pop_if(|last| last.text == ",")
                     && let Some(last) = tokens.last_mut()
                 {
-                    last.comma = Some(comma.bytes.end);
+                    last.comma_end = Some(comma.bytes.end);
                 }
-                tokens.push(token(group.span_close().byte_range()));
+                tokens.push(token_at(group.span_close().byte_range()));
             }
-            leaf => tokens.push(token(leaf.span().byte_range())),
+            leaf => tokens.push(token_at(leaf.span().byte_range())),
         }
     }
 }

@@ -39,14 +39,14 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
             )));
         };
         let started_at = Instant::now();
-        let explored = explore(&suites, mutant)?;
+        let exploration = explore(&suites, mutant)?;
         let duration = started_at.elapsed().as_secs_f64();
         let baseline = mutant.equivalent.as_ref().map(|_| explore(&reference, mutant)).transpose()?;
-        let (is_expected, message) = verdict(&explored, baseline.as_ref());
+        let (is_expected, message) = verdict(&exploration, baseline.as_ref());
         all_ok &= is_expected;
         let bounds = mutant.explore.as_deref().unwrap_or_default();
         let mark = if is_expected { "" } else { "UNEXPECTED: " };
-        let states = HumanCount(explored.reached.states);
+        let states = HumanCount(exploration.reached.states);
         println!("{}, within `{bounds}` ({states} states, {duration:.1} s)", mutant.id);
         let options = textwrap::Options::new(80).initial_indent("  ").subsequent_indent("  ");
         println!("{}", textwrap::fill(&format!("{mark}{message}"), options));
@@ -56,10 +56,10 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
 
 /// Returns whether exploration produced the expected result, and an explanation. `reference` is set for an equivalent
 /// mutant.
-fn verdict(explored: &ExploredLine, reference: Option<&ExploredLine>) -> (bool, String) {
-    match (reference, &explored.broken, &explored.unfinished) {
+fn verdict(exploration: &ExploredLine, reference: Option<&ExploredLine>) -> (bool, String) {
+    match (reference, &exploration.broken, &exploration.unfinished) {
         (None, Some(violation), _) => {
-            (true, format!("found in a history of {} actions. {violation}.", explored.reached.depth))
+            (true, format!("found in a history of {} actions. {violation}.", exploration.reached.depth))
         }
         (None, None, Some(reason)) => (false, format!("not found, but the search was incomplete: {reason}.")),
         (None, None, None) => (false, "not found, even though every state was explored.".to_owned()),
@@ -67,7 +67,7 @@ fn verdict(explored: &ExploredLine, reference: Option<&ExploredLine>) -> (bool, 
         (Some(_), None, Some(reason)) => {
             (false, format!("declared equivalent, but the search was incomplete: {reason}."))
         }
-        (Some(reference), None, None) => match (&explored.reached.observed, &reference.reached.observed) {
+        (Some(reference), None, None) => match (&exploration.reached.observed, &reference.reached.observed) {
             (Some(actual), Some(expected)) if actual == expected => {
                 (true, format!("equivalent: the same {} externally visible states.", HumanCount(actual.0)))
             }
@@ -94,12 +94,12 @@ fn explore(suites: &[Suite], mutant: &Mutant) -> Result<ExploredLine, CliError> 
     let bounds = mutant.explore.as_deref().unwrap_or_default();
     let spinner = spinner(String::new());
     let folder = bench::temporary_directory()?;
-    let explored = binary.explore(bounds, mutant.equivalent.is_some(), Some(folder.path()), |line| {
+    let exploration = binary.explore(bounds, mutant.equivalent.is_some(), Some(folder.path()), |line| {
         if let Line::Reached(reached) = line {
             let states = HumanCount(reached.states);
             spinner.set_message(format!("{}: {states} states, depth {}", mutant.id, reached.depth));
         }
     });
     spinner.finish_and_clear();
-    explored
+    exploration
 }

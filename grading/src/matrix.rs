@@ -39,8 +39,8 @@ pub const LEGEND: &str = "A digit: the scenario failed after this many seeds; + 
 · it passed with all seeds; ? it gave no verdict.";
 
 fn legend(lines: &[MutantLine]) -> String {
-    let skipped = || lines.iter().filter_map(|line| Some(line.skipped.as_ref()?.seeds));
-    let seeds = match (skipped().min(), skipped().max()) {
+    let skipped_seeds = || lines.iter().filter_map(|line| Some(line.skipped.as_ref()?.seeds));
+    let seeds = match (skipped_seeds().min(), skipped_seeds().max()) {
         (Some(min), Some(max)) if min < max => format!("{min} to {max} seeds"),
         (Some(1), _) => "1 seed".to_owned(),
         (Some(seeds), _) => format!("{seeds} seeds"),
@@ -57,13 +57,13 @@ fn legend(lines: &[MutantLine]) -> String {
 pub fn matrix(header: &Header, lines: &[MutantLine]) -> String {
     let parts = header.scenarios.chunk_by(|previous, next| split(previous).0 == split(next).0);
     let mut blocks: Vec<Vec<&[String]>> = Vec::new();
-    let mut used = WIDTH;
+    let mut used_width = WIDTH;
     for part in parts {
-        if used + 1 + part.len() > WIDTH {
+        if used_width + 1 + part.len() > WIDTH {
             blocks.push(Vec::new());
-            used = LABEL_WIDTH;
+            used_width = LABEL_WIDTH;
         }
-        used += 1 + part.len();
+        used_width += 1 + part.len();
         blocks.last_mut().expect("a block was created above if none existed").push(part);
     }
     let blocks: Vec<String> = blocks.iter().map(|parts| block(parts, lines)).collect();
@@ -78,7 +78,7 @@ fn split(name: &str) -> (&str, &str) {
 }
 
 fn block(parts: &[&[String]], lines: &[MutantLine]) -> String {
-    let row = |label: &str, cell: &dyn Fn(usize, &String) -> char| {
+    let format_row = |label: &str, cell: &dyn Fn(usize, &String) -> char| {
         let cells = parts.iter().map(|part| {
             let cells: String = part.iter().enumerate().map(|(index, name)| cell(index, name)).collect();
             format!(" {cells}")
@@ -86,20 +86,20 @@ fn block(parts: &[&[String]], lines: &[MutantLine]) -> String {
         format!("{label:<LABEL_WIDTH$}{}", cells.collect::<String>()).trim_end().to_owned() + "\n"
     };
     let char_at = |text: &str, index: usize| text.chars().nth(index).unwrap_or(' ');
-    let mut out = row("", &|index, name| char_at(split(name).0, index));
-    out.push_str(&row("", &|_, name| char_at(split(name).1, 0)));
-    out.push_str(&row("", &|_, name| char_at(split(name).1, 1)));
+    let mut out = format_row("", &|index, name| char_at(split(name).0, index));
+    out.push_str(&format_row("", &|_, name| char_at(split(name).1, 0)));
+    out.push_str(&format_row("", &|_, name| char_at(split(name).1, 1)));
     for line in lines {
         let label: String = line.id.replacen('-', " ", 1).chars().take(LABEL_WIDTH).collect();
-        out.push_str(&row(&label, &|_, name| cell(line, name)));
+        out.push_str(&format_row(&label, &|_, name| cell(line, name)));
     }
     out
 }
 
 fn cell(line: &MutantLine, scenario: &str) -> char {
-    let not_run = |skipped: &SkippedRuns| skipped.not_run.iter().any(|name| name == scenario);
+    let was_skipped = |skipped: &SkippedRuns| skipped.not_run.iter().any(|name| name == scenario);
     match line.findings.iter().find(|finding| finding.scenario == scenario) {
-        None if line.skipped.as_ref().is_some_and(not_run) => '-',
+        None if line.skipped.as_ref().is_some_and(was_skipped) => '-',
         None if line.verdict == MutantVerdict::NotBuilt => '?',
         None => '·',
         Some(finding) if !finding.kills() => '?',

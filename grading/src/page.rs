@@ -19,7 +19,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 /// Path of the page, relative to the workspace root.
-const PAGE: &str = "grading/POWER.md";
+const PAGE_PATH: &str = "grading/POWER.md";
 /// The page's paragraph width.
 const WIDTH: usize = 130;
 
@@ -32,7 +32,7 @@ pub fn main(arguments: &PageArguments) -> Result<ExitCode, CliError> {
         Some(file) => Summary::import(root, file)?,
         None => Summary::load(&course.files)?,
     };
-    let default_path = root.join(PAGE);
+    let default_path = root.join(PAGE_PATH);
     let path = arguments.out.as_deref().unwrap_or(&default_path);
     if arguments.check {
         return check(&render(&all_results, &generated, &course.files), path);
@@ -43,8 +43,9 @@ pub fn main(arguments: &PageArguments) -> Result<ExitCode, CliError> {
     if let Some(file) = &arguments.soak {
         results::import::soak(&course, file, &mut all_results)?;
     }
-    let new = arguments.matrix.is_some() || arguments.variants.is_some() || arguments.soak.is_some();
-    if new || arguments.package.is_none() {
+    let has_new_results =
+        arguments.matrix.is_some() || arguments.variants.is_some() || arguments.soak.is_some();
+    if has_new_results || arguments.package.is_none() {
         results::drop_deleted(&course.files, &mut all_results);
         results::save(root, &all_results)?;
     }
@@ -58,7 +59,7 @@ pub fn main(arguments: &PageArguments) -> Result<ExitCode, CliError> {
             packages.join(" and ")
         ))
     })?;
-    if new {
+    if has_new_results {
         write(&render(&all_results, &generated, &course.files), &default_path)?;
     }
     match &arguments.out {
@@ -85,10 +86,10 @@ fn check(page: &str, path: &Path) -> Result<ExitCode, CliError> {
         return Err(CliError::failed(format!(
             "{} does not match {}; update it with `cargo kit page`",
             path.display(),
-            results::RESULTS
+            results::RESULTS_DIR
         )));
     }
-    println!("{} matches {}.", path.display(), results::RESULTS);
+    println!("{} matches {}.", path.display(), results::RESULTS_DIR);
     Ok(ExitCode::SUCCESS)
 }
 
@@ -103,7 +104,7 @@ planted bugs and the alternatives are model-written, mostly by models that knew 
 
 ";
 
-const COMMANDS: &str = "
+const COMMANDS_SECTION: &str = "
 ## Try it yourself
 
 | to see | run |
@@ -119,11 +120,11 @@ const COMMANDS: &str = "
 ";
 
 /// No command measures this, so it is not in the results.
-const REPORTS: &str = "
+const REPORTS_SECTION: &str = "
 ## Do the reports name the cause?
 
 Language models that knew Raft but had not seen the code read the first report of each of 270 planted bugs, and named the cause. Another
-model compared their answers with the bugs (model-labelled). Two rounds with different readers got 246 and 239 right, 91 % and 89 %.
+model compared their answers with the bugs (model-labelled). Depending on the readers, 89 % to 91 % were right.
 Most wrong answers name another bug with the same symptom. `cargo kit mutants --format json` prints these reports.
 ";
 
@@ -152,14 +153,14 @@ pub fn render(all_results: &ResultsByPackage, generated: &Summary, files: &Files
     }
     page.push_str(&unmeasured_note(all_results, files));
     page.push_str(&generated.section());
-    page.push_str(REPORTS);
+    page.push_str(REPORTS_SECTION);
     page.push_str(&costs::section(
         all_results.values().flat_map(|results| flatten_batches(&results.mutants)),
     ));
     for (package, results) in packages {
         let _ = write!(page, "\n{}", summary(package, results));
     }
-    page + COMMANDS
+    page + COMMANDS_SECTION
 }
 
 /// Returns a paragraph that says how many mutants and variants the table does not cover.
@@ -168,15 +169,15 @@ fn unmeasured_note(all_results: &ResultsByPackage, files: &Files) -> String {
     let variants = all_results.values().flat_map(|results| flatten_batches(&results.variants));
     let measured_mutants: BTreeSet<&String> = mutants.map(|mutant| &mutant.id).collect();
     let measured_variants: BTreeSet<&String> = variants.map(|variant| &variant.id).collect();
-    let count =
+    let count_files =
         |folder| files.keys().filter(|path| path.starts_with(folder) && path.ends_with(".toml")).count();
     format!(
         "\nThe table counts only stored results, which exist for {} of the {} planted bugs and {} of the {} \
          alternatives. An alternative\nRaft can count in both rows. Bugs that no run can observe are left out.\n",
         measured_mutants.len(),
-        count("grading/mutants/"),
+        count_files("grading/mutants/"),
         measured_variants.len(),
-        count("grading/variants/")
+        count_files("grading/variants/")
     )
 }
 
@@ -204,11 +205,11 @@ fn flatten_batches<T>(batches: &[Batch<T>]) -> Vec<&T> {
 
 /// Returns the distinct commits that the results come from.
 fn commits<T>(batches: &[Batch<T>]) -> String {
-    let commit = |Batch { origin, .. }: &Batch<T>| match &origin.date {
+    let describe_commit = |Batch { origin, .. }: &Batch<T>| match &origin.date {
         Some(date) => format!("{} of {date}", origin.commit),
         None => origin.commit.clone(),
     };
-    let mut commits: Vec<String> = batches.iter().map(commit).collect();
+    let mut commits: Vec<String> = batches.iter().map(describe_commit).collect();
     commits.sort_unstable();
     commits.dedup();
     format!("(Commit {}.)", commits.join(", "))
@@ -280,8 +281,8 @@ fn main_detector(mutant: &MutantResult) -> Option<(usize, String)> {
 
 /// Returns the bugs that were missed or were caught in an unexpected way, with the reasons.
 fn survivors(results: &Results) -> String {
-    let mut out = "These survive:\n\n".to_owned();
-    let before = out.len();
+    let mut out = "Exceptions:\n\n".to_owned();
+    let heading_len = out.len();
     for mutant in flatten_batches(&results.mutants) {
         let reason = match (mutant.verdict, &mutant.equivalent) {
             (MutantVerdict::Survived, Some(reason)) => {
@@ -298,7 +299,7 @@ fn survivors(results: &Results) -> String {
         };
         let _ = writeln!(out, "- `{}`: {} {reason}", mutant.id, mutant.description);
     }
-    if out.len() == before {
+    if out.len() == heading_len {
         return "No planted bug survives.\n".to_owned();
     }
     out

@@ -20,13 +20,13 @@ pub fn for_each<T: Sync, R: Send>(
     mut on_result: impl FnMut(R),
 ) -> Result<(), CliError> {
     let next = AtomicUsize::new(0);
-    let failed = Mutex::new(None);
+    let first_error = Mutex::new(None);
     let (sender, receiver) = mpsc::channel();
     std::thread::scope(|scope| {
         for job in 0..jobs.min(items.len()) {
             let sender = sender.clone();
             let next = &next;
-            let failed = &failed;
+            let first_error = &first_error;
             let work = &work;
             scope.spawn(move || {
                 while let Some((number, item)) = claim_next(next, items) {
@@ -35,7 +35,7 @@ pub fn for_each<T: Sync, R: Send>(
                         Ok(result) => drop(sender.send((number, result))),
                         Err(error) => {
                             next.store(items.len(), Ordering::Relaxed);
-                            failed
+                            first_error
                                 .lock()
                                 .expect("no thread panics while holding the lock")
                                 .get_or_insert(error);
@@ -57,7 +57,7 @@ pub fn for_each<T: Sync, R: Send>(
         }
     });
     bar.finish_and_clear();
-    failed.into_inner().expect("no thread panicked while holding the lock").map_or(Ok(()), Err)
+    first_error.into_inner().expect("no thread panicked while holding the lock").map_or(Ok(()), Err)
 }
 
 /// Returns the next unclaimed item and its index.

@@ -85,7 +85,7 @@ fn shrink_mutant(
     mutant: &Mutant,
     arguments: &ShrinkArguments,
 ) -> Result<ShrinkResult, CliError> {
-    let skipped = |reason: String| ShrinkResult {
+    let skipped_result = |reason: String| ShrinkResult {
         id: mutant.id.clone(),
         shrunk: None,
         skip_reason: Some(reason),
@@ -94,16 +94,16 @@ fn shrink_mutant(
     };
     let suites = match bench.build_edited(job, &mutant.package, &mutant.edits)?.0 {
         BuildOutcome::Suites(suites) => suites,
-        BuildOutcome::CompileError(_) => return Ok(skipped("it does not compile".to_owned())),
+        BuildOutcome::CompileError(_) => return Ok(skipped_result("it does not compile".to_owned())),
     };
     let Some((suite, scenario, seed)) = find_failing_run(&suites, mutant, arguments)? else {
         let seeds = arguments.seeds;
-        return Ok(skipped(format!("no seeded scenario fails as expected with {seeds} seeds")));
+        return Ok(skipped_result(format!("no seeded scenario fails as expected with {seeds} seeds")));
     };
     let started_at = Instant::now();
     let shrunk = match suite.binary.shrink(&scenario, seed, None) {
         Ok(shrunk) => shrunk,
-        Err(error) => return Ok(skipped(error.message)),
+        Err(error) => return Ok(skipped_result(error.message)),
     };
     let duration_ms = elapsed_ms(started_at);
     let plan = Schedule::from_shrunk(&shrunk, None).plan;
@@ -185,7 +185,7 @@ pub fn render_text(results: &[ShrinkResult]) -> String {
 
 /// Summarizes how much the runs shrank, and how many are invalid because the reference fails them too.
 fn medians(results: &[ShrinkResult]) -> String {
-    let median = |field: &dyn Fn(&ShrunkLine, u64) -> u64| {
+    let median_of = |field: &dyn Fn(&ShrunkLine, u64) -> u64| {
         let values =
             results.iter().filter_map(|result| Some(field(result.shrunk.as_ref()?, result.duration_ms)));
         let mut values: Vec<u64> = values.collect();
@@ -193,10 +193,14 @@ fn medians(results: &[ShrinkResult]) -> String {
         values.get(values.len() / 2).copied().unwrap_or(0)
     };
     let sizes = [
-        ("events", median(&|run, _| run.before.events), median(&|run, _| run.after.events)),
-        ("faults", median(&|run, _| run.before.faults), median(&|run, _| run.after.faults)),
-        ("lost or delayed messages", median(&|run, _| run.before.losses), median(&|run, _| run.after.losses)),
-        ("clients", median(&|run, _| run.before.clients), median(&|run, _| run.after.clients)),
+        ("events", median_of(&|run, _| run.before.events), median_of(&|run, _| run.after.events)),
+        ("faults", median_of(&|run, _| run.before.faults), median_of(&|run, _| run.after.faults)),
+        (
+            "lost or delayed messages",
+            median_of(&|run, _| run.before.losses),
+            median_of(&|run, _| run.after.losses),
+        ),
+        ("clients", median_of(&|run, _| run.before.clients), median_of(&|run, _| run.after.clients)),
     ];
     let sizes = sizes.map(|(label, before, after)| format!("{label} {before} → {after}")).join(", ");
     format!(
@@ -204,8 +208,8 @@ fn medians(results: &[ShrinkResult]) -> String {
          of the plans.\n",
         results.iter().filter(|result| result.shrunk.is_some()).count(),
         results.len(),
-        median(&|run, _| run.runs),
-        median(&|_, duration_ms| duration_ms) as f64 / 1e3,
+        median_of(&|run, _| run.runs),
+        median_of(&|_, duration_ms| duration_ms) as f64 / 1e3,
         results.iter().filter(|result| !result.is_sound).count(),
     )
 }

@@ -149,11 +149,11 @@ pub fn render_text(headers: &[Header], variants: &[Variant], lines: &[VariantLin
 }
 
 fn verdict(line: &VariantLine) -> String {
-    let failed = line.findings.len();
+    let failure_count = line.findings.len();
     match line.verdict {
         VariantVerdict::Passed => "passed".to_owned(),
-        VariantVerdict::Failed if failed == 1 => "FAILED in 1 scenario".to_owned(),
-        VariantVerdict::Failed => format!("FAILED in {failed} scenarios"),
+        VariantVerdict::Failed if failure_count == 1 => "FAILED in 1 scenario".to_owned(),
+        VariantVerdict::Failed => format!("FAILED in {failure_count} scenarios"),
         VariantVerdict::NotJudged => "NOT JUDGED".to_owned(),
         VariantVerdict::NotBuilt => "DOES NOT COMPILE".to_owned(),
     }

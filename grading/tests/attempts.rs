@@ -20,8 +20,8 @@ fn main() -> ExitCode {
         test("sufficient_findings_skip_the_remaining_runs", sufficient_findings_skip_the_remaining_runs),
         test("the_total_time_limit_applies", the_total_time_limit_applies),
     ];
-    let program = std::env::args().nth(1).is_some_and(|first| first == "--raftlab");
-    scenario::main(&if program { scenarios() } else { vec![] }, tests)
+    let is_scenario_program = std::env::args().nth(1).is_some_and(|first| first == "--raftlab");
+    scenario::main(&if is_scenario_program { scenarios() } else { vec![] }, tests)
 }
 
 fn test(name: &str, run: fn() -> anyhow::Result<()>) -> scenario::ExtraTest {
@@ -29,7 +29,7 @@ fn test(name: &str, run: fn() -> anyhow::Result<()>) -> scenario::ExtraTest {
 }
 
 fn scenarios() -> Vec<Scenario> {
-    let scenario = |name: &'static str, run| Scenario {
+    let make_scenario = |name: &'static str, run| Scenario {
         name,
         part: "lab2a",
         sentence: "The run continues.",
@@ -40,25 +40,25 @@ fn scenarios() -> Vec<Scenario> {
         run,
     };
     vec![
-        scenario("lab2a_01_passes", |seed| run(seed, Ending::Completed)),
-        scenario("lab2a_02_dies", |seed| {
+        make_scenario("lab2a_01_passes", |seed| run(seed, Ending::Completed)),
+        make_scenario("lab2a_02_dies", |seed| {
             if seed >= 2 {
                 // On the run's own thread, the abort would be caught.
                 std::thread::scope(|scope| drop(scope.spawn(|| std::process::abort())));
             }
             run(seed, Ending::Completed)
         }),
-        scenario("lab2a_03_fails", |seed| {
+        make_scenario("lab2a_03_fails", |seed| {
             run(seed, if seed < 3 { Ending::Completed } else { unmet_ending() })
         }),
-        scenario("lab2a_04_hangs", |seed| {
+        make_scenario("lab2a_04_hangs", |seed| {
             if seed == 1 {
                 std::thread::sleep(Duration::from_secs(600));
             }
             run(seed, Ending::Completed)
         }),
-        Scenario { seeded: false, ..scenario("lab2a_05_script", |seed| run(seed, unmet_ending())) },
-        scenario("lab2a_06_passes", |seed| run(seed, Ending::Completed)),
+        Scenario { seeded: false, ..make_scenario("lab2a_05_script", |seed| run(seed, unmet_ending())) },
+        make_scenario("lab2a_06_passes", |seed| run(seed, Ending::Completed)),
     ]
 }
 

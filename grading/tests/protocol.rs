@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use tracecheck::schema::{Event, Line, Record, read_line};
 
-const COMMIT: &str = "two-phase-commit";
+const TWO_PHASE_COMMIT: &str = "two-phase-commit";
 const GOSSIP: &str = "gossip";
-const CODE: &str = "src/lib.rs";
-const TESTS: &str = "tests/labs/main.rs";
+const CODE_FILE: &str = "src/lib.rs";
+const TESTS_FILE: &str = "tests/labs/main.rs";
 
 /// The shared settings that the template expects of its workspace.
 const MANIFEST: &str = r#"
@@ -49,36 +49,36 @@ const fn mistake(
 #[rustfmt::skip]
 const MISTAKES: [Mistake; 11] = [
     // A participant replies before its vote is on disk.
-    mistake((COMMIT, CODE), ("self.write(&mut account, Record::Prepared { txn, change }).await;",
+    mistake((TWO_PHASE_COMMIT, CODE_FILE), ("self.write(&mut account, Record::Prepared { txn, change }).await;",
         "account.prepared = Some((txn, change)); let node = self.node.clone();
          tokio::spawn(async move { node.store(&Record::Prepared { txn, change }).await; info!(txn, \"Vote stored\") });"),
         &["recorded \"Voted\" (yes=true) for txn=", "before it had recorded \"Vote stored\"", "durable-vote:"]),
     // A participant aborts on a timeout after voting yes.
-    mistake((COMMIT, CODE), ("if let Ok(Some(commit)) = client.decide(context(), txn, None).await {",
+    mistake((TWO_PHASE_COMMIT, CODE_FILE), ("if let Ok(Some(commit)) = client.decide(context(), txn, None).await {",
         "if let Some(commit) = client.decide(context(), txn, None).await.unwrap_or(Some(false)) {"),
         &["recorded \"Finished\" (commit=false)", "no-lone-abort:"]),
     // The coordinator announces its decision before it is on disk.
-    mistake((COMMIT, CODE), ("self.node.store(&(txn, commit)).await;",
+    mistake((TWO_PHASE_COMMIT, CODE_FILE), ("self.node.store(&(txn, commit)).await;",
         "if commit { self.announce(transfer, txn, commit); } self.node.store(&(txn, commit)).await;"),
         &["recorded \"Finished\" (commit=true)", "durable-decision:"]),
     // The coordinator takes silence for a yes.
-    mistake((COMMIT, CODE), ("matches!(vote, Ok(Ok(true)))", "!matches!(vote, Ok(Ok(false)))"),
+    mistake((TWO_PHASE_COMMIT, CODE_FILE), ("matches!(vote, Ok(Ok(true)))", "!matches!(vote, Ok(Ok(false)))"),
         &["of 2 yes votes", "unanimity:"]),
     // A participant does not ask about its open transaction after a crash.
-    mistake((COMMIT, CODE), ("let in_doubt = account.prepared;", "let in_doubt = account.prepared.filter(|_| false);"),
+    mistake((TWO_PHASE_COMMIT, CODE_FILE), ("let in_doubt = account.prepared;", "let in_doubt = account.prepared.filter(|_| false);"),
         &["but never recorded \"Finished\"", "termination:", "crash"]),
     // A read ignores the transaction that holds the account.
-    mistake((COMMIT, CODE), ("account.prepared.is_none().then_some(account.balance)", "Some(account.balance)"),
+    mistake((TWO_PHASE_COMMIT, CODE_FILE), ("account.prepared.is_none().then_some(account.balance)", "Some(account.balance)"),
         &["but in every valid order of the operations it returns", "linearizability:"]),
     // The mistake that the chapter plants.
-    mistake((GOSSIP, CODE), ("while client.submit", "if client.submit"),
+    mistake((GOSSIP, CODE_FILE), ("while client.submit", "if client.submit"),
         &["never recorded \"Delivered\"", "delivery:", "cargo labs replay gossip_01_faults"]),
-    mistake((GOSSIP, TESTS), ("eventually_everywhere(\"Accepted\",", "eventually_everywhere(\"Acepted\","),
+    mistake((GOSSIP, TESTS_FILE), ("eventually_everywhere(\"Accepted\",", "eventually_everywhere(\"Acepted\","),
         &["nothing in the run triggered it. It needs an event \"Acepted\""]),
-    mistake((GOSSIP, TESTS), ("&[\"value\"]", "&[\"valu\"]"), &["undecided", "has no field `valu`"]),
-    mistake((GOSSIP, TESTS), ("eventually_everywhere(\"Accepted\",", "at_most_once("),
+    mistake((GOSSIP, TESTS_FILE), ("&[\"value\"]", "&[\"valu\"]"), &["undecided", "has no field `valu`"]),
+    mistake((GOSSIP, TESTS_FILE), ("eventually_everywhere(\"Accepted\",", "at_most_once("),
         &["recorded \"Delivered\" for value=1, although", "had done so before"]),
-    mistake((GOSSIP, CODE), ("info!(value, \"Delivered\");", "println!(\"red \\x1b[31m\"); info!(\"<b>\\x1b[2J\");"),
+    mistake((GOSSIP, CODE_FILE), ("info!(value, \"Delivered\");", "println!(\"red \\x1b[31m\"); info!(\"<b>\\x1b[2J\");"),
         &["prints: red", "\\u{1b}[2J"]),
 ];
 
@@ -89,16 +89,16 @@ struct Project {
 
 impl Project {
     fn create(root: &Path) -> Project {
-        let kit = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("grading is in the workspace");
-        let read = |path: &str| fs::read(kit.join(path)).expect("the file exists");
+        let kit_root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("grading is in the workspace");
+        let read = |path: &str| fs::read(kit_root.join(path)).expect("the file exists");
         let mut files = labs::files::Files::new();
         files.extend(
             labs::new::files(GOSSIP).into_iter().map(|(path, bytes)| (format!("{GOSSIP}/{path}"), bytes)),
         );
-        for path in [CODE, TESTS, "Cargo.toml.in"] {
+        for path in [CODE_FILE, TESTS_FILE, "Cargo.toml.in"] {
             files.insert(
-                format!("{COMMIT}/{}", path.trim_end_matches(".in")),
-                read(&format!("grading/{COMMIT}/{path}")),
+                format!("{TWO_PHASE_COMMIT}/{}", path.trim_end_matches(".in")),
+                read(&format!("grading/{TWO_PHASE_COMMIT}/{path}")),
             );
         }
         files.extend([
@@ -108,7 +108,7 @@ impl Project {
         for (_, bytes) in files.iter_mut().filter(|(path, _)| path.ends_with(".toml")) {
             let text =
                 String::from_utf8_lossy(bytes).replace("../../../", "KIT/").replace("../../", "KIT/labs/");
-            *bytes = text.replace("KIT", &kit.display().to_string().replace('\\', "/")).into_bytes();
+            *bytes = text.replace("KIT", &kit_root.display().to_string().replace('\\', "/")).into_bytes();
         }
         labs::files::mirror(&files, root).expect("the directory is writable");
         Project { root: root.to_owned(), target: Path::new(env!("CARGO_TARGET_TMPDIR")).join("protocol") }
@@ -117,7 +117,7 @@ impl Project {
     /// Runs a package's tests. Returns whether they pass, and the output without line breaks.
     fn test(&self, package: &str) -> (bool, String) {
         // With the whole workspace selected, both packages get the same dependency features.
-        let filter = if package == COMMIT { "commit_" } else { package };
+        let filter = if package == TWO_PHASE_COMMIT { "commit_" } else { package };
         let mut cargo = Command::new(env!("CARGO"));
         cargo.args(["test", "--offline", "--workspace", filter]).current_dir(&self.root);
         let output = cargo.env("CARGO_TARGET_DIR", &self.target).output().expect("cargo starts");
@@ -182,16 +182,17 @@ impl Drop for Process {
 /// Returns the complete records of a trace file that may still be growing.
 fn records(path: &Path) -> Vec<Record> {
     let text = fs::read_to_string(path).unwrap_or_default();
-    let record =
-        |line| if let Ok(Line::Record(record)) = read_line(line, false) { Some(record) } else { None };
-    text.lines().filter_map(record).collect()
+    let parse_record = |line| {
+        if let Ok(Line::Record(parse_record)) = read_line(line, false) { Some(parse_record) } else { None }
+    };
+    text.lines().filter_map(parse_record).collect()
 }
 
 #[test]
 fn external_protocols_pass_and_their_bugs_are_reported() {
     let folder = tempfile::tempdir().expect("a temporary directory can be created");
     let project = Project::create(folder.path());
-    for (package, result) in [(COMMIT, "ok. 2 passed"), (GOSSIP, "ok. 1 passed")] {
+    for (package, result) in [(TWO_PHASE_COMMIT, "ok. 2 passed"), (GOSSIP, "ok. 1 passed")] {
         let (passed, output) = project.test(package);
         assert!(passed && output.contains(result), "{package} does not pass");
     }

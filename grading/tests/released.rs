@@ -13,10 +13,10 @@ fn main() -> ExitCode {
     let releases: Vec<&str> =
         commits.filter(|commit| commit.chars().all(|digit| digit.is_ascii_hexdigit())).collect();
     assert!(releases.len() >= 4, "COMPATIBILITY.md lists only these releases: {releases:?}");
-    let test = |release: &'static str| -> testkit::Test {
+    let test_for = |release: &'static str| -> testkit::Test {
         (format!("the_solution_of_{release}_is_accepted"), Box::new(move || assert_accepted(release)))
     };
-    testkit::run(releases.into_iter().map(test).collect())
+    testkit::run(releases.into_iter().map(test_for).collect())
 }
 
 fn assert_accepted(release: &str) {

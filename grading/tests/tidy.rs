@@ -47,7 +47,7 @@ fn source_files_are_short_and_have_a_header() {
 #[test]
 fn sources_contain_no_leftovers_or_machine_names() {
     // Built from fragments, so that this file does not match its own patterns.
-    let banned = [
+    let banned_words = [
         ["todo", "!("],
         ["unimplemented", "!("],
         ["dbg", "!("],
@@ -58,7 +58,7 @@ fn sources_contain_no_leftovers_or_machine_names() {
     let mut problems = Vec::new();
     for (name, text) in text_files() {
         for (number, line) in text.lines().enumerate() {
-            for word in banned.map(|parts| parts.concat()) {
+            for word in banned_words.map(|parts| parts.concat()) {
                 if line.contains(&word) {
                     problems.push(format!("{name}:{}: `{word}`", number + 1));
                 }
@@ -96,7 +96,7 @@ fn core_and_simulated_code_are_deterministic() {
         let is_real = |path: &str| ["node.rs", "node/thread.rs", "offline.rs"].contains(&path);
         if name.strip_prefix("kvserver/node/src/").is_some_and(|path| !is_real(path)) {
             let (code, _) = text.split_once("#[cfg(test)]\nmod ").unwrap_or((text, ""));
-            let banned = [
+            let banned_words = [
                 "std::fs",
                 "std::thread",
                 "time::SystemTime",
@@ -104,7 +104,7 @@ fn core_and_simulated_code_are_deterministic() {
                 "tokio::net",
                 "cfg(test)",
             ];
-            ban(name, code, &banned);
+            ban(name, code, &banned_words);
         }
     }
     assert_no_problems(problems);
@@ -231,12 +231,12 @@ fn production_servers_do_not_contain_the_simulation() {
 #[test]
 fn all_commands_share_dependency_builds() {
     let workspace_tree = cargo_tree("normal,build,dev", &[]);
-    let differences = |package: &&str| {
+    let differences_of = |package: &&str| {
         cargo_tree("normal,build,dev", &["--package", package])
             .into_iter()
             .filter(|line| !workspace_tree.contains(line))
     };
-    assert_no_problems(["raft", "kvserver", "scenario", "labs"].iter().flat_map(differences).collect());
+    assert_no_problems(["raft", "kvserver", "scenario", "labs"].iter().flat_map(differences_of).collect());
     // The cargo aliases and lab 5 build programs without the dev-dependencies.
     assert_no_problems(
         cargo_tree("normal,build", &[]).into_iter().filter(|line| !workspace_tree.contains(line)).collect(),
@@ -256,13 +256,13 @@ fn lints_are_inherited_and_unsafe_code_is_confined() {
     for (name, text) in
         read_files(".rs").into_iter().filter(|(name, _)| name.starts_with("labrpc/interpose/src/"))
     {
-        let code = |line: &&str| !line.trim().is_empty() && !line.trim().starts_with("//");
+        let is_code = |line: &&str| !line.trim().is_empty() && !line.trim().starts_with("//");
         let allowed = ["linux.rs", "allocator.rs"].iter().any(|file| name.ends_with(file));
         if allowed {
-            lines += text.lines().filter(code).count();
+            lines += text.lines().filter(is_code).count();
         }
         let has_unsafe =
-            text.lines().filter(code).any(|line| line.contains("unsafe ") || line.contains("unsafe("));
+            text.lines().filter(is_code).any(|line| line.contains("unsafe ") || line.contains("unsafe("));
         if has_unsafe && !allowed {
             problems.push(format!("{name} has unsafe code; only linux.rs and allocator.rs may"));
         }

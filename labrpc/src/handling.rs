@@ -8,7 +8,7 @@ use std::fmt::Display;
 type Describe<'a> = &'a dyn Fn() -> String;
 
 thread_local! {
-    static HANDLING: Cell<Option<String>> = const { Cell::new(None) };
+    static PANIC_CONTEXT: Cell<Option<String>> = const { Cell::new(None) };
 }
 
 struct PanicContextGuard<'a>(Describe<'a>);
@@ -16,7 +16,7 @@ struct PanicContextGuard<'a>(Describe<'a>);
 impl Drop for PanicContextGuard<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            HANDLING.set(Some((self.0)()));
+            PANIC_CONTEXT.set(Some((self.0)()));
         }
     }
 }
@@ -31,7 +31,7 @@ pub fn handling<T>(describe: impl Fn() -> String, action: impl FnOnce() -> T) ->
 
 /// Returns the message of the panic that was just caught, together with what was being handled.
 pub fn with_handled(message: impl Display) -> String {
-    match HANDLING.take() {
+    match PANIC_CONTEXT.take() {
         Some(handled) => format!("{message}, while handling {handled}"),
         None => message.to_string(),
     }

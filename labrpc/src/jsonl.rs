@@ -36,7 +36,7 @@ pub struct JsonLines<W> {
 struct State<W> {
     writer: W,
     line: Vec<u8>,
-    failed: Option<io::Error>,
+    error: Option<io::Error>,
 }
 
 impl<W: Write + Send + 'static> JsonLines<W> {
@@ -45,7 +45,7 @@ impl<W: Write + Send + 'static> JsonLines<W> {
         let mut line = Vec::with_capacity(512);
         write_header(header, &mut line);
         writer.write_all(&line)?;
-        Ok(JsonLines { state: Arc::new(Mutex::new(State { writer, line, failed: None })) })
+        Ok(JsonLines { state: Arc::new(Mutex::new(State { writer, line, error: None })) })
     }
 
     /// Returns another handle to the same file.
@@ -74,7 +74,7 @@ impl<W: Write + Send + 'static> JsonLines<W> {
     /// Writes a record directly, without `tracing`.
     pub fn write(&self, record: &Record) {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        let State { writer, line, failed } = &mut *state;
+        let State { writer, line, error: failed } = &mut *state;
         line.clear();
         write_record(record, line);
         if failed.is_none() {
@@ -88,7 +88,7 @@ impl<W: Write + Send + 'static> JsonLines<W> {
     /// Returns an error if this or an earlier write failed.
     pub fn finish(&self) -> io::Result<()> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        match state.failed.take() {
+        match state.error.take() {
             Some(error) => Err(error),
             None => state.writer.flush(),
         }

@@ -83,13 +83,13 @@ pub fn free_addresses(count: usize) -> io::Result<Vec<SocketAddr>> {
     if *port_counter % PORTS.len() as u64 + 2 * count as u64 > PORTS.len() as u64 {
         *port_counter = 0;
     }
-    let mut next = || {
+    let mut bind_next = || {
         let offset = *port_counter % PORTS.len() as u64;
         *port_counter += 1;
         TcpListener::bind((Ipv4Addr::LOCALHOST, PORTS.start + offset as u16))
     };
     // Hold all sockets until enough have been found.
-    let sockets: Vec<_> = PORTS.filter_map(|_| next().ok()).take(count).collect();
+    let sockets: Vec<_> = PORTS.filter_map(|_| bind_next().ok()).take(count).collect();
     if sockets.len() < count {
         return Err(io::Error::new(io::ErrorKind::AddrInUse, "not enough free ports"));
     }

@@ -152,7 +152,7 @@ impl RealHost {
     fn build(
         disk: Option<FileDisk>,
         options: HostOptions,
-        recorder: impl FnOnce(Clock) -> Recorder,
+        make_recorder: impl FnOnce(Clock) -> Recorder,
     ) -> io::Result<Rc<RealHost>> {
         let seed = match options.seed {
             Some(seed) => seed,
@@ -162,7 +162,7 @@ impl RealHost {
         Ok(Rc::new(RealHost {
             clock,
             random: RefCell::new(Pcg64Mcg::seed_from_u64(seed)),
-            recorder: recorder(clock),
+            recorder: make_recorder(clock),
             disk,
             end_reason: watch::Sender::new(None),
         }))

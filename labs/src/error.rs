@@ -46,12 +46,12 @@ impl From<anyhow::Error> for CliError {
 /// Exits silently when the output is closed, for example by `| head`. The exit code is non-zero because the unprinted
 /// output might have reported a failure.
 pub fn exit_quietly_when_output_closes() {
-    const CLOSED_OUTPUT: i32 = 141;
+    const SIGPIPE_EXIT_CODE: i32 = 141;
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         let text = panic.payload().downcast_ref::<String>().map_or("", String::as_str);
         if text.starts_with("failed printing to stdout") {
-            std::process::exit(CLOSED_OUTPUT);
+            std::process::exit(SIGPIPE_EXIT_CODE);
         }
         report(panic);
     }));

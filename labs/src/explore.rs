@@ -197,9 +197,9 @@ const BOUNDS_NEEDING_LOG: [&str; 3] = ["proposals", "snapshots", "failures"];
 
 /// Returns the requested actions that cannot happen within these bounds.
 fn impossible_actions(exploration: &ExploredLine) -> Option<String> {
-    let number = |key: &str| exploration.numbers.get(key).map(|(number, _)| *number);
+    let bound_of = |key: &str| exploration.numbers.get(key).map(|(bound_of, _)| *bound_of);
     let requested: Vec<&str> =
-        BOUNDS_NEEDING_LOG.into_iter().filter(|key| number(key).is_some_and(|value| value > 0)).collect();
-    (number("log") == Some(0) && !requested.is_empty())
+        BOUNDS_NEEDING_LOG.into_iter().filter(|key| bound_of(key).is_some_and(|value| value > 0)).collect();
+    (bound_of("log") == Some(0) && !requested.is_empty())
         .then(|| format!("{}: these need a log; add log=1.", requested.join(", ")))
 }

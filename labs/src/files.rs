@@ -20,7 +20,7 @@ pub const COPIES_DIR: &str = ".copies";
 /// Returns an error if git refuses to read the checkout or a file cannot be read. There is no fallback to listing all
 /// files, because ignored files may be private.
 pub fn read_workspace(root: &Path) -> anyhow::Result<Files> {
-    let paths = if in_checkout(root) { listed_by_git(root)? } else { None };
+    let paths = if in_checkout(root) { git_paths(root)? } else { None };
     read(root, paths.map_or_else(|| paths_below(root), Ok)?)
 }
 
@@ -50,7 +50,7 @@ fn in_checkout(root: &Path) -> bool {
 
 /// Returns the tracked files and the new files that are not ignored; `None` in a directory that the surrounding
 /// checkout ignores.
-fn listed_by_git(root: &Path) -> anyhow::Result<Option<Vec<String>>> {
+fn git_paths(root: &Path) -> anyhow::Result<Option<Vec<String>>> {
     let paths = Git::at(root).paths(&["ls-files", "-z", "--cached", "--others", "--exclude-standard"]);
     let paths = paths.with_context(|| format!("cannot list the files of {}", root.display()))?;
     Ok(paths.iter().any(|path| path == "Cargo.toml").then_some(paths))
@@ -107,8 +107,8 @@ pub fn write(files: &Files, directory: &Path) -> anyhow::Result<()> {
             continue;
         }
         let parent = target.parent().unwrap_or(directory);
-        let written = std::fs::create_dir_all(parent).and_then(|()| std::fs::write(&target, bytes));
-        written.with_context(|| format!("cannot write {}", target.display()))?;
+        let write_result = std::fs::create_dir_all(parent).and_then(|()| std::fs::write(&target, bytes));
+        write_result.with_context(|| format!("cannot write {}", target.display()))?;
     }
     Ok(())
 }

@@ -31,7 +31,7 @@ const CODE_DIRS: [&str; 18] = [
     "tracecheck/schema/src/",
 ];
 /// The parts of these folders that are not used in simulated runs.
-const EXCLUDED: [&str; 4] =
+const EXCLUDED_PATHS: [&str; 4] =
     ["labrpc/src/process.rs", "labrpc/src/real", "labrpc/src/tcp", "tracecheck/src/bin/"];
 
 /// The folders that contain the scenarios, their harness and the simulation. The numbers in a shrunk run's file are
@@ -52,7 +52,7 @@ const KIT_DIRS: [&str; 8] = [
 /// # Errors
 /// Returns an error if a source file is not valid Rust.
 pub fn code(files: &Files) -> anyhow::Result<String> {
-    hash_files(files, |path| is_in_folders(path, &CODE_DIRS) && !is_in_folders(path, &EXCLUDED))
+    hash_files(files, |path| is_in_folders(path, &CODE_DIRS) && !is_in_folders(path, &EXCLUDED_PATHS))
 }
 
 /// Returns the hash of the kit: the code that affects a run and is not written by students.
@@ -60,7 +60,7 @@ pub fn code(files: &Files) -> anyhow::Result<String> {
 /// # Errors
 /// Returns an error if a source file is not valid Rust.
 pub fn kit(files: &Files) -> anyhow::Result<String> {
-    hash_files(files, |path| is_in_folders(path, &KIT_DIRS) && !is_in_folders(path, &EXCLUDED))
+    hash_files(files, |path| is_in_folders(path, &KIT_DIRS) && !is_in_folders(path, &EXCLUDED_PATHS))
 }
 
 fn is_in_folders(path: &str, folders: &[&str]) -> bool {
@@ -87,7 +87,7 @@ pub fn packages(files: &Files) -> Vec<String> {
 
 /// Returns the hash of the `is_included` files. Only `.rs`, `.script` and `.toml` files count.
 pub fn hash_files(files: &Files, is_included: impl Fn(&str) -> bool) -> anyhow::Result<String> {
-    let mut hash = Xxh3::new();
+    let mut hasher = Xxh3::new();
     for (path, bytes) in files.iter().filter(|(path, _)| is_included(path)) {
         let text = String::from_utf8_lossy(bytes);
         let normalized = match path.rsplit_once('.').map(|(_, extension)| extension) {
@@ -96,11 +96,11 @@ pub fn hash_files(files: &Files, is_included: impl Fn(&str) -> bool) -> anyhow::
             _ => continue,
         };
         for part in [path.as_bytes(), normalized.as_bytes()] {
-            hash.update(&(part.len() as u64).to_le_bytes());
-            hash.update(part);
+            hasher.update(&(part.len() as u64).to_le_bytes());
+            hasher.update(part);
         }
     }
-    Ok(format!("{:032x}", hash.digest128()))
+    Ok(format!("{:032x}", hasher.digest128()))
 }
 
 /// Returns the tokens of the source, without documentation.

@@ -9,9 +9,9 @@ const NO_BREAK_SPACE: char = '\u{a0}';
 /// The column where a row's text starts.
 const ROW_INDENT: usize = 14;
 
-/// Wraps the text, without a trailing newline. The first line is prefixed with `first`, the others with `indent`.
-pub(crate) fn paragraph(text: &str, first: &str, indent: &str) -> String {
-    wrap(text, Options::new(WIDTH).initial_indent(first).subsequent_indent(indent))
+/// Wraps the text, without a trailing newline. The first line is prefixed with `first_prefix`, the others with `indent`.
+pub(crate) fn paragraph(text: &str, first_prefix: &str, indent: &str) -> String {
+    wrap(text, Options::new(WIDTH).initial_indent(first_prefix).subsequent_indent(indent))
 }
 
 fn wrap(text: &str, options: Options<'_>) -> String {

@@ -84,10 +84,10 @@ pub(crate) fn save_results(selected: &[Selection<'_>], rows: &[Row]) {
         for row in
             rows.iter().filter(|row| scenarios.iter().any(|scenario| scenario.name == row.scenario.name))
         {
-            let failed = row.failures().next().map(|run| run.seed);
+            let failed_seed = row.failures().next().map(|run| run.seed);
             let has_enough_runs = !row.scenario.seeded || row.runs.len() as u64 >= SEEDS;
-            if failed.is_some() || has_enough_runs && !row.runs.is_empty() {
-                let last = LastResult { scenario: row.scenario.name.clone(), failed, built_ms };
+            if failed_seed.is_some() || has_enough_runs && !row.runs.is_empty() {
+                let last = LastResult { scenario: row.scenario.name.clone(), failed: failed_seed, built_ms };
                 // Ignore errors: the result has already been printed.
                 let _ = last.save(&directory);
             }
@@ -112,8 +112,8 @@ pub(crate) fn check_labs(workspace: &Workspace, names: &[String]) -> Result<(), 
     let hints = |lab: &String| hint_files::read_part_hints(&workspace.root, lab).unwrap_or_default().tests;
     let labs = list.parts.iter().map(|part| &part.lab);
     let tests = labs.clone().flat_map(hints).map(|hints| hints.name);
-    let known: Vec<String> = tests.chain(labs.cloned()).collect();
-    Err(CliError::usage(suggest::unknown_prefix(unknown, &known)))
+    let known_names: Vec<String> = tests.chain(labs.cloned()).collect();
+    Err(CliError::usage(suggest::unknown_prefix(unknown, &known_names)))
 }
 
 /// A test program and its scenarios.
@@ -225,12 +225,12 @@ fn run(
     request: &Request,
     mut on_result: impl FnMut(&RunLine),
 ) -> Result<Vec<Row>, CliError> {
-    let runs = |scenario: &Listed| match request.seeds {
+    let run_count_of = |scenario: &Listed| match request.seeds {
         Seeds::UpTo(count) | Seeds::UntilFailure(count) if scenario.seeded => count,
         Seeds::RangeUntilFailure(from, to) if scenario.seeded => to.saturating_sub(from),
         _ => 1,
     };
-    let total = selected.iter().flat_map(|selected| &selected.scenarios).map(runs).sum();
+    let total = selected.iter().flat_map(|selected| &selected.scenarios).map(run_count_of).sum();
     let style = ProgressStyle::with_template("{bar:30} {pos}/{len} runs  {msg}");
     let bar = ProgressBar::new(total).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
     let mut rows = Vec::new();
@@ -276,10 +276,10 @@ pub fn render_results(rows: &[Row]) -> String {
             continue;
         }
         out.push_str(&format!("\n{report}\n"));
-        let others: Vec<u64> = failures.map(|run| run.seed).collect();
-        if !others.is_empty() {
-            let seeds = if others.len() == 1 { "seed" } else { "seeds" };
-            let text = format!("also fails with {seeds} {}", table::abbreviate_seeds(&others));
+        let other_seeds: Vec<u64> = failures.map(|run| run.seed).collect();
+        if !other_seeds.is_empty() {
+            let seeds = if other_seeds.len() == 1 { "seed" } else { "seeds" };
+            let text = format!("also fails with {seeds} {}", table::abbreviate_seeds(&other_seeds));
             out.push_str(&format!("{}\n", paragraph(&text, "  ", "    ")));
         }
     }

@@ -73,14 +73,14 @@ fn add_items(file: &str, tokens: TokenStream, owner: &str, interface: &mut Inter
 /// Adds an item if it is visible to other files. `head` is the item without its body.
 fn add_item(file: &str, head: &[TokenTree], body: Option<&Group>, owner: &str, interface: &mut Interface) {
     // Attributes and documentation come first: `#` followed by brackets.
-    let attributes = head.chunks(2).take_while(|pair| pair[0].to_string() == "#").count();
-    let head = &head[2 * attributes..];
+    let attribute_count = head.chunks(2).take_while(|pair| pair[0].to_string() == "#").count();
+    let head = &head[2 * attribute_count..];
     let words: Vec<String> = head.iter().map(ToString::to_string).collect();
-    let after = |word: &str| words.iter().position(|other| other == word).map(|index| index + 1);
+    let index_after = |word: &str| words.iter().position(|other| other == word).map(|index| index + 1);
     let (Some(first), Some(last)) = (head.first(), head.last()) else { return };
     let text = one_line(&file[first.span().byte_range().start..last.span().byte_range().end]);
-    let name = match (words[0].as_str(), after("fn"), after("struct")) {
-        ("impl", ..) if after("for").is_some() => text.clone(),
+    let name = match (words[0].as_str(), index_after("fn"), index_after("struct")) {
+        ("impl", ..) if index_after("for").is_some() => text.clone(),
         ("impl", ..) => {
             let items = body.map(Group::stream).unwrap_or_default();
             return add_items(file, items, &format!("{}::", words[words.len() - 1]), interface);
@@ -92,13 +92,13 @@ fn add_item(file: &str, head: &[TokenTree], body: Option<&Group>, owner: &str, i
             words[name].clone()
         }
         ("pub", None, None) => {
-            let Some(colon) = after(":") else { return };
+            let Some(colon) = index_after(":") else { return };
             format!("{owner}{}", words[colon - 2])
         }
         _ => return,
     };
     let types = head.iter().map(|token| match token {
-        TokenTree::Group(arguments) if after("fn").is_some() => types_of(arguments),
+        TokenTree::Group(arguments) if index_after("fn").is_some() => types_of(arguments),
         token => token.to_string(),
     });
     interface.insert(name, Signature { text, types: types.collect::<Vec<_>>().join(" ") });

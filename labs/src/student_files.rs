@@ -10,7 +10,7 @@ use std::path::{Component, Path};
 /// The path of the list, relative to the workspace root.
 pub const PATH: &str = "labs/student-files.toml";
 /// The file in which a starter lists the parts that come with their solution, one per line.
-pub const PROVIDED: &str = "labs/solved-parts.txt";
+pub const SOLVED_PARTS_PATH: &str = "labs/solved-parts.txt";
 /// The directory of the Raft core. In the open style, students own only [`OWN_CORE`] there.
 pub const CORE_DIR: &str = "raft/src/core/";
 /// The file that holds a student-designed core. Submitting it selects the open style.
@@ -95,8 +95,8 @@ impl StudentFiles {
     /// If there is no such part, returns an error that lists the known parts.
     pub fn position(&self, lab: &str) -> anyhow::Result<usize> {
         self.parts.iter().position(|part| part.lab == lab).with_context(|| {
-            let known: Vec<&str> = self.parts.iter().map(|part| part.lab.as_str()).collect();
-            format!("unknown part `{lab}`; known parts: {}", known.join(", "))
+            let known_labs: Vec<&str> = self.parts.iter().map(|part| part.lab.as_str()).collect();
+            format!("unknown part `{lab}`; known parts: {}", known_labs.join(", "))
         })
     }
 

@@ -50,10 +50,10 @@ rules   What must hold in every run. See `cargo tracecheck explain E1`.
 pub fn render(rows: &[Row]) -> String {
     let header = ["test", "passed", "time", "RPCs", "rules checked"].map(str::to_owned);
     let cells = rows.iter().map(|row| {
-        let failed = if row.passed() < row.runs.len() { "FAIL " } else { "" };
+        let fail_marker = if row.passed() < row.runs.len() { "FAIL " } else { "" };
         [
             row.scenario.name.clone(),
-            format!("{failed}{}/{}", row.passed(), row.runs.len()),
+            format!("{fail_marker}{}/{}", row.passed(), row.runs.len()),
             format!("{:.1} s", row.mean(|run| run.virtual_ns) as f64 / 1e9),
             row.mean(|run| run.rpcs).to_string(),
             row.rules(),
@@ -82,8 +82,8 @@ pub fn render(rows: &[Row]) -> String {
 /// Abbreviates rule IDs: `E1`, `E2`, `E3`, `E6` become `E1–E3 E6`.
 pub fn abbreviate_rules<'a>(ids: impl Iterator<Item = &'a str>) -> String {
     let split = |id: &'a str| {
-        let digits = id.find(|character: char| character.is_ascii_digit()).unwrap_or(id.len());
-        (&id[..digits], id[digits..].parse::<u32>().ok(), id)
+        let digits_start = id.find(|character: char| character.is_ascii_digit()).unwrap_or(id.len());
+        (&id[..digits_start], id[digits_start..].parse::<u32>().ok(), id)
     };
     let sorted: BTreeSet<(&str, Option<u32>, &str)> = ids.map(split).collect();
     let mut groups: Vec<Vec<(&str, Option<u32>, &str)>> = Vec::new();
@@ -96,21 +96,21 @@ pub fn abbreviate_rules<'a>(ids: impl Iterator<Item = &'a str>) -> String {
             _ => groups.push(vec![id]),
         }
     }
-    let text = |group: &Vec<(&str, Option<u32>, &str)>| match &group[..] {
+    let format_group = |group: &Vec<(&str, Option<u32>, &str)>| match &group[..] {
         [first, _, .., last] => format!("{}–{}", first.2, last.2),
         short_range => short_range.iter().map(|id| id.2).collect::<Vec<_>>().join(" "),
     };
-    groups.iter().map(text).collect::<Vec<_>>().join(" ")
+    groups.iter().map(format_group).collect::<Vec<_>>().join(" ")
 }
 
 /// Abbreviates a sorted list of seeds: 1, 2, 3, 7 become `1–3, 7`.
 pub fn abbreviate_seeds(seeds: &[u64]) -> String {
     let runs = seeds.chunk_by(|previous, next| previous.checked_add(1) == Some(*next));
-    let text = |run: &[u64]| match run {
+    let format_range = |run: &[u64]| match run {
         [first, _, .., last] => format!("{first}–{last}"),
         short_range => short_range.iter().map(u64::to_string).collect::<Vec<_>>().join(", "),
     };
-    runs.map(text).collect::<Vec<_>>().join(", ")
+    runs.map(format_range).collect::<Vec<_>>().join(", ")
 }
 
 /// Returns two lines: how much was simulated and checked, and the verdict.

@@ -88,7 +88,7 @@ pub(crate) fn collect_steps(part: &str, seed: u64) -> std::thread::Result<Vec<St
         let mut cluster = Cluster {
             config: config.clone(),
             takes_snapshots: part == "lab2d",
-            random: hash(&(seed, run)),
+            rng_state: hash(&(seed, run)),
             now: 0,
             queue: BTreeMap::new(),
             nodes: BTreeMap::new(),
@@ -129,7 +129,7 @@ struct QuizServer {
 struct Cluster<'a> {
     config: Config,
     takes_snapshots: bool,
-    random: u64,
+    rng_state: u64,
     now: Ms,
     /// Future events, by time and a random tiebreaker, and the server at which each one happens.
     queue: BTreeMap<(Ms, u64), (Server, Event)>,
@@ -211,14 +211,14 @@ impl Cluster<'_> {
         let surviving_writes = self.draw(0..=old.unsynced.len() as u64) as usize;
         old.unsynced[..surviving_writes].iter().for_each(|write| apply(&mut disk, write));
         self.nodes.insert(server, QuizServer { disk: disk.clone(), ..QuizServer::default() });
-        self.take(server, Step::Restart(server, self.config.clone(), disk));
+        self.run_step(server, Step::Restart(server, self.config.clone(), disk));
     }
 
     fn input(&mut self, server: Server, input: Input) {
-        self.take(server, Step::Input(server, self.core(server).clone(), input));
+        self.run_step(server, Step::Input(server, self.core(server).clone(), input));
     }
 
-    fn take(&mut self, server: Server, step: Step) {
+    fn run_step(&mut self, server: Server, step: Step) {
         let (core, effects) = step.run();
         let rank = self.draw(0..=u64::from(u32::MAX));
         let shape = hash(&(step.shape(&core, &effects), rank % STEPS_PER_SHAPE));
@@ -237,10 +237,10 @@ impl Cluster<'_> {
                 self.schedule(1..=15, server, Event::Sync);
             }
             Effect::SetTimer(timer, range) => {
-                self.stop(server, timer);
+                self.stop_timer(server, timer);
                 self.schedule(range, server, Event::Input(Input::Timer(timer)));
             }
-            Effect::StopTimer(timer) => self.stop(server, timer),
+            Effect::StopTimer(timer) => self.stop_timer(server, timer),
             Effect::Apply { index, .. } if self.takes_snapshots && self.draw(0..=2) == 0 => {
                 let data = b"abcdefghijkl"[..3 + index.min(7) as usize].to_vec();
                 self.schedule(0..=30, server, Event::Input(Input::Snapshot { index, data }));
@@ -254,7 +254,7 @@ impl Cluster<'_> {
         }
     }
 
-    fn stop(&mut self, server: Server, timer: Timer) {
+    fn stop_timer(&mut self, server: Server, timer: Timer) {
         let is_timer = |event: &Event| matches!(event, Event::Input(Input::Timer(fired)) if *fired == timer);
         self.queue.retain(|_, (at, event)| *at != server || !is_timer(event));
     }
@@ -307,12 +307,12 @@ impl Cluster<'_> {
 
     fn schedule(&mut self, delay: RangeInclusive<Ms>, server: Server, event: Event) {
         let at = self.now.saturating_add(self.draw(delay));
-        self.queue.insert((at, self.random), (server, event));
+        self.queue.insert((at, self.rng_state), (server, event));
     }
 
     fn draw(&mut self, range: RangeInclusive<u64>) -> u64 {
-        self.random = hash(&self.random);
-        range.start() + self.random % range.end().saturating_sub(*range.start()).saturating_add(1)
+        self.rng_state = hash(&self.rng_state);
+        range.start() + self.rng_state % range.end().saturating_sub(*range.start()).saturating_add(1)
     }
 
     /// Returns the initial voters and, if the membership can change, one more server.

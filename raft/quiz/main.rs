@@ -55,7 +55,7 @@ fn main() -> ExitCode {
     for version in versions.split(',') {
         print(&["begin", version]);
         SELECTED_VERSION.store(version.parse().unwrap_or(0), Ordering::Relaxed);
-        let repeat = |(_, step): &(usize, Step)| {
+        let replay_step = |(_, step): &(usize, Step)| {
             let Ok(outcome) = panic::catch_unwind(AssertUnwindSafe(|| step.run())) else {
                 return "-".to_owned();
             };
@@ -65,7 +65,7 @@ fn main() -> ExitCode {
             }
             id
         };
-        let ids: Vec<String> = steps.iter().map(repeat).collect();
+        let ids: Vec<String> = steps.iter().map(replay_step).collect();
         print(&["version", version, &ids.join(" ")]);
     }
     ExitCode::SUCCESS

@@ -16,7 +16,7 @@ const GET_PUT: Plan = Plan {
     keys: 100,
     mix: [1, 1, 0, 0, 0],
     values: 0,
-    unknown: 0,
+    unknown_rate: 0,
     max_unknown: 0,
     error_rate: 0,
 };
@@ -121,7 +121,7 @@ fn bench_open_operations() {
             for error_rate in [0, 20] {
                 let mut decided_count = 0;
                 let mut invalid = 0;
-                let mut longest = Duration::ZERO;
+                let mut max_elapsed = Duration::ZERO;
                 for seed in 0..COUNT {
                     let plan = Plan {
                         clients: 10,
@@ -129,7 +129,7 @@ fn bench_open_operations() {
                         keys: 1,
                         mix,
                         values,
-                        unknown: 300,
+                        unknown_rate: 300,
                         max_unknown: 20,
                         error_rate,
                     };
@@ -138,7 +138,7 @@ fn bench_open_operations() {
                     let start = now(clock);
                     let verdict = check(&history, VERDICT_ONLY);
                     let elapsed = now(clock).saturating_sub(start);
-                    longest = longest.max(elapsed);
+                    max_elapsed = max_elapsed.max(elapsed);
                     invalid += u64::from(matches!(verdict, Verdict::Violation(_)));
                     decided_count += u64::from(
                         elapsed < Duration::from_millis(20) && !matches!(verdict, Verdict::Unknown(_)),
@@ -149,7 +149,7 @@ fn bench_open_operations() {
                      violations, longest {:.1} ms",
                     if error_rate > 0 { "with wrong results" } else { "correct" },
                     100.0 * decided_count as f64 / COUNT as f64,
-                    longest.as_secs_f64() * 1e3
+                    max_elapsed.as_secs_f64() * 1e3
                 );
             }
         }
@@ -159,11 +159,11 @@ fn bench_open_operations() {
 fn main() {
     let filters: Vec<String> =
         std::env::args().skip(1).filter(|argument| !argument.starts_with('-')).collect();
-    for (name, part) in
+    for (name, bench) in
         [("zones", bench_zones as fn()), ("searches", bench_searches), ("open", bench_open_operations)]
     {
         if filters.is_empty() || filters.iter().any(|other| other == name) {
-            part();
+            bench();
         }
     }
 }

@@ -19,7 +19,7 @@ pub fn explain_violation_with<'a>(
     options: &ColumnOptions,
 ) -> String {
     let mut out = String::new();
-    let mut paragraph = |head: &str, text: &str| {
+    let mut push_paragraph = |head: &str, text: &str| {
         let width = options.width.saturating_sub(head.chars().count() + 1).max(20);
         for (index, line) in wrap(text, width).iter().enumerate() {
             let prefix = if index == 0 { head.to_owned() } else { " ".repeat(head.chars().count()) };
@@ -27,11 +27,11 @@ pub fn explain_violation_with<'a>(
             let _ = writeln!(out, "{prefix} {line}");
         }
     };
-    paragraph(v.rule.id, &v.sentence);
-    paragraph("  rule:    ", v.rule.sentence);
-    paragraph("  source:  ", v.rule.source);
+    push_paragraph(v.rule.id, &v.sentence);
+    push_paragraph("  rule:    ", v.rule.sentence);
+    push_paragraph("  source:  ", v.rule.source);
     if let Some(expected) = &v.expected {
-        paragraph("  expected:", expected);
+        push_paragraph("  expected:", expected);
     }
     let witnesses: Vec<&Record> = v.witnesses.iter().filter_map(|witness| records(witness.at)).collect();
     if !witnesses.is_empty() {

@@ -189,11 +189,11 @@ impl Spans {
     }
 
     fn to_otlp_span(&self, index: usize, span: &Span) -> message::Span {
-        let id = |index: usize| format!("{:016x}", index + 1);
+        let id_of = |index: usize| format!("{:016x}", index + 1);
         let mut attributes = vec![message::Attribute::new("operation", span.op.to_string())];
         let outcome = span.outcome.as_ref();
         attributes.extend(outcome.map(|outcome| message::Attribute::new("outcome", outcome.to_string())));
-        let failed = match (span.to, outcome) {
+        let error = match (span.to, outcome) {
             (None, _) => Some("the trace ends before this operation completes"),
             (_, Some(KvOutcome::Failed {})) => Some("failed without effect"),
             (_, Some(KvOutcome::Unknown {})) => Some("outcome unknown"),
@@ -202,8 +202,8 @@ impl Spans {
         message::Span {
             // The trace ID is derived from the operation, so it is the same on all nodes. It must not be 0.
             trace_id: format!("{:016x}{:016x}", u64::from(span.op.client_id) + 1, span.op.op_id),
-            span_id: id(index),
-            parent_span_id: span.parent.map(id).unwrap_or_default(),
+            span_id: id_of(index),
+            parent_span_id: span.parent.map(id_of).unwrap_or_default(),
             name: span.name.clone(),
             kind: span.kind,
             start_time_unix_nano: span.from.to_string(),
@@ -211,8 +211,8 @@ impl Spans {
             attributes,
             events: Vec::new(),
             status: message::Status {
-                code: if failed.is_some() { 2 } else { 0 },
-                message: failed.unwrap_or_default().to_owned(),
+                code: if error.is_some() { 2 } else { 0 },
+                message: error.unwrap_or_default().to_owned(),
             },
         }
     }

@@ -111,7 +111,7 @@ fn service_phrase(event: &Event, max_width: usize) -> Option<String> {
 
 /// Describes the events of a user's protocol.
 fn protocol_phrase(event: &Event) -> Option<String> {
-    let message = |method: &str, is_reply: bool, text: &str| match text {
+    let format_message = |method: &str, is_reply: bool, text: &str| match text {
         _ if !is_reply => format!("{method}({text})"),
         "()" => format!("{method} reply"),
         _ => format!("{method} reply: {text}"),
@@ -125,10 +125,10 @@ fn protocol_phrase(event: &Event) -> Option<String> {
         Event::SpanEnd { name, .. } => format!("ends {name}"),
         Event::Published { fields } => format!("state: {}", format_fields(fields)),
         Event::RpcSend { to, method, is_reply, text } => {
-            format!("→ {to} {}", message(method, *is_reply, text))
+            format!("→ {to} {}", format_message(method, *is_reply, text))
         }
         Event::RpcRecv { from, method, is_reply, text } => {
-            format!("← {from} {}", message(method, *is_reply, text))
+            format!("← {from} {}", format_message(method, *is_reply, text))
         }
         Event::RpcLost { to, method, is_reply, why, .. } => {
             format!("✗ lost: {method}{} to {to} ({why})", if *is_reply { " reply" } else { "" })
@@ -193,7 +193,7 @@ pub(crate) fn format_shards(shards: &[(Shard, Holding)]) -> String {
 
 /// Describes log, disk and snapshot events.
 fn log_phrase(event: &Event) -> Option<String> {
-    let vote = |to: &Option<Server>| to.map_or("-".to_owned(), |to| to.to_string());
+    let format_vote = |to: &Option<Server>| to.map_or("-".to_owned(), |to| to.to_string());
     Some(match event {
         Event::AppendEntry { to, term, entries, prev_index, leader_commit, .. } => {
             match (entries.is_empty(), prev_index) {
@@ -209,7 +209,7 @@ fn log_phrase(event: &Event) -> Option<String> {
         Event::Restored { term, voted_for, snap_index, entries, .. } => {
             let snapshot = if *snap_index == 0 { String::new() } else { format!(" snapshot {snap_index}") };
             let last = entries.last().map_or(*snap_index, |EntryId(index, _, _)| *index);
-            format!("restores t{term} vote {}{snapshot} log {last}", vote(voted_for))
+            format!("restores t{term} vote {}{snapshot} log {last}", format_vote(voted_for))
         }
         Event::LogWrite { term, voted_for, from: 0, .. } => {
             format!("writes t{term} vote {}", server_or_none(*voted_for))
@@ -225,7 +225,7 @@ fn log_phrase(event: &Event) -> Option<String> {
         Event::LogCompact { upto } => format!("compacts log up to {upto}"),
         Event::Durable { term, voted_for, last_index, snap_index, .. } => {
             let snapshot = if *snap_index == 0 { String::new() } else { format!(" snapshot {snap_index}") };
-            format!("disk: t{term} vote {} log {last_index}{snapshot}", vote(voted_for))
+            format!("disk: t{term} vote {} log {last_index}{snapshot}", format_vote(voted_for))
         }
         Event::ConfigEntry { index, voters, voters_outgoing, learners, .. } => {
             format!("entry {index}: {}", format_members(voters, voters_outgoing, learners))
@@ -239,11 +239,13 @@ fn log_phrase(event: &Event) -> Option<String> {
 
 /// Formats a configuration: `voters s1 s2 s3, old voters s1 s2, learners s4`.
 fn format_members(voters: &[Server], outgoing: &[Server], learners: &[Server]) -> String {
-    let part = |name: &str, servers: &[Server]| {
+    let format_group = |name: &str, servers: &[Server]| {
         let names: String = servers.iter().map(|server| format!(" {server}")).collect();
         if names.is_empty() { names } else { format!("{name}{names}") }
     };
-    part("voters", voters) + &part(", old voters", outgoing) + &part(", learners", learners)
+    format_group("voters", voters)
+        + &format_group(", old voters", outgoing)
+        + &format_group(", learners", learners)
 }
 
 /// Describes messages and faults.

@@ -164,8 +164,8 @@ impl Stats {
     }
 
     fn end_reign(&mut self, server: Server, t_ns: u64) {
-        let running = self.leaders.iter_mut().rev().find(|reign| reign.server == server);
-        if let Some(reign) = running.filter(|reign| reign.until_ns.is_none()) {
+        let latest = self.leaders.iter_mut().rev().find(|reign| reign.server == server);
+        if let Some(reign) = latest.filter(|reign| reign.until_ns.is_none()) {
             reign.until_ns = Some(t_ns.max(reign.from_ns));
         }
     }
@@ -208,6 +208,6 @@ impl Stats {
 
 /// Returns the longer of two gaps, or the first if they are equal.
 fn longer_gap(first: Gap, second: Gap) -> Gap {
-    let length = |(from, to): Gap| to.saturating_sub(from);
-    if length(second) > length(first) { second } else { first }
+    let length_of = |(from, to): Gap| to.saturating_sub(from);
+    if length_of(second) > length_of(first) { second } else { first }
 }

@@ -44,7 +44,7 @@ struct Line {
     weight: Weight,
     notes: Vec<String>,
     /// The number of consecutive times that this happened.
-    times: u32,
+    repeat_count: u32,
 }
 
 /// Collects the story of a shard from the records of a run, which must arrive with causes first.
@@ -100,9 +100,9 @@ impl Story {
         let weight = if notes.is_empty() { weight } else { Weight::Witness };
         match self.lines.last_mut() {
             Some(last) if notes.is_empty() && (&last.node_name, &last.text) == (&node_name, &text) => {
-                last.times += 1
+                last.repeat_count += 1
             }
-            _ => self.lines.push(Line { t_ns: record.t_ns, node_name, text, weight, notes, times: 1 }),
+            _ => self.lines.push(Line { t_ns: record.t_ns, node_name, text, weight, notes, repeat_count: 1 }),
         }
     }
 
@@ -188,7 +188,7 @@ impl Story {
         };
         let mut out = format!("  seconds      the story of shard {}{omitted}\n", self.shard);
         let available_width = width.saturating_sub(MARGIN).max(20);
-        for Line { t_ns, node_name, text, notes, times, .. } in
+        for Line { t_ns, node_name, text, notes, repeat_count: times, .. } in
             selected.into_iter().map(|index| &self.lines[index])
         {
             let marker = if notes.is_empty() { ' ' } else { '>' };

@@ -12,9 +12,9 @@ fn failing_trace() -> Script {
     violating_trace("E3")
 }
 
-/// Returns the text without its last `cut` bytes.
-fn truncate(text: &str, cut: usize) -> &str {
-    &text[..text.len() - cut]
+/// Returns the text without its last `byte_count` bytes.
+fn truncate(text: &str, byte_count: usize) -> &str {
+    &text[..text.len() - byte_count]
 }
 
 #[test]
@@ -23,18 +23,18 @@ fn exit_codes_match_the_verdicts() {
     let pass = cli.file("pass.jsonl", passing_trace().text());
     let fail = cli.file("fail.jsonl", failing_trace().text());
     let unknown = cli.file("unknown.jsonl", truncate(&passing_trace().text(), 20));
-    let codes = |files: &[&str]| cli.run(&[&["check", "--quiet"], files].concat()).code;
-    assert_eq!(codes(&[&pass]), 0);
-    assert_eq!(codes(&[&fail]), 1);
-    assert_eq!(codes(&["missing.jsonl"]), 2);
-    assert_eq!(codes(&[&unknown]), 3);
-    assert_eq!(codes(&[&pass, &unknown]), 3);
-    assert_eq!(codes(&[&unknown, "missing.jsonl", &pass]), 2);
-    assert_eq!(codes(&["missing.jsonl", &fail, &unknown]), 1);
+    let exit_code_of = |files: &[&str]| cli.run(&[&["check", "--quiet"], files].concat()).code;
+    assert_eq!(exit_code_of(&[&pass]), 0);
+    assert_eq!(exit_code_of(&[&fail]), 1);
+    assert_eq!(exit_code_of(&["missing.jsonl"]), 2);
+    assert_eq!(exit_code_of(&[&unknown]), 3);
+    assert_eq!(exit_code_of(&[&pass, &unknown]), 3);
+    assert_eq!(exit_code_of(&[&unknown, "missing.jsonl", &pass]), 2);
+    assert_eq!(exit_code_of(&["missing.jsonl", &fail, &unknown]), 1);
     // Some shells do not expand globs.
-    assert_eq!(codes(&[&pass.replace("pass", "*ss")]), 0);
-    assert_eq!(codes(&[&pass.replace("pass", "*")]), 1);
-    assert_eq!(codes(&[&pass.replace("pass", "*none")]), 2);
+    assert_eq!(exit_code_of(&[&pass.replace("pass", "*ss")]), 0);
+    assert_eq!(exit_code_of(&[&pass.replace("pass", "*")]), 1);
+    assert_eq!(exit_code_of(&[&pass.replace("pass", "*none")]), 2);
     assert_eq!(cli.run(&["check"]).code, 2, "no file");
     assert_eq!(cli.run(&["check", "--no-such-option", &pass]).code, 2);
     assert_eq!(cli.run(&["--help"]).code, 0);
@@ -74,10 +74,10 @@ fn check_prints_json() {
     let values = output.json();
     assert_eq!(values[0]["overall"], "fail");
     let rules = values[0]["rules"].as_array().expect("a list");
-    let broken = rules.iter().find(|rule| rule["rule"] == "E3").expect("there is a verdict for E3");
-    assert_eq!(broken["line"], 19);
-    assert_eq!(broken["witnesses"][0]["line"], 15);
-    assert_eq!(broken["witnesses"][0]["note"], "first vote, for s1");
+    let violated_rule = rules.iter().find(|rule| rule["rule"] == "E3").expect("there is a verdict for E3");
+    assert_eq!(violated_rule["line"], 19);
+    assert_eq!(violated_rule["witnesses"][0]["line"], 15);
+    assert_eq!(violated_rule["witnesses"][0]["note"], "first vote, for s1");
     assert_eq!(values[1]["overall"], "pass");
     assert_eq!(values[2]["overall"], "unreadable");
     assert!(values[2]["problem"].as_str().is_some_and(|text| text.contains("does not exist")));
@@ -186,8 +186,8 @@ fn log_hides_heartbeats() {
     assert_eq!(filtered, "  seconds s2\n   0.0100 votes for s1 t1\n");
     let early_log = cli.run(&["log", "--to", "0.002", &path]).out;
     assert_eq!(early_log.lines().count(), 3, "{early_log}");
-    let late = cli.run(&["log", "--from", "0.014", &path]).out;
-    assert!(late.contains("LEADER") && !late.contains("won"), "{late}");
+    let late_log = cli.run(&["log", "--from", "0.014", &path]).out;
+    assert!(late_log.contains("LEADER") && !late_log.contains("won"), "{late_log}");
     assert!(cli.run(&["log", "--color", "always", &path]).out.contains('\u{1b}'));
     assert!(!out.contains('\u{1b}'), "the output is not a terminal");
     for invalid in [["--node", "s0x"], ["--trace", "xtrace"], ["--from", "soon"], ["--to", "-1"]] {

@@ -69,7 +69,7 @@ fn log_events_have_phrases() {
     script.installed(1, 4, 2, 7);
     script.sync(1);
     script.restored(1, (3, Some(s(2))), (4, 2), &[(5, 3, 35)]);
-    let words: Vec<String> = script.records[count..].iter().map(tracecheck::phrase).collect();
+    let phrases: Vec<String> = script.records[count..].iter().map(tracecheck::phrase).collect();
     let expected = [
         "appends 3 (t2)",
         "appends 4–5 (t2–t3)",
@@ -90,7 +90,7 @@ fn log_events_have_phrases() {
         "disk: t2 vote - log 5",
         "restores t3 vote s2 snapshot 4 log 5",
     ];
-    assert_eq!(words, expected);
+    assert_eq!(phrases, expected);
 }
 
 /// The phrases for clients, servers and executed operations.
@@ -118,7 +118,7 @@ fn service_events_have_phrases() {
     script.emit(Node::Run, Event::Told { from: s(3), joined: false, coord_term: None });
     script.emit(Node::Run, Event::SystemReady {});
     script.finish(1);
-    let words: Vec<String> = script.records[count..].iter().map(tracecheck::phrase).collect();
+    let phrases: Vec<String> = script.records[count..].iter().map(tracecheck::phrase).collect();
     let expected = [
         "client starts",
         "invokes c1/1: put x = \"a\"",
@@ -159,7 +159,7 @@ fn service_events_have_phrases() {
         "system is ready",
         "client stops",
     ];
-    assert_eq!(words, expected);
+    assert_eq!(phrases, expected);
 }
 
 /// Clients get columns when all nodes are shown. In a servers-only table, they can be shown as rows instead.
@@ -236,9 +236,9 @@ fn colour_does_not_change_the_text() {
         rest = after.split_once('m').map_or("", |(_, rest)| rest);
     }
     stripped.push_str(rest);
-    let trimmed = |text: &str| text.lines().map(str::trim_end).collect::<Vec<_>>().join("\n");
+    let trim_lines = |text: &str| text.lines().map(str::trim_end).collect::<Vec<_>>().join("\n");
     assert_ne!(plain, coloured);
-    assert_eq!(trimmed(&plain), trimmed(&stripped));
+    assert_eq!(trim_lines(&plain), trim_lines(&stripped));
 }
 
 #[test]

@@ -59,11 +59,11 @@ impl Cli {
     }
 
     fn parse_output(output: &Output) -> CliOutput {
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        let to_text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let output = CliOutput {
             code: output.status.code().expect("the program was not killed by a signal"),
-            out: text(&output.stdout),
-            err: text(&output.stderr),
+            out: to_text(&output.stdout),
+            err: to_text(&output.stderr),
         };
         assert!(!output.err.contains("panicked"), "{}", output.err);
         output

@@ -28,13 +28,13 @@ fn rules_can_be_selected() {
 fn fail_takes_precedence_over_unknown_and_pass() {
     let mut script = Script::started(3);
     script.election(1, 2, 1);
-    let overall =
+    let overall_of =
         |script: &Script| judge_text(&script.text()).expect("the script is a valid trace").1.overall();
-    assert_eq!(overall(&script), Overall::Unknown, "no RunEnd");
-    assert_eq!(overall(&script.clone().end()), Overall::Pass);
-    assert_eq!(overall(&script.clone().stopped()), Overall::Pass);
+    assert_eq!(overall_of(&script), Overall::Unknown, "no RunEnd");
+    assert_eq!(overall_of(&script.clone().end()), Overall::Pass);
+    assert_eq!(overall_of(&script.clone().stopped()), Overall::Pass);
     script.elected(1, 1);
-    assert_eq!(overall(&script), Overall::Fail);
+    assert_eq!(overall_of(&script), Overall::Fail);
 }
 
 /// A trace may record that its run failed. If a rule is violated, that rule is reported instead.
@@ -44,16 +44,16 @@ fn recorded_failures_are_reported_unless_a_rule_is_violated() {
     script.election(1, 2, 1);
     let failure =
         Failed { sentence: "There is no leader.".to_owned(), expected: None, witnesses: Vec::new() };
-    let violations = |script: &Script| {
+    let violations_of = |script: &Script| {
         let mut script = script.clone();
         script.push(Node::Run, Event::RunFailed { why: Box::new(failure.clone()) }, None, None);
         let verdicts = judge_text(&script.stopped().text()).expect("the script is a valid trace").1;
         assert_eq!(verdicts.overall(), Overall::Fail);
         verdicts.failed().map(ToString::to_string).collect::<Vec<_>>()
     };
-    assert_eq!(violations(&script), ["run: There is no leader."]);
+    assert_eq!(violations_of(&script), ["run: There is no leader."]);
     script.elected(1, 1);
-    assert!(matches!(&violations(&script)[..], [message] if message.starts_with("E6: ")));
+    assert!(matches!(&violations_of(&script)[..], [message] if message.starts_with("E6: ")));
 }
 
 /// A failed rule keeps its first violation, and the other rules keep running.
@@ -115,24 +115,24 @@ fn arbitrary_input_does_not_panic() {
     for case in all() {
         let text = case.script.text();
         for _ in 0..60 {
-            let mut broken: Vec<char> = text.chars().collect();
+            let mut corrupted: Vec<char> = text.chars().collect();
             for _ in 0..=random(3) {
-                let at = random(broken.len());
+                let at = random(corrupted.len());
                 match random(4) {
-                    0 if broken.is_empty() => {}
-                    0 => drop(broken.remove(at)),
-                    1 => broken.truncate(at + 1),
+                    0 if corrupted.is_empty() => {}
+                    0 => drop(corrupted.remove(at)),
+                    1 => corrupted.truncate(at + 1),
                     // This usually changes a number, so the trace can still be read but is no longer consistent.
                     2 => {
-                        let digit = (at..broken.len()).find(|index| broken[*index].is_ascii_digit());
+                        let digit = (at..corrupted.len()).find(|index| corrupted[*index].is_ascii_digit());
                         let Some(digit) = digit else { continue };
-                        broken.splice(digit..=digit, pieces[random(3)].chars());
+                        corrupted.splice(digit..=digit, pieces[random(3)].chars());
                     }
-                    _ => drop(broken.splice(at..at, pieces[random(pieces.len())].chars())),
+                    _ => drop(corrupted.splice(at..at, pieces[random(pieces.len())].chars())),
                 }
             }
-            let broken: String = broken.into_iter().collect();
-            if let Ok((_, verdicts)) = judge_text(&broken) {
+            let corrupted: String = corrupted.into_iter().collect();
+            if let Ok((_, verdicts)) = judge_text(&corrupted) {
                 let _ = verdicts.overall();
             }
         }
@@ -169,16 +169,16 @@ fn long_logs_can_be_applied_in_one_step() {
     script.each(2..=last, |script, index| {
         script.invoke(op(1, index), &call).executes(1, (index, index), op(1, index), &call, done())
     });
-    let k5 = |script: &Script| {
+    let judge_k5 = |script: &Script| {
         let mut judge = Judge::with_rules(&script.header, &["K5"]).expect("K5 exists");
         script.records.iter().for_each(|record| drop(judge.observe(record)));
         judge.finish(End::Complete).get("K5").cloned()
     };
-    assert_eq!(k5(&script), Some(Verdict::Pass(last - 1)));
+    assert_eq!(judge_k5(&script), Some(Verdict::Pass(last - 1)));
     script.apply(1, last + 1, 7).apply(1, last + 2, 8).invoke(op(1, last + 1), &call);
     script.executes(1, (last + 2, 8), op(1, last + 1), &call, done());
     assert!(
-        matches!(k5(&script), Some(Verdict::Fail(_))),
+        matches!(judge_k5(&script), Some(Verdict::Fail(_))),
         "K5 does not detect an entry that is skipped afterwards"
     );
 }

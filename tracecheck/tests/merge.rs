@@ -19,10 +19,10 @@ fn split(cli: &Cli, script: &Script) -> Vec<String> {
         let node = if record.at.node == Node::Net { Node::Run } else { record.at.node };
         processes.entry((node, record.at.inc)).or_default().push(record);
     }
-    let file = |((node, inc), records): ((Node, u32), Vec<&Record>)| {
+    let write_file = |((node, inc), records): ((Node, u32), Vec<&Record>)| {
         cli.file(&format!("{node}-{inc}.jsonl"), text(&script.header, records))
     };
-    processes.into_iter().map(file).collect()
+    processes.into_iter().map(write_file).collect()
 }
 
 fn merge(cli: &Cli, files: &[String], extra_args: &[&str]) -> CliOutput {
@@ -64,9 +64,12 @@ fn violations_are_reported_with_their_file() {
     assert!(out.contains("s1-1.jsonl, line 12:\nL3 s1 committed entry 1"), "{out}");
     let values = merge(&cli, &files, &["--format", "json"]).json();
     let rules = values[0]["rules"].as_array().expect("a list");
-    let broken = rules.iter().find(|rule| rule["rule"] == "L3").expect("there is a verdict for L3");
-    assert!(broken["file"].as_str().is_some_and(|file| file.ends_with("s1-1.jsonl")), "{broken}");
-    assert_eq!(broken["line"], 12);
+    let violated_rule = rules.iter().find(|rule| rule["rule"] == "L3").expect("there is a verdict for L3");
+    assert!(
+        violated_rule["file"].as_str().is_some_and(|file| file.ends_with("s1-1.jsonl")),
+        "{violated_rule}"
+    );
+    assert_eq!(violated_rule["line"], 12);
 }
 
 #[test]

@@ -59,11 +59,11 @@ fn clocks_agree_with_reachability() {
             let mut causal_past: Vec<&Record> = vec![record];
             let mut reached = vec![];
             while let Some(record) = causal_past.pop() {
-                let before = |other: &&Record| {
+                let is_predecessor = |other: &&Record| {
                     record.cause == Some(other.at)
                         || (other.at.node == record.at.node && other.at < record.at)
                 };
-                for other in records[..index].iter().filter(before) {
+                for other in records[..index].iter().filter(is_predecessor) {
                     if !reached.contains(&other.at) {
                         reached.push(other.at);
                         causal_past.push(other);
@@ -78,11 +78,11 @@ fn clocks_agree_with_reachability() {
         for record in records {
             for node in order.nodes() {
                 // Finds the node's first record that is either this record or happened after it.
-                let after = |other: &&Record| {
+                let is_after = |other: &&Record| {
                     other.at.node == node
                         && (other.at == record.at || order.happens_before(record.at, other.at))
                 };
-                let first = records.iter().find(after).and_then(|other| order.position(other.at));
+                let first = records.iter().find(is_after).and_then(|other| order.position(other.at));
                 assert_eq!(order.first_after(record.at, node), first, "{} {node}", record.at);
             }
         }
@@ -126,8 +126,8 @@ fn the_order_of_lines_does_not_matter() {
             let (expected, actual) = (expected.get(case.rule), actual.get(case.rule));
             // The interleaving can affect which of two concurrent violations is found first, but not whether one is
             // found.
-            let word = |verdict: Option<&tracecheck::Verdict>| verdict.map(tracecheck::Verdict::word);
-            assert_eq!(word(expected), word(actual), "{}, {}: {actual:?}", case.rule, case.name);
+            let label_of = |verdict: Option<&tracecheck::Verdict>| verdict.map(tracecheck::Verdict::word);
+            assert_eq!(label_of(expected), label_of(actual), "{}, {}: {actual:?}", case.rule, case.name);
         }
     }
 }
@@ -155,27 +155,27 @@ fn interleave(records: &[Record], seed: u64) -> Vec<Record> {
 }
 
 #[test]
-fn the_sequencer_waits_for_causes_and_gives_up_on_lost_ones() {
+fn sequencer_waits_for_causes_and_skips_lost_ones() {
     let (script, [first, received, ..]) = relay();
     let find =
         |at: Stamp| script.records.iter().find(|record| record.at == at).expect("the record exists").clone();
-    let start = |number: u8| find(Stamp { node: s(number).into(), inc: 1, seq: 1 });
+    let start_of = |number: u8| find(Stamp { node: s(number).into(), inc: 1, seq: 1 });
     let mut sequencer = Sequencer::new();
     let mut out = Vec::new();
-    sequencer.push((), start(2), |(), record| out.push(record.at));
+    sequencer.push((), start_of(2), |(), record| out.push(record.at));
     sequencer.push((), find(received), |(), record| out.push(record.at));
     assert_eq!(sequencer.held(), 1, "the sequencer does not wait for the cause");
-    sequencer.push((), start(1), |(), record| out.push(record.at));
+    sequencer.push((), start_of(1), |(), record| out.push(record.at));
     sequencer.push((), find(first), |(), record| out.push(record.at));
     assert_eq!(out[out.len() - 2..], [first, received]);
     assert_eq!(sequencer.held(), 0);
 
     let mut sequencer = Sequencer::new();
     let mut out = Vec::new();
-    sequencer.push((), start(2), |(), record| out.push(record.at));
+    sequencer.push((), start_of(2), |(), record| out.push(record.at));
     sequencer.push((), find(received), |(), record| out.push(record.at));
-    sequencer.push((), start(1), |(), record| out.push(record.at));
-    let mut restarted = start(1);
+    sequencer.push((), start_of(1), |(), record| out.push(record.at));
+    let mut restarted = start_of(1);
     restarted.at.inc = 2;
     sequencer.push((), restarted, |(), record| out.push(record.at));
     assert_eq!(sequencer.held(), 0, "the sequencer still waits for a cause that a restart has ruled out");

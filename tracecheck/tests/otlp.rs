@@ -34,24 +34,25 @@ fn events() -> Vec<(Node, Event)> {
 /// Returns the name, node, parent name and duration in milliseconds of each span.
 fn tree(message: &str) -> Vec<(String, String, String, u64)> {
     let message: Value = serde_json::from_str(message).expect("the message is valid JSON");
-    let text = |value: &Value| value.as_str().expect("a text").to_owned();
+    let text_of = |value: &Value| value.as_str().expect("a text").to_owned();
     let mut spans = Vec::new();
     for resource in message["resourceSpans"].as_array().expect("a list") {
-        let node = text(&resource["resource"]["attributes"][0]["value"]["stringValue"]);
+        let node = text_of(&resource["resource"]["attributes"][0]["value"]["stringValue"]);
         for span in resource["scopeSpans"][0]["spans"].as_array().expect("a list") {
             spans.push((node.clone(), span.clone()));
         }
     }
     let name_of = |id: &Value| {
         let parent = spans.iter().find(|(_, span)| span["spanId"] == *id);
-        parent.map(|(_, span)| text(&span["name"])).unwrap_or_default()
+        parent.map(|(_, span)| text_of(&span["name"])).unwrap_or_default()
     };
-    let ms = |span: &Value, field: &str| text(&span[field]).parse::<u64>().expect("a number") / 1_000_000;
-    let row = |(node, span): &(String, Value)| {
-        let elapsed = ms(span, "endTimeUnixNano") - ms(span, "startTimeUnixNano");
-        (text(&span["name"]), node.clone(), name_of(&span["parentSpanId"]), elapsed)
+    let millis_of =
+        |span: &Value, field: &str| text_of(&span[field]).parse::<u64>().expect("a number") / 1_000_000;
+    let to_row = |(node, span): &(String, Value)| {
+        let elapsed = millis_of(span, "endTimeUnixNano") - millis_of(span, "startTimeUnixNano");
+        (text_of(&span["name"]), node.clone(), name_of(&span["parentSpanId"]), elapsed)
     };
-    spans.iter().map(row).collect()
+    spans.iter().map(to_row).collect()
 }
 
 #[test]
@@ -63,15 +64,15 @@ fn the_spans_of_a_put_form_one_tree() {
     }
     let (message, count) = spans.finish();
     assert_eq!(count, 5);
-    let row = |name: &str, node: &str, parent: &str, elapsed| {
+    let make_row = |name: &str, node: &str, parent: &str, elapsed| {
         (name.to_owned(), node.to_owned(), parent.to_owned(), elapsed)
     };
     let expected = [
-        row("request", "s1", "put a = \"b\"", 10),
-        row("write to disk", "s1", "forwarded request", 1),
-        row("forwarded request", "s2", "request", 7),
-        row("write to disk", "s2", "forwarded request", 3),
-        row("put a = \"b\"", "c1", "", 12),
+        make_row("request", "s1", "put a = \"b\"", 10),
+        make_row("write to disk", "s1", "forwarded request", 1),
+        make_row("forwarded request", "s2", "request", 7),
+        make_row("write to disk", "s2", "forwarded request", 3),
+        make_row("put a = \"b\"", "c1", "", 12),
     ];
     assert_eq!(tree(&message), expected);
 }

@@ -20,10 +20,10 @@ fn a_sorted_map_behaves_like_a_btree_map() {
         }
         assert_eq!(map.get(&key), expected.get(&key));
         let end = key + random.random_range(0..10);
-        let pair = |(key, value): (&u8, &u32)| (*key, *value);
-        assert!(map.iter().copied().eq(expected.iter().map(pair)));
-        assert!(map.range(key..end).copied().eq(expected.range(key..end).map(pair)));
-        assert!(map.range(..=end).copied().eq(expected.range(..=end).map(pair)));
+        let copy_pair = |(key, value): (&u8, &u32)| (*key, *value);
+        assert!(map.iter().copied().eq(expected.iter().map(copy_pair)));
+        assert!(map.range(key..end).copied().eq(expected.range(key..end).map(copy_pair)));
+        assert!(map.range(..=end).copied().eq(expected.range(..=end).map(copy_pair)));
     }
 }
 

@@ -8,10 +8,10 @@ use tracecheck::schema::{Event, Kind, KvOutcome, Node, State};
 /// message has a known kind, and another does not.
 fn run() -> Script {
     let entries = [(1, 1, 0), (2, 1, 12)];
-    let lost = |kind| Event::Lost { kind, from: s(1), to: s(3), why: "by chance".to_owned() };
+    let lost_event = |kind| Event::Lost { kind, from: s(1), to: s(3), why: "by chance".to_owned() };
     let mut script = Script::committed(&entries);
     script.apply(1, 2, 12).send(1, Kind::AppendRequest, 3, 1);
-    script.emit(Node::Net, lost(Some(Kind::AppendRequest))).emit(Node::Net, lost(None));
+    script.emit(Node::Net, lost_event(Some(Kind::AppendRequest))).emit(Node::Net, lost_event(None));
     script.take_snapshot(1, 2, 1, 7).restart(1, State { term: 1, ..INITIAL_STATE }).election(2, 3, 2);
     script.commit(2, 2, &entries[..1]).end()
 }

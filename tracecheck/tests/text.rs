@@ -9,16 +9,16 @@ use tracecheck::text::{Text, decode};
 
 /// Returns `text` in each of the common encodings.
 pub(crate) fn encodings(text: &str) -> Vec<(&'static str, Vec<u8>)> {
-    let utf16 = |mark: &str, bytes: fn(u16) -> [u8; 2]| {
+    let encode_utf16 = |mark: &str, bytes: fn(u16) -> [u8; 2]| {
         format!("{mark}{text}").encode_utf16().flat_map(bytes).collect::<Vec<u8>>()
     };
     vec![
         ("UTF-8", text.into()),
         ("UTF-8 with a byte order mark", format!("\u{feff}{text}").into()),
-        ("UTF-16", utf16("\u{feff}", u16::to_le_bytes)),
-        ("UTF-16, big-endian", utf16("\u{feff}", u16::to_be_bytes)),
-        ("UTF-16 without a byte order mark", utf16("", u16::to_le_bytes)),
-        ("UTF-16 without a byte order mark, big-endian", utf16("", u16::to_be_bytes)),
+        ("UTF-16", encode_utf16("\u{feff}", u16::to_le_bytes)),
+        ("UTF-16, big-endian", encode_utf16("\u{feff}", u16::to_be_bytes)),
+        ("UTF-16 without a byte order mark", encode_utf16("", u16::to_le_bytes)),
+        ("UTF-16 without a byte order mark, big-endian", encode_utf16("", u16::to_be_bytes)),
         ("Windows line endings", text.replace('\n', "\r\n").into()),
         ("classic Mac line endings", text.replace('\n', "\r").into()),
     ]

@@ -33,7 +33,7 @@ const WEEKDAYS: [[&str; 2]; 7] = [
     ["sunday", "sonntag"],
 ];
 /// Words that only connect the others.
-const FILLERS: [&str; 3] = ["at", "um", "uhr"];
+const FILLER_WORDS: [&str; 3] = ["at", "um", "uhr"];
 
 /// A date, with or without a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,8 +108,8 @@ fn numeric_date(word: &str) -> Result<Date, DateError> {
 }
 
 fn date(year: i16, month: i16, day: i16) -> Result<Date, DateError> {
-    let date = || Date::new(year, month.try_into().ok()?, day.try_into().ok()?).ok();
-    date().ok_or(DateError::Invalid)
+    let try_build = || Date::new(year, month.try_into().ok()?, day.try_into().ok()?).ok();
+    try_build().ok_or(DateError::Invalid)
 }
 
 /// Parses `+02:00`, `-0700` or `+2`.
@@ -127,7 +127,7 @@ impl<'a> Fields<'a> {
     fn add(&mut self, word: &'a str) -> Result<(), DateError> {
         let lower = word.trim_end_matches('.').to_lowercase();
         let starts_with_digit = word.starts_with(|ch: char| ch.is_ascii_digit());
-        let unknown = || DateError::UnknownWord(word.to_owned());
+        let unknown_word_error = || DateError::UnknownWord(word.to_owned());
         if starts_with_digit
             && let Some((day, time)) = word.split_once(['T', 't']).filter(|_| word.contains(':'))
         {
@@ -148,17 +148,21 @@ impl<'a> Fields<'a> {
                 Err(_) => set(&mut self.date, numeric_date(&lower)?),
             };
         }
-        let shift = ["utc", "gmt"].iter().find_map(|name| lower.strip_prefix(name)).unwrap_or(&lower);
+        let offset_text = ["utc", "gmt"].iter().find_map(|name| lower.strip_prefix(name)).unwrap_or(&lower);
         match lower.replace('.', "").as_str() {
             "z" | "utc" | "gmt" => set(&mut self.offset, Offset::UTC),
-            _ if shift.starts_with(['+', '-']) => set(&mut self.offset, offset(shift).ok_or_else(unknown)?),
-            _ if word.contains('/') => set(&mut self.zone, TimeZone::get(word).map_err(|_| unknown())?),
+            _ if offset_text.starts_with(['+', '-']) => {
+                set(&mut self.offset, offset(offset_text).ok_or_else(unknown_word_error)?)
+            }
+            _ if word.contains('/') => {
+                set(&mut self.zone, TimeZone::get(word).map_err(|_| unknown_word_error())?)
+            }
             meridiem @ ("am" | "pm") => set(&mut self.is_afternoon, meridiem == "pm"),
-            name if FILLERS.contains(&name) => Ok(()),
+            name if FILLER_WORDS.contains(&name) => Ok(()),
             name => match (position(&MONTHS, name), position(&WEEKDAYS, name)) {
                 (Some(month), _) => set(&mut self.month, month),
                 (_, Some(weekday)) => set(&mut self.weekday, weekday),
-                _ => set(&mut self.abbreviation, word).map_err(|_| unknown()),
+                _ => set(&mut self.abbreviation, word).map_err(|_| unknown_word_error()),
             },
         }
     }
@@ -194,8 +198,8 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// Reads a date. `course` is the zone of a time that names none.
-pub(crate) fn parse(text: &str, course: &TimeZone) -> Result<ParsedDate, DateError> {
+/// Reads a date. `course_zone` is the zone of a time that names none.
+pub(crate) fn parse(text: &str, course_zone: &TimeZone) -> Result<ParsedDate, DateError> {
     let text = deunicode::deunicode(text);
     let mut fields = Fields::default();
     let words = text.split(|ch: char| ch.is_whitespace() || ",()[]".contains(ch));
@@ -210,7 +214,7 @@ pub(crate) fn parse(text: &str, course: &TimeZone) -> Result<ParsedDate, DateErr
         };
     };
     let local = date.to_datetime(fields.time(clock).ok_or(DateError::Invalid)?);
-    let zone = fields.zone.as_ref().unwrap_or(course);
+    let zone = fields.zone.as_ref().unwrap_or(course_zone);
     let zoned = local.to_zoned_datetime(fields.offset.map_or_else(|| zone.clone(), TimeZone::fixed));
     let time = zoned.map_err(|_| DateError::Invalid)?.timestamp();
     let time_in_zone = time.to_zoned_datetime(zone.clone());

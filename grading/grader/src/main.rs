@@ -18,8 +18,8 @@ fn main() -> ExitCode {
         return code;
     }
     labs::error::exit_quietly_when_output_closes();
-    let words: Vec<OsString> = std::env::args_os().skip(1).collect();
-    if let Some(program) = words.strip_prefix(&[OsString::from(locked::COMMAND)]) {
+    let command_line: Vec<OsString> = std::env::args_os().skip(1).collect();
+    if let Some(program) = command_line.strip_prefix(&[OsString::from(locked::COMMAND)]) {
         return finish(locked::main(program));
     }
     let result = match Cli::parse().command {

@@ -34,7 +34,7 @@ pub(crate) fn student(id: &str, statuses: [Status; 2], reason: &str) -> Student 
         solved: None,
     };
     let tests = [test("lab2a_01_first", 10.0), test("lab2a_02_second", 2.5)];
-    let result = |(test, status): (&Test, Status)| match status {
+    let to_result = |(test, status): (&Test, Status)| match status {
         Status::Passed => TestResult::passed(test),
         _ => TestResult {
             seed: Some(3),
@@ -42,7 +42,7 @@ pub(crate) fn student(id: &str, statuses: [Status; 2], reason: &str) -> Student 
             ..TestResult::not_passed(test, status, reason)
         },
     };
-    let results = tests.iter().zip(statuses).map(result).collect();
+    let results = tests.iter().zip(statuses).map(to_result).collect();
     let part = PartResult { conditions, files: String::new(), notes: Vec::new(), results, ceiling: None };
     Student { id: id.to_owned(), parts: BTreeMap::from([("lab2a".to_owned(), part)]) }
 }
@@ -72,18 +72,18 @@ fn failing_student(parts: [(&str, &str); 3]) -> Student {
 
 #[test]
 fn data_loss_halves_the_points_of_one_part() {
-    let points = |student: &Student| ["lab2a", "lab2b", "lab2c"].map(|part| student.points(part).points);
+    let points_of = |student: &Student| ["lab2a", "lab2b", "lab2c"].map(|part| student.points(part).points);
     // An incorrect vote, which shows up again in the next part, and a needlessly refused vote, which only costs time.
     let mut alice = failing_student([("lab2a", "E7"), ("lab2b", "E7"), ("lab2c", "E10")]);
     alice.set_ceilings(None);
-    assert_eq!(points(&alice), [6.25, 10.0, 10.0]);
+    assert_eq!(points_of(&alice), [6.25, 10.0, 10.0]);
     assert_eq!(alice.points("lab2").points, 26.25);
     // A second bug in a later part, and a course that sets its own cap.
     let mut bob = failing_student([("lab2a", "E10"), ("lab2b", "L3"), ("lab2c", "D1")]);
     bob.set_ceilings(Some(0.2));
-    assert_eq!(points(&bob), [10.0, 2.5, 2.5]);
+    assert_eq!(points_of(&bob), [10.0, 2.5, 2.5]);
     bob.set_ceilings(Some(1.0));
-    assert_eq!((points(&bob), bob.is_limited()), ([10.0; 3], false));
+    assert_eq!((points_of(&bob), bob.is_limited()), ([10.0; 3], false));
 }
 
 #[test]
@@ -143,7 +143,7 @@ pub(crate) fn store(students: &[Student]) -> (tempfile::TempDir, Store) {
     (folder, store)
 }
 
-pub(crate) fn text(folder: &tempfile::TempDir, name: &str) -> String {
+pub(crate) fn read_text(folder: &tempfile::TempDir, name: &str) -> String {
     std::fs::read_to_string(folder.path().join(name)).expect("the file exists")
 }
 
@@ -152,13 +152,13 @@ fn student_text_is_escaped_on_pages_and_in_tables() {
     let malicious = "<script>alert(1)</script>\u{1b}[2J & \"more\"";
     let (folder, store) = store(&[student("=cmd", [Status::Failed, Status::Passed], malicious)]);
     write_grades(&store);
-    let pages = [text(&folder, "class.html"), text(&folder, "reports/_cmd.html")];
+    let pages = [read_text(&folder, "class.html"), read_text(&folder, "reports/_cmd.html")];
     for page in &pages {
         assert!(!page.contains("<script") && !page.contains('\u{1b}'), "{page}");
         assert!(page.contains("&lt;script&gt;alert(1)&lt;/script&gt;"));
     }
     assert!(!pages[0].contains("cmd"), "the class page contains a name");
-    assert_eq!(text(&folder, "grades.csv"), "\u{feff}id,lab2,total,not graded,note\n'=cmd,2.5,2.5,0,\n");
+    assert_eq!(read_text(&folder, "grades.csv"), "\u{feff}id,lab2,total,not graded,note\n'=cmd,2.5,2.5,0,\n");
 }
 
 #[test]
@@ -171,15 +171,15 @@ fn secret_seeds_are_generated_once_and_published_later() {
     let mut alice = student("alice", [Status::Failed, Status::Passed], "two leaders");
     lab2a(&mut alice).conditions.seeds = first.for_part("lab2a");
     store.save(&alice).expect("the folder is writable");
-    let report = || {
+    let read_report = || {
         write_grades(&store);
-        text(&folder, "reports/alice.html")
+        read_text(&folder, "reports/alice.html")
     };
-    assert!(!report().contains("two leaders"));
+    assert!(!read_report().contains("two leaders"));
     // The other parts have not been graded yet, so their seeds stay secret for a later run.
     assert_eq!(seeds::publish(&store, &[]).expect("the folder is writable"), ["lab2a"]);
     assert_eq!(seeds::published(&store).expect("the data is readable"), ["lab2a"]);
-    assert!(report().contains("two leaders"));
+    assert!(read_report().contains("two leaders"));
 }
 
 #[test]
@@ -191,7 +191,7 @@ fn applies_adjustments_and_lists_students_without_a_submission() {
     let gradebook = write_grades(&store);
     let points: Vec<f64> = gradebook.rows.iter().map(|row| row.points("lab2").points).collect();
     assert_eq!(points, [10.0, 11.5, 0.0]);
-    assert!(text(&folder, "reports/bob.html").contains("+1.5 points for lab2a: a fine test"));
+    assert!(read_text(&folder, "reports/bob.html").contains("+1.5 points for lab2a: a fine test"));
     assert!(
         summary::table(&gradebook).contains("carol         0  no submission"),
         "{}",
@@ -202,14 +202,15 @@ fn applies_adjustments_and_lists_students_without_a_submission() {
 #[test]
 fn ungraded_parts_keep_their_previous_submission() {
     // Both submitted lab 1 separately, and lab 2a as a team under bob's name.
-    let lab1 = |id: &str, status| {
+    let lab1_student = |id: &str, status| {
         let mut student = student(id, [Status::Passed, status], "x");
         let part = student.parts.remove("lab2a").expect("lab2a was graded");
         student.parts.insert("lab1".to_owned(), part);
         student
     };
-    let (folder, store) = store(&[lab1("alice", Status::Passed), lab1("bob", Status::Failed)]);
-    let people = |submission: fn(&str) -> &str| MatchedClass {
+    let (folder, store) =
+        store(&[lab1_student("alice", Status::Passed), lab1_student("bob", Status::Failed)]);
+    let class_with = |submission: fn(&str) -> &str| MatchedClass {
         people: ["alice", "bob"]
             .map(|id| MatchedStudent {
                 person: Person { id: id.to_owned(), ..Person::default() },
@@ -218,29 +219,29 @@ fn ungraded_parts_keep_their_previous_submission() {
             .to_vec(),
         ..MatchedClass::default()
     };
-    let note = |matches: &MatchedClass, part: &str| {
+    let note_for = |matches: &MatchedClass, part: &str| {
         Gradebook::save_class(&store, &Rubric::default(), matches, &[], &[part.to_owned()])
             .expect("the folder is writable");
     };
-    note(&people(|id| if id == "alice" { "alice" } else { "bob" }), "lab1");
-    let team = people(|_| "bob");
-    note(&team, "lab2a");
-    let mut bob = lab1("bob", Status::Failed);
+    note_for(&class_with(|id| if id == "alice" { "alice" } else { "bob" }), "lab1");
+    let team = class_with(|_| "bob");
+    note_for(&team, "lab2a");
+    let mut bob = lab1_student("bob", Status::Failed);
     bob.parts.extend(student("bob", [Status::Passed; 2], "").parts);
     store.save(&bob).expect("the folder is writable");
-    note(&team, "lab2a");
+    note_for(&team, "lab2a");
     let gradebook = write_grades(&store);
     let points = gradebook.rows.iter().map(|row| (row.points("lab1").points, row.points("lab2").points));
     assert_eq!(points.collect::<Vec<_>>(), [(12.5, 12.5), (10.0, 12.5)]);
-    assert!(text(&folder, "reports/alice.html").contains("lab1: <b>12.5</b>"));
+    assert!(read_text(&folder, "reports/alice.html").contains("lab1: <b>12.5</b>"));
 }
 
 #[test]
 fn pages_omit_parts_that_are_not_published() {
     let mut alice = student("a/b", [Status::Passed; 2], "");
-    let mut secret = alice.parts["lab2a"].clone();
-    secret.conditions.seeds.secret = true;
-    alice.parts.insert("lab2b".to_owned(), secret);
+    let mut secret_part = alice.parts["lab2a"].clone();
+    secret_part.conditions.seeds.secret = true;
+    alice.parts.insert("lab2b".to_owned(), secret_part);
     let other = student("a_b", [Status::Failed; 2], "x");
     let (folder, store) = store(&[other]);
     adjust(&store, "a/b", "lab2b", 3.0, "a talk");
@@ -253,18 +254,18 @@ fn pages_omit_parts_that_are_not_published() {
     save_rubric(&store, &rubric);
     let gradebook = write_grades(&store);
     assert_eq!(gradebook.rows[0].points("lab2").points, 25.0 - 1.25 + 3.0);
-    let page = text(&folder, "reports/a_b.html");
+    let page = read_text(&folder, "reports/a_b.html");
     assert!(
         page.contains("lab2: <b>12.5</b> of 12.5") && !page.contains("costs") && !page.contains("a talk")
     );
     assert!(
-        text(&folder, "reports/a_b_.html").contains("lab2: <b>0</b> of 12.5"),
+        read_text(&folder, "reports/a_b_.html").contains("lab2: <b>0</b> of 12.5"),
         "both students need their own page"
     );
 }
 
 #[test]
-fn a_name_shared_with_a_group_submission_means_the_student() {
+fn student_name_takes_precedence_over_group_submission() {
     let (_folder, store) = store(&[student("bob", [Status::Passed; 2], "")]);
     save_members(&store, &[member("alice", "bob"), member("bob", "bob")]);
     let id = show::row(&store, "Bob").expect("bob is in the grades").member.id;
@@ -282,21 +283,21 @@ fn later_runs_keep_the_tests_and_points_of_the_first_one() {
     // A student was already graded with a newer kit.
     part.results.push(TestResult { test: "lab2a_99_newer".to_owned(), ..part.results[0].clone() });
 
-    let first: Vec<(String, u32)> = alice.parts["lab2a"]
+    let original_tests: Vec<(String, u32)> = alice.parts["lab2a"]
         .results
         .iter()
         .map(|result| (result.test.clone(), result.worth as u32))
         .collect();
     let current_tests = || {
         let mut tests: Vec<Listed> =
-            first.iter().map(|(name, points)| listed_test(name, points - 1)).collect();
+            original_tests.iter().map(|(name, points)| listed_test(name, points - 1)).collect();
         tests.extend([listed_test("lab2a_99_newer", 2), listed_test("lab2b_01_new_part", 3)]);
         tests
     };
     let mut tests = current_tests();
     assert_eq!(OriginalTests::from_results(&[bob, alice]).restore(&mut tests), ["lab2a_99_newer"]);
     let restored: Vec<(String, u32)> = tests.into_iter().map(|test| (test.name, test.points)).collect();
-    assert_eq!(restored[..2], first[..], "the original points apply");
+    assert_eq!(restored[..2], original_tests[..], "the original points apply");
     assert_eq!(
         restored[2..],
         [("lab2b_01_new_part".to_owned(), 3)],
@@ -331,19 +332,19 @@ fn a_run_protects_final_grades_and_remembers_released_solutions() {
 #[test]
 fn regrading_uses_the_original_conditions() {
     let mut alice = student("alice", [Status::Passed; 2], "");
-    let mut later = alice.parts["lab2a"].clone();
+    let mut later_part = alice.parts["lab2a"].clone();
     let (folder, store) = store(&[]);
     let [first, second] = ["first", "second"].map(|text| {
         let files = BTreeMap::from([("raft/src/core/election.rs".to_owned(), text.as_bytes().to_vec())]);
         store.save_files(&files).expect("the folder is writable")
     });
     lab2a(&mut alice).files = first;
-    later.files = second;
-    later.conditions.solved = Some("lab2d".to_owned());
+    later_part.files = second;
+    later_part.conditions.solved = Some("lab2d".to_owned());
     let reason = "the archive ends too early";
-    later.notes = vec![reason.to_owned()];
-    later.results[0] = TestResult::not_passed(&test("lab3a_01_first", 1.0), Status::NotGraded, reason);
-    alice.parts.insert("lab3a".to_owned(), later);
+    later_part.notes = vec![reason.to_owned()];
+    later_part.results[0] = TestResult::not_passed(&test("lab3a_01_first", 1.0), Status::NotGraded, reason);
+    alice.parts.insert("lab3a".to_owned(), later_part);
     let regrade = Regrade::load(&store, &[alice]).expect("all files are stored");
     let mut details: Vec<(String, String, Option<String>)> =
         regrade.work.iter().map(stored_details).collect();
@@ -399,7 +400,7 @@ fn each_part_needs_the_files_of_its_prerequisites() {
 
 /// A student-designed core is used only for the submission that contains it.
 #[test]
-fn own_core_replaces_the_guided_one() {
+fn custom_core_replaces_the_guided_core() {
     let kit = kit();
     let files = labs::files::Files::from([(OWN_CORE.to_owned(), b"// A core.\n".to_vec())]);
     let open_style = kit.for_files(&files).expect("the open style exists");

@@ -8,26 +8,30 @@ use grader::grades::store::Store;
 use std::path::Path;
 
 /// Moves the cursor up and overwrites a line.
-const FORGED: &str = "index out of range\u{1b}[1A\r\u{9b}2Kmallory  25\u{202e}";
+const TERMINAL_INJECTION: &str = "index out of range\u{1b}[1A\r\u{9b}2Kmallory  25\u{202e}";
 
 #[test]
 fn messages_and_names_cannot_control_the_terminal() {
     let folder = temp_dir();
     let store = Store::create(&folder.path().join("grades")).expect("the folder is writable");
-    let mut mallory = row("mallory", FORGED, "", &[("lab2a", "lab2a_01", 5.0, Status::Failed)]);
+    let mut mallory = row("mallory", TERMINAL_INJECTION, "", &[("lab2a", "lab2a_01", 5.0, Status::Failed)]);
     let part = lab2a(&mut mallory.student);
-    part.notes = vec![FORGED.to_owned()];
-    part.results[0].reason = Some(format!("{FORGED}\n! nobody: 0 → 25"));
-    part.results[0].report = Some(FORGED.to_owned());
+    part.notes = vec![TERMINAL_INJECTION.to_owned()];
+    part.results[0].reason = Some(format!("{TERMINAL_INJECTION}\n! nobody: 0 → 25"));
+    part.results[0].report = Some(TERMINAL_INJECTION.to_owned());
     store.save(&mallory.student).expect("the folder is writable");
     let before = Store::create(&folder.path().join("before")).expect("the folder is writable");
     let passed = row("mallory", "", "", &[("lab2a", "lab2a_01", 5.0, Status::Passed)]);
     before.save(&passed.student).expect("the folder is writable");
-    let other = Member { id: FORGED.to_owned(), name: FORGED.to_owned(), ..Member::default() };
+    let other = Member {
+        id: TERMINAL_INJECTION.to_owned(),
+        name: TERMINAL_INJECTION.to_owned(),
+        ..Member::default()
+    };
     save_members(&store, &[mallory.member, other]);
     for arguments in [
         &["show", "mallory"][..],
-        &["show", FORGED],
+        &["show", TERMINAL_INJECTION],
         &["show", "nobody\u{1b}[2J"],
         &["diff", "before", "grades"],
         &["export", "github"],
@@ -36,8 +40,8 @@ fn messages_and_names_cannot_control_the_terminal() {
     ] {
         let (_, text) = run_grade(&folder, arguments);
         assert!(!text.is_empty(), "{arguments:?} printed nothing");
-        let controls_terminal = |ch: char| ch.is_control() && !"\n\t".contains(ch) || ch == '\u{202e}';
-        assert!(!text.contains(controls_terminal), "{arguments:?}: {text:?}");
+        let is_terminal_control = |ch: char| ch.is_control() && !"\n\t".contains(ch) || ch == '\u{202e}';
+        assert!(!text.contains(is_terminal_control), "{arguments:?}: {text:?}");
         // Text on a line by itself could be mistaken for another student's result.
         assert!(arguments[0] == "export" || !text.contains("\n! nobody"), "{arguments:?}: {text}");
     }
@@ -48,10 +52,10 @@ fn messages_and_names_cannot_control_the_terminal() {
 fn only_the_macros_print() {
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     for path in labs::files::paths_below(&sources).expect("the source folder is readable") {
-        let is_free = ["say.rs", "main.rs", "planted_bugs.rs"].contains(&path.as_str())
+        let is_exempt = ["say.rs", "main.rs", "planted_bugs.rs"].contains(&path.as_str())
             || ["sandbox/", "selftest/hostile"].iter().any(|prefix| path.starts_with(prefix));
         let text = std::fs::read_to_string(sources.join(&path)).unwrap_or_default();
         let print_call = text.lines().find(|line| line.contains("print!(") || line.contains("println!("));
-        assert!(is_free || print_call.is_none(), "{path} must use `say!` or `note!`: {print_call:?}");
+        assert!(is_exempt || print_call.is_none(), "{path} must use `say!` or `note!`: {print_call:?}");
     }
 }

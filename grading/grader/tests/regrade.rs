@@ -1,6 +1,6 @@
 //! Tests of regrading a class during a term: changes are reported, and students see only their own data.
 
-use crate::grades::{row, store, student, text};
+use crate::grades::{read_text, row, store, student};
 use crate::support::{
     adjust, lab2a, member, run_grade, save_members, save_rubric, temp_dir, write_file, write_grades,
 };
@@ -101,13 +101,13 @@ fn adjustments_are_visible_only_to_their_owner() {
     let gradebook = write_grades(&store);
     assert_eq!(gradebook.rows.iter().map(|row| row.points("").points).collect::<Vec<_>>(), [8.0, 10.0]);
     assert_eq!(
-        gradebook.unmatched.iter().map(|adjustment| adjustment.id.as_str()).collect::<Vec<_>>(),
+        gradebook.unmatched_adjustments.iter().map(|adjustment| adjustment.id.as_str()).collect::<Vec<_>>(),
         ["nobody", "0042"]
     );
-    assert!(text(&folder, "reports/0042.html").contains("missed the talk"));
-    assert!(!text(&folder, "reports/123456789012345678.html").contains("missed the talk"));
+    assert!(read_text(&folder, "reports/0042.html").contains("missed the talk"));
+    assert!(!read_text(&folder, "reports/123456789012345678.html").contains("missed the talk"));
     // Canvas shows one page to the whole group, whereas Moodle shows each member a separate page.
-    let grade = |class: &str, names: &[&str]| {
+    let export_pages = |class: &str, names: &[&str]| {
         for name in names {
             write_file(folder.path().join(class).join(name).join("election.rs"), "fn f() {}");
         }
@@ -124,10 +124,10 @@ fn adjustments_are_visible_only_to_their_owner() {
         }
         pages
     };
-    let canvas = grade("canvas", &["team1_7001_50001_lab"]);
+    let canvas = export_pages("canvas", &["team1_7001_50001_lab"]);
     assert!(canvas.len() == 1 && canvas[0].1.contains("<h1>Team 1</h1>"), "{canvas:?}");
     assert!(!canvas[0].1.contains("missed the talk"));
-    let moodle = grade(
+    let moodle = export_pages(
         "moodle",
         &["Team 1-Zoe Quell_2001_assignsubmission_file_", "Team 1-Milo Bright_2002_assignsubmission_file_"],
     );
@@ -140,7 +140,7 @@ fn adjustments_are_visible_only_to_their_owner() {
 fn spreadsheets_read_the_table_unchanged() {
     let (folder, store) = team();
     write_grades(&store);
-    let table = text(&folder, "grades.csv");
+    let table = read_text(&folder, "grades.csv");
     assert!(table.starts_with("\u{feff}id,name,email,group,lab2,total"), "{table}");
     assert!(
         table.contains("\"=\"\"0042\"\"\",Zoe Quell") && table.contains("\"=\"\"123456789012345678\"\"\","),
@@ -159,7 +159,7 @@ fn spreadsheets_read_the_table_unchanged() {
     let rubric = Rubric { semicolons: true, ..Rubric::default() };
     save_rubric(&store, &rubric);
     write_grades(&store);
-    let table = text(&folder, "grades.csv");
+    let table = read_text(&folder, "grades.csv");
     assert!(table.contains("\nana;\"=\"\"Mar 2\"\"\";\"=\"\"1-12\"\"\";2,5;2,5;0;"), "{table}");
 }
 
@@ -197,8 +197,8 @@ fn late_days_are_spent_over_the_whole_term() {
     );
     let points = ["lab1", "lab2a", "lab2b", "lab3a"].map(|part| row.points(part).points);
     assert_eq!(points, [12.5, 12.5, 12.5, 10.0]);
-    assert!(text(&folder, "reports/ana.html").contains("0 of 4 late days remain"));
-    let table = text(&folder, "grades.csv");
+    assert!(read_text(&folder, "reports/ana.html").contains("0 of 4 late days remain"));
+    let table = read_text(&folder, "grades.csv");
     assert!(table.contains("not graded,late days left,note") && table.contains(",47.5,0,0,"), "{table}");
 }
 
@@ -229,21 +229,23 @@ fn dry_run_reports_the_errors_of_a_real_run() {
     let (code, output) = run(&[]);
     assert!(code == Some(0) && output.contains("milo  Milo      zoe  (zoe)"), "{output}");
     assert!(!out.exists(), "a dry run must not write anything");
-    let assert_rejected = |extra_arguments: &[&str], words: &str| {
+    let assert_rejected = |extra_arguments: &[&str], expected: &str| {
         let (code, output) = run(extra_arguments);
-        assert!(code == Some(2) && output.contains(words), "{extra_arguments:?}: {output}");
+        assert!(code == Some(2) && output.contains(expected), "{extra_arguments:?}: {output}");
     };
     assert_rejected(&["--part", "lab9"], "lab9");
     assert_rejected(&["--final", "--shard", "1/2"], "all machines need the same secret seeds");
     assert_rejected(&["--final", "--seeds", "missing.json"], "cannot read missing.json");
-    let rubric = |text: &str| write_file(class.join("Rubric.TOML"), text);
-    rubric("[points]\nlab2a_01_first_lader = 3\n");
+    let write_rubric = |text: &str| write_file(class.join("Rubric.TOML"), text);
+    write_rubric("[points]\nlab2a_01_first_lader = 3\n");
     assert_rejected(
         &[],
         "Rubric.TOML, line 2: unknown part or test `lab2a_01_first_lader`; did you mean \
          lab2a_01_first_leader?",
     );
-    rubric("zone = \"Europe/Berlin\"\ndeadline = 2026-10-01T23:59:00\nlate-days = 4\n[points]\nlab2b = 40\n");
+    write_rubric(
+        "zone = \"Europe/Berlin\"\ndeadline = 2026-10-01T23:59:00\nlate-days = 4\n[points]\nlab2b = 40\n",
+    );
     let (code, output) = run(&[]);
     assert!(
         code == Some(0)

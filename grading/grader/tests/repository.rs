@@ -1,6 +1,6 @@
 //! Tests for git repositories: the last commit is graded, and nothing configured in the repository is executed.
 
-use crate::intake::{CODE, ELECTION, Fixture, assert_note, files, gzip, ids, list, tar, zip};
+use crate::intake::{CODE, ELECTION, Fixture, assert_note, files, gzip, ids, student_file_list, tar, zip};
 use grader::intake::{ExtractedFiles, History, Platform, Submission, TimeSource, extract};
 use std::path::Path;
 use std::process::Command;
@@ -25,7 +25,7 @@ fn commit_all(fixture: &Fixture) {
 }
 
 fn extract_fixture(fixture: &Fixture) -> ExtractedFiles {
-    extract(&Submission::from_path(fixture.path()), &list())
+    extract(&Submission::from_path(fixture.path()), &student_file_list())
 }
 
 pub(crate) fn the_last_commit_counts() {
@@ -51,10 +51,10 @@ pub(crate) fn the_last_commit_counts() {
 
 /// Returns the contents of a student file in each commit, newest first.
 fn versions(submission: &Submission) -> Option<Vec<Vec<u8>>> {
-    let history = History::for_submission(submission, &list())?;
+    let history = History::for_submission(submission, &student_file_list())?;
     let [line, _] = history.lines();
     line.iter()
-        .map(|version| history.files(version.commit.as_ref()?, &list())?.files.remove(ELECTION))
+        .map(|version| history.files(version.commit.as_ref()?, &student_file_list())?.files.remove(ELECTION))
         .collect()
 }
 
@@ -76,18 +76,18 @@ pub(crate) fn earlier_commits_are_read_from_folders_and_archives() {
     git_at("2026-10-09T12:00:00Z", fixture.path(), &["commit", "-qam", "Lab 2B"]);
     let expected = Some(vec![b"later".to_vec(), CODE.to_vec()]);
     assert_eq!(versions(&Submission::from_path(fixture.path())), expected);
-    let archived = |name: &str| {
+    let archive_as = |name: &str| {
         let files = contents(fixture.path(), "lab");
         let files: Vec<(&str, &[u8])> =
             files.iter().map(|(path, bytes)| (path.as_str(), &bytes[..])).collect();
         let bytes = if name == "ana.zip" { zip(&files) } else { gzip(&tar(&files)) };
         let mut submission = Submission::from_path(&class.add(name, &bytes));
-        submission.find_time_inside(&list());
+        submission.find_time_inside(&student_file_list());
         submission
     };
-    assert_eq!(versions(&archived("ana.zip")), expected);
+    assert_eq!(versions(&archive_as("ana.zip")), expected);
     git(fixture.path(), &["gc", "-q"]);
-    let mut packed = archived("ana.tar.gz");
+    let mut packed = archive_as("ana.tar.gz");
     assert_eq!(versions(&packed), expected);
     let time = packed.submitted_at.expect("the commit has a time");
     assert_eq!(time.to_string(), "2026-10-09T12:00:00Z");
@@ -96,7 +96,7 @@ pub(crate) fn earlier_commits_are_read_from_folders_and_archives() {
     assert_eq!(versions(&packed), None);
     // The date of a commit says nothing about files that were changed afterwards.
     fixture.add(ELECTION, b"not committed");
-    assert_eq!(archived("ana.zip").submitted(), None);
+    assert_eq!(archive_as("ana.zip").submitted(), None);
 }
 
 pub(crate) fn reads_bare_repositories() {
@@ -111,7 +111,7 @@ pub(crate) fn reads_bare_repositories() {
     assert_eq!(ids(&contents), ["alice", "bob"]);
     for submission in &contents.submissions {
         assert_eq!(submission.platform, Platform::GitHub);
-        let extracted = extract(submission, &list());
+        let extracted = extract(submission, &student_file_list());
         assert_eq!((files(&extracted), extracted.notes.len()), (vec![ELECTION], 0), "{extracted:?}");
     }
 }
@@ -121,7 +121,7 @@ pub(crate) fn repository_configuration_never_runs_programs() {
         Fixture::with_files(&[(ELECTION, CODE), (".gitattributes", b"*.rs filter=evil diff=evil\n")]);
     commit_all(&fixture);
     let marker = fixture.path().join("proof");
-    let run = format!("touch '{}'; cat", marker.display());
+    let command = format!("touch '{}'; cat", marker.display());
     for key in [
         "core.fsmonitor",
         "core.pager",
@@ -130,10 +130,10 @@ pub(crate) fn repository_configuration_never_runs_programs() {
         "diff.evil.textconv",
         "core.sshCommand",
     ] {
-        git(fixture.path(), &["config", key, &run]);
+        git(fixture.path(), &["config", key, &command]);
     }
     git(fixture.path(), &["config", "extensions.partialClone", "origin"]);
-    git(fixture.path(), &["config", "remote.origin.url", &format!("ext::sh -c {run}")]);
+    git(fixture.path(), &["config", "remote.origin.url", &format!("ext::sh -c {command}")]);
     std::fs::remove_file(&marker).ok();
     assert_eq!(extract_fixture(&fixture).files[ELECTION], CODE);
     assert!(!marker.exists(), "git executed a command from the repository");
@@ -164,8 +164,8 @@ pub(crate) fn a_repository_without_commits_is_read_as_a_folder() {
 pub(crate) fn links_and_submodules_are_not_read() {
     let fixture = Fixture::with_files(&[(ELECTION, CODE)]);
     commit_all(&fixture);
-    let module = format!("160000,{},kit", "1".repeat(40));
-    git(fixture.path(), &["update-index", "--add", "--cacheinfo", &module]);
+    let submodule_entry = format!("160000,{},kit", "1".repeat(40));
+    git(fixture.path(), &["update-index", "--add", "--cacheinfo", &submodule_entry]);
     fixture.add("target.txt", b"../../../../bob/read.rs");
     let link = Command::new(testkit::program("git"))
         .args(["hash-object", "-w", "target.txt"])

@@ -57,8 +57,9 @@ fn chroot_without_landlock() -> Sandbox {
     use seccompiler::{BpfProgram, SeccompAction, SeccompFilter};
     let calls = [(libc::SYS_landlock_create_ruleset, Vec::new())].into();
     let arch = std::env::consts::ARCH.try_into().expect("seccomp supports this processor");
-    let missing = SeccompAction::Errno(libc::ENOSYS.unsigned_abs());
-    let filter = SeccompFilter::new(calls, SeccompAction::Allow, missing, arch).expect("a valid filter");
+    let enosys_action = SeccompAction::Errno(libc::ENOSYS.unsigned_abs());
+    let filter =
+        SeccompFilter::new(calls, SeccompAction::Allow, enosys_action, arch).expect("a valid filter");
     seccompiler::apply_filter(&BpfProgram::try_from(filter).expect("a valid filter")).expect("seccomp works");
     let error = error_message(Sandbox::at(Level::Contained));
     assert!(error.contains("--sandbox chroot"), "{error}");
@@ -93,8 +94,8 @@ pub(crate) fn the_x32_interface_is_blocked() {
         extern \"C\" { fn syscall(number: i64, ...) -> i64; }
         fn main() {
             let done = unsafe { syscall(0x4000_0000 + std::env::args().nth(1).unwrap().parse::<i64>().unwrap(), 0, 0, 0) };
-            let why = std::io::Error::last_os_error().raw_os_error();
-            std::process::exit(if done < 0 { why.unwrap() } else { 0 })
+            let error = std::io::Error::last_os_error().raw_os_error();
+            std::process::exit(if done < 0 { error.unwrap() } else { 0 })
         }";
     let (_guard, writable) = folder();
     let source = writable[0].join("call.rs");
@@ -116,7 +117,7 @@ pub(crate) fn the_x32_interface_is_blocked() {
 }
 
 /// In labs 1 and 3, the student's service is linked into the judge.
-pub(crate) fn a_test_program_with_a_students_code_runs_in_the_sandbox() {
+pub(crate) fn test_binary_with_student_code_runs_in_the_sandbox() {
     for sandbox in sandboxes() {
         let (_guard, writable) = folder();
         let workshop = Workshop::acquire(&writable[0], &sandbox).expect("the folder is writable");
@@ -194,15 +195,15 @@ pub(crate) fn killing_the_watcher_kills_the_program() {
     for sandbox in sandboxes() {
         let (_guard, writable) = folder();
         let start_marker = writable[0].join("early");
-        let late = writable[0].join("late");
-        let texts = [&start_marker, &late].map(|path| path.to_str().expect("UTF-8").to_owned());
+        let late_marker = writable[0].join("late");
+        let texts = [&start_marker, &late_marker].map(|path| path.to_str().expect("UTF-8").to_owned());
         let mut command = attempt(&sandbox, &writable, &["leave-and-wait", &texts[0], "600", &texts[1]]);
         let mut watcher = command.spawn().expect("the command starts");
         wait_until("the program has started", || start_marker.exists());
         watcher.kill().expect("the process is running");
         watcher.wait().expect("the process has exited");
         std::thread::sleep(Duration::from_secs(1));
-        assert!(!late.exists(), "{}: a process outlived the watcher", sandbox.level());
+        assert!(!late_marker.exists(), "{}: a process outlived the watcher", sandbox.level());
     }
 }
 
@@ -220,15 +221,15 @@ pub(crate) fn a_program_is_killed_when_the_grader_dies() {
 
 pub(crate) fn a_program_cannot_pretend_that_the_sandbox_stopped_it() {
     let sandbox = Sandbox::at(Level::None).expect("this level is always available");
-    let end = |script: &str| {
+    let run_script = |script: &str| {
         let job = job("/bin/sh", &[], Limits { time: Duration::from_millis(200), ..Limits::RUN });
         let output = sandbox.command(&job).args(["-c", script]).output().expect("a shell is installed");
         (Outcome::from_status(output.status), String::from_utf8_lossy(&output.stdout).into_owned())
     };
-    assert_eq!(end("echo said; exit 3"), (Outcome::Code(3), "said\n".to_owned()));
-    assert_eq!(end("exit 240").0, Outcome::Code(239));
-    assert_eq!(end("kill -SEGV $$").0, Outcome::Signal(11));
-    assert_eq!(end("sleep 5").0, Outcome::Exceeded(LimitKind::Time));
+    assert_eq!(run_script("echo said; exit 3"), (Outcome::Code(3), "said\n".to_owned()));
+    assert_eq!(run_script("exit 240").0, Outcome::Code(239));
+    assert_eq!(run_script("kill -SEGV $$").0, Outcome::Signal(11));
+    assert_eq!(run_script("sleep 5").0, Outcome::Exceeded(LimitKind::Time));
 }
 
 pub(crate) fn a_missing_program_is_reported_as_not_started() {
@@ -242,8 +243,8 @@ pub(crate) fn a_missing_program_is_reported_as_not_started() {
 
 /// Root runs students' programs as another user.
 pub(crate) fn an_inaccessible_program_is_reported_with_a_fix() {
-    let (_guard, private) = folder();
-    let program = private[0].join("program");
+    let (_guard, private_dirs) = folder();
+    let program = private_dirs[0].join("program");
     std::fs::copy("/bin/true", &program).expect("the folder is writable");
     std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o700))
         .expect("the test owns the file");
@@ -251,10 +252,10 @@ pub(crate) fn an_inaccessible_program_is_reported_with_a_fix() {
         let job = job(&program, &[], Limits::RUN);
         let output = sandbox.command(&job).stderr(Stdio::piped()).output().expect("the command starts");
         let outcome = Outcome::from_status(output.status);
-        let errors = String::from_utf8_lossy(&output.stderr).into_owned();
+        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
         let is_root = std::fs::metadata("/proc/self").is_ok_and(|writable| writable.uid() == 0);
-        assert_eq!(outcome, if is_root { Outcome::NotStarted } else { Outcome::Code(0) }, "{errors}");
-        assert_eq!(errors.contains("chmod o+rX"), is_root, "{errors}");
+        assert_eq!(outcome, if is_root { Outcome::NotStarted } else { Outcome::Code(0) }, "{stderr}");
+        assert_eq!(stderr.contains("chmod o+rX"), is_root, "{stderr}");
     }
 }
 

@@ -7,7 +7,7 @@ fn selftest(arguments: &[&str]) -> (Option<i32>, String) {
 }
 
 #[test]
-fn the_source_check_holds_hostile_submissions() {
+fn source_check_flags_hostile_submissions() {
     let (code, text) = selftest(&[]);
     assert_eq!(code, Some(0), "{text}");
     assert!(text.lines().filter(|line| line.starts_with("ok")).count() >= 25, "{text}");

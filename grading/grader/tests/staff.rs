@@ -1,6 +1,6 @@
 //! Tests of staff decisions and of messages to staff.
 
-use crate::grades::{kit, row, store, student, text};
+use crate::grades::{kit, read_text, row, store, student};
 use crate::support::{lab2a, load_grades, save_members, temp_dir, write_file, write_grades};
 use clap::Parser;
 use grader::cli::SettleArguments;
@@ -77,7 +77,7 @@ fn the_table_shows_no_number_for_ungraded_parts() {
     let failed = student("carol", [Status::Failed; 2], "wrong");
     let (folder, store) = store(&[ungraded, partly_graded, failed]);
     write_grades(&store);
-    let table = text(&folder, "grades.csv");
+    let table = read_text(&folder, "grades.csv");
     assert_eq!(
         table,
         "\u{feff}id,lab2,total,not graded,note\nalice,,,12.5,\nbob,2.5,2.5,10,\ncarol,0,0,0,\n"
@@ -137,30 +137,30 @@ fn held_submissions_are_not_zero_before_a_decision() {
     lab2a(&mut broken).notes = vec![reason.to_owned()];
     let (folder, store) = store(&[student("alice", [Status::Passed; 2], ""), broken.clone()]);
     write_grades(&store);
-    let page = text(&folder, "reports/bob.html");
+    let page = read_text(&folder, "reports/bob.html");
     assert!(
         page.contains("not graded yet (out of 12.5)") && !page.contains(">0<") && !page.contains(" 0 of"),
         "{page}"
     );
-    let class = text(&folder, "class.html");
+    let class = read_text(&folder, "class.html");
     assert!(class.contains("lab2: median 12.5") && class.contains("1 not fully graded"), "{class}");
     let before = summary::load_previous(&store).expect("the data is readable");
-    let on_result = |words: &[&str]| settle::main(&settle_arguments(&folder, words));
-    on_result(&["bob", "zero", "--why", "nothing is in it"]).expect("the folder is writable");
+    let run_settle = |words: &[&str]| settle::main(&settle_arguments(&folder, words));
+    run_settle(&["bob", "zero", "--why", "nothing is in it"]).expect("the folder is writable");
     let changes = diff::changes_since(&before, &load_grades(&store).rows);
     assert!(changes.contains("  bob: ? → 0\n"), "{changes}");
-    let points = || load_grades(&store).rows[1].points("lab2");
-    assert_eq!((points().points, points().ungraded), (0.0, 0.0));
-    assert!(text(&folder, "reports/bob.html").contains("no points: nothing is in it"));
-    assert!(!text(&folder, "class.html").contains("not fully graded"));
-    let error = on_result(&["alice", "zero"]).expect_err("alice has no open results");
+    let current_points = || load_grades(&store).rows[1].points("lab2");
+    assert_eq!((current_points().points, current_points().ungraded), (0.0, 0.0));
+    assert!(read_text(&folder, "reports/bob.html").contains("no points: nothing is in it"));
+    assert!(!read_text(&folder, "class.html").contains("not fully graded"));
+    let error = run_settle(&["alice", "zero"]).expect_err("alice has no open results");
     assert!(error.message.contains("alice has no results awaiting a decision"), "{error}");
     // The decision still applies after another run with the same files. Different files need a new review.
     store.save(&broken).expect("the folder is writable");
-    assert_eq!(points().ungraded, 0.0);
+    assert_eq!(current_points().ungraded, 0.0);
     lab2a(&mut broken).files = "others".to_owned();
     store.save(&broken).expect("the folder is writable");
-    assert_eq!(points().ungraded, 12.5);
+    assert_eq!(current_points().ungraded, 12.5);
 }
 
 /// After approval, the readable files of a damaged archive are graded, and so is code that was held.

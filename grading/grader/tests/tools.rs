@@ -26,7 +26,7 @@ fn main() -> std::process::ExitCode {
     tests.extend(testkit::tests![
         sandbox::every_protection_works,
         sandbox::every_protection_works_without_landlock,
-        sandbox::a_test_program_with_a_students_code_runs_in_the_sandbox,
+        sandbox::test_binary_with_student_code_runs_in_the_sandbox,
         sandbox::cargo_ignores_the_configuration_of_parent_folders,
         sandbox::without_isolation_attempts_succeed_and_limits_apply,
         sandbox::a_server_in_the_sandbox_accepts_connections_in_its_folder,

@@ -1,7 +1,7 @@
 //! `cargo kit book --follow`: executes the tutorial on extending the course, step by step, in a copy of the project. It
 //! writes each new file, applies each change and runs each command, and stops at the first step that fails.
 
-use super::BOOK;
+use super::BOOK_DIR;
 use crate::bench::Course;
 use anyhow::{Context, bail};
 use labs::error::CliError;
@@ -15,7 +15,7 @@ use std::process::{Command, ExitCode, Stdio};
 const NEW_FILE_PREFIX: &str = "New file `";
 
 /// A setting that differs from the course's own, so that Cargo keeps separate build artifacts for the copy.
-const PROFILE: [(&str, &str); 1] = [("CARGO_PROFILE_DEV_DEBUG", "line-directives-only")];
+const PROFILE_ENV: [(&str, &str); 1] = [("CARGO_PROFILE_DEV_DEBUG", "line-directives-only")];
 
 /// An instruction on the page.
 #[derive(Debug, PartialEq, Eq)]
@@ -26,7 +26,7 @@ enum Step<'a> {
 }
 
 pub(super) fn main(course: &Course) -> Result<ExitCode, CliError> {
-    let page = format!("{BOOK}instructors/extend.md");
+    let page = format!("{BOOK_DIR}instructors/extend.md");
     let text = course.files.get(&page).map(|bytes| String::from_utf8_lossy(bytes));
     let text = text.ok_or_else(|| CliError::usage(format!("{page} does not exist")))?;
     let steps = steps(&text);
@@ -45,18 +45,18 @@ pub(super) fn main(course: &Course) -> Result<ExitCode, CliError> {
 /// # Errors
 /// Returns an error for the first change that no longer applies, with its line number.
 pub fn check_changes_apply(files: &Files) -> anyhow::Result<()> {
-    let page = format!("{BOOK}instructors/extend.md");
+    let page = format!("{BOOK_DIR}instructors/extend.md");
     let text = files.get(&page).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
     let steps = steps(&text);
     let folder = crate::bench::temporary_directory()?;
-    let changed = |step: &Step<'_>| match step {
+    let changed_paths = |step: &Step<'_>| match step {
         Step::Apply(patch) => {
             let paths = patch.lines().filter_map(|line| line.strip_prefix("--- a/"));
             paths.map(str::to_owned).collect::<Vec<_>>()
         }
         Step::Write { .. } | Step::Run(_) => Vec::new(),
     };
-    for path in steps.iter().flat_map(|(_, step)| changed(step)) {
+    for path in steps.iter().flat_map(|(_, step)| changed_paths(step)) {
         if let Some(bytes) = files.get(&path) {
             write(folder.path(), &path, bytes)?;
         }
@@ -132,13 +132,13 @@ fn run(tree: &Tree<'_>, command: &str) -> anyhow::Result<()> {
     eprintln!("  {command}");
     let mut shell = Command::new("sh");
     shell.args(["-c", command]).current_dir(tree.root()).stdin(Stdio::null());
-    shell.envs(PROFILE);
+    shell.envs(PROFILE_ENV);
     if let Some(target) = tree.target() {
         shell.env("CARGO_TARGET_DIR", target);
     }
     let output = shell.output().context("cannot start a shell")?;
-    let printed = String::from_utf8_lossy(&output.stdout);
-    let mut tests = printed.lines().filter(|line| line.starts_with("running ")).peekable();
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let mut tests = stdout.lines().filter(|line| line.starts_with("running ")).peekable();
     if tests.peek().is_some() && tests.all(|line| line.starts_with("running 0 ")) {
         bail!("`{command}` runs no tests");
     }

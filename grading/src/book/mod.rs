@@ -29,9 +29,9 @@ use std::path::Path;
 use std::process::{Command, ExitCode};
 
 /// The directory that contains the books.
-pub const BOOK: &str = "labs/book/";
+pub const BOOK_DIR: &str = "labs/book/";
 /// The directory of the operators' manual.
-const MANUAL: &str = "kvserver/manual/";
+const MANUAL_DIR: &str = "kvserver/manual/";
 /// Prefix of a command output marker.
 const OUTPUT_PREFIX: &str = "output of ";
 /// The planted bug that the guided tour finds.
@@ -75,8 +75,8 @@ fn update(
         let new = block::replace(text, &generate)?;
         if new != text {
             if !check {
-                let failed = |error| CliError::failed(format!("cannot write {path}: {error}"));
-                std::fs::write(root.join(path), new).map_err(failed)?;
+                let write_error = |error| CliError::failed(format!("cannot write {path}: {error}"));
+                std::fs::write(root.join(path), new).map_err(write_error)?;
             }
             changed.push(path.to_owned());
         }
@@ -94,7 +94,8 @@ fn table(block_name: &str, files: &Files) -> Result<Option<String>, CliError> {
 
 /// Returns the book pages, keyed by path.
 pub fn pages(files: &Files) -> BTreeMap<&str, &str> {
-    let is_page = |path: &str| (path.starts_with(BOOK) || path.starts_with(MANUAL)) && path.ends_with(".md");
+    let is_page =
+        |path: &str| (path.starts_with(BOOK_DIR) || path.starts_with(MANUAL_DIR)) && path.ends_with(".md");
     let pages = files.iter().filter(|(path, _)| is_page(path));
     pages.filter_map(|(path, bytes)| Some((path.as_str(), std::str::from_utf8(bytes).ok()?))).collect()
 }

@@ -5,7 +5,7 @@
 //! treated as implemented. Labs 1 and 3 are not checked, because students first write a simplified version there, which
 //! a switch cannot imitate.
 
-use super::BOOK;
+use super::BOOK_DIR;
 use super::tables::tests;
 use crate::corpus::DEFAULT_PACKAGE;
 use anyhow::Context;
@@ -22,12 +22,12 @@ use std::process::{Command, Stdio};
 /// Environment variable that lists the disabled functions.
 const DISABLED_FUNCTIONS_VAR: &str = "RAFTLAB_HIDDEN";
 /// The function that reads the variable in the copy.
-const SWITCH: &str = "
+const SWITCH_SOURCE: &str = "
 /// Returns whether this function counts as not implemented.
 pub fn hidden(name: &str) -> bool {
     static HIDDEN: std::sync::OnceLock<String> = std::sync::OnceLock::new();
     let all = HIDDEN.get_or_init(|| std::env::var(\"RAFTLAB_HIDDEN\").unwrap_or_default());
-    all.split(',').any(|one| one == name)
+    all.split(',').any(|function| function == name)
 }
 ";
 
@@ -37,7 +37,7 @@ struct Step {
     title: String,
     functions: BTreeSet<String>,
     /// Name prefixes of the tests that pass from this step on; `None` means all remaining tests.
-    passes: Option<Vec<String>>,
+    passing_prefixes: Option<Vec<String>>,
 }
 
 /// Returns a message for every incorrect claim in lab 2's chapters.
@@ -64,9 +64,9 @@ pub(super) fn find_mismatches(root: &Path, files: &Files) -> Result<Vec<String>,
     for (index, part) in
         student_files.parts.iter().enumerate().filter(|(_, part)| part.lab.starts_with("lab2"))
     {
-        let page = format!("{BOOK}src/{}.md", part.lab);
+        let page = format!("{BOOK_DIR}src/{}.md", part.lab);
         let text = files.get(&page).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
-        let later: BTreeSet<&str> =
+        let later_parts: BTreeSet<&str> =
             student_files.parts[index + 1..].iter().map(|part| part.lab.as_str()).collect();
         let all_tests: BTreeSet<String> = tests(files).into_iter().map(|test| test.name).collect();
         let mut failing: BTreeSet<String> =
@@ -75,11 +75,11 @@ pub(super) fn find_mismatches(root: &Path, files: &Files) -> Result<Vec<String>,
         for step in steps(&text) {
             implemented.extend(step.functions.iter().cloned());
             let disabled = regions.iter().filter(|(lab, function)| {
-                later.contains(lab.as_str()) || (*lab == part.lab && !implemented.contains(function))
+                later_parts.contains(lab.as_str()) || (*lab == part.lab && !implemented.contains(function))
             });
             let disabled: Vec<String> = disabled.map(|(lab, function)| format!("{lab}:{function}")).collect();
             let passed = passing_tests(&program, &folder, &part.lab, &disabled.join(","))?;
-            let expected: BTreeSet<String> = match &step.passes {
+            let expected: BTreeSet<String> = match &step.passing_prefixes {
                 None => failing.clone(),
                 Some(prefixes) => {
                     let is_listed =
@@ -88,11 +88,12 @@ pub(super) fn find_mismatches(root: &Path, files: &Files) -> Result<Vec<String>,
                 }
             };
             let now: BTreeSet<String> = failing.intersection(&passed).cloned().collect();
-            let problem =
+            let format_mismatch =
                 |name: &String, detail| format!("{page}: after \"{}\", {name} {detail}", step.title);
-            mismatches.extend(expected.difference(&now).map(|name| problem(name, "does not pass yet")));
-            let unlisted = "passes, but the step does not list it";
-            mismatches.extend(now.difference(&expected).map(|name| problem(name, unlisted)));
+            mismatches
+                .extend(expected.difference(&now).map(|name| format_mismatch(name, "does not pass yet")));
+            let unlisted_detail = "passes, but the step does not list it";
+            mismatches.extend(now.difference(&expected).map(|name| format_mismatch(name, unlisted_detail)));
             failing.retain(|name| !now.contains(name));
         }
     }
@@ -103,16 +104,17 @@ pub(super) fn find_mismatches(root: &Path, files: &Files) -> Result<Vec<String>,
 fn steps(page: &str) -> Vec<Step> {
     let section = page.split("## In small steps").nth(1).and_then(|rest| rest.split("\n## ").next());
     let mut steps: Vec<Step> = Vec::new();
-    let codes = |text: &str| text.split('`').skip(1).step_by(2).map(str::to_owned).collect::<Vec<_>>();
+    let code_spans_in =
+        |text: &str| text.split('`').skip(1).step_by(2).map(str::to_owned).collect::<Vec<_>>();
     for line in section.unwrap_or_default().lines() {
         if let Some(title) = line.strip_prefix("### ") {
             steps.push(Step { title: title.to_owned(), ..Step::default() });
         }
         let Some(step) = steps.last_mut() else { continue };
         if let Some(rest) = line.strip_prefix("- `") {
-            step.functions.extend(codes(&format!("`{}", rest.split(':').next().unwrap_or_default())));
+            step.functions.extend(code_spans_in(&format!("`{}", rest.split(':').next().unwrap_or_default())));
         } else if let Some(passes) = line.strip_prefix("**Passes now:**") {
-            step.passes = Some(codes(passes)).filter(|prefixes| !prefixes.is_empty());
+            step.passing_prefixes = Some(code_spans_in(passes)).filter(|prefixes| !prefixes.is_empty());
         }
     }
     steps
@@ -128,7 +130,7 @@ fn insert_switches(files: &Files) -> Result<(Files, BTreeSet<(String, String)>),
     {
         let text = String::from_utf8_lossy(bytes);
         let regions = regions::find(&text)
-            .map_err(|error| CliError::failed(format!("{path}:{}: {}", error.line, error.sentence)))?;
+            .map_err(|error| CliError::failed(format!("{path}:{}: {}", error.line, error.message)))?;
         let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
         for region in regions {
             // The body starts after the first line below the marker that ends with `{`.
@@ -144,7 +146,7 @@ fn insert_switches(files: &Files) -> Result<(Files, BTreeSet<(String, String)>),
     let library = instrumented.get_mut("labrpc/src/lib.rs");
     let library = library
         .ok_or_else(|| CliError::failed("labrpc has no library file, so functions cannot be disabled"))?;
-    library.extend_from_slice(SWITCH.as_bytes());
+    library.extend_from_slice(SWITCH_SOURCE.as_bytes());
     Ok((instrumented, functions))
 }
 

@@ -52,10 +52,12 @@ pub fn table(block_name: &str, files: &Files) -> anyhow::Result<String> {
 
 /// Returns one row per part, giving its test count and total points.
 fn points(tests: &[Test]) -> Vec<String> {
-    let part = |test: &Test| test.name.split('_').next().unwrap_or_default().to_owned();
-    let parts = tests.chunk_by(|previous, next| part(previous) == part(next));
-    let sum = |tests: &[Test]| tests.iter().map(|test| test.points).sum::<u32>();
-    parts.map(|tests| format!("| {} | {} | {} |", part(&tests[0]), tests.len(), sum(tests))).collect()
+    let part_of = |test: &Test| test.name.split('_').next().unwrap_or_default().to_owned();
+    let parts = tests.chunk_by(|previous, next| part_of(previous) == part_of(next));
+    let sum_points = |tests: &[Test]| tests.iter().map(|test| test.points).sum::<u32>();
+    parts
+        .map(|tests| format!("| {} | {} | {} |", part_of(&tests[0]), tests.len(), sum_points(tests)))
+        .collect()
 }
 
 /// Returns every scenario, parsed from the sources: one line holds its name and points, and its description starts on
@@ -76,7 +78,7 @@ fn parse_tests(text: &str) -> Vec<Test> {
 
 /// Parses the line with a scenario's name, and the description in the text below it.
 fn parse_test(line: &str, following_text: &str) -> Option<Test> {
-    let name = line.split('"').find(|word| is_test(word))?;
+    let name = line.split('"').find(|word| is_test_name(word))?;
     let after = line.split_once(&format!("\"{name}\""))?.1;
     let points = after.split(',').find_map(|word| word.trim().parse().ok())?;
     Some(Test { name: name.to_owned(), points, description: parse_literal(following_text.trim_start())? })
@@ -102,10 +104,10 @@ fn parse_literal(text: &str) -> Option<String> {
 }
 
 /// Returns whether `word` looks like the full name of a scenario, such as `lab2a_01_first_leader`.
-pub fn is_test(word: &str) -> bool {
+pub fn is_test_name(word: &str) -> bool {
     let mut parts = word.splitn(3, '_');
     let lab = parts.next().is_some_and(|lab| lab.starts_with("lab") && lab.len() > 3);
-    let number =
+    let has_number =
         parts.next().is_some_and(|digits| digits.len() == 2 && digits.bytes().all(|b| b.is_ascii_digit()));
-    lab && number && parts.next().is_some_and(|rest| !rest.is_empty())
+    lab && has_number && parts.next().is_some_and(|rest| !rest.is_empty())
 }

@@ -37,12 +37,12 @@ impl Explanations {
     }
 
     /// Returns the reason this mutant is harmless, if the file gives one.
-    pub(super) fn reason_for(&self, generated: &GeneratedMutant, sources: &Sources) -> Option<&str> {
-        let change = generated.key(sources.text(&generated.path));
-        let is_selected = |argument: &&Explanation| {
-            argument.function == generated.function && argument.changes.contains(&change)
+    pub(super) fn reason_for(&self, mutant: &GeneratedMutant, sources: &Sources) -> Option<&str> {
+        let change = mutant.key(sources.text(&mutant.path));
+        let is_selected = |explanation: &&Explanation| {
+            explanation.function == mutant.function && explanation.changes.contains(&change)
         };
-        self.harmless.iter().find(is_selected).map(|argument| argument.reason.as_str())
+        self.harmless.iter().find(is_selected).map(|explanation| explanation.reason.as_str())
     }
 
     /// Returns the function and change of each entry that no longer matches any of these mutants.

@@ -51,7 +51,7 @@ pub fn main(arguments: &GeneratedArguments) -> Result<ExitCode, CliError> {
     }
     // The services build on Raft and exercise more of it than its own tests do. In addition, students write some Raft
     // functions in lab 3.
-    for (package, other) in [(RAFT, SERVICES), (SERVICES, RAFT)] {
+    for (package, other_package) in [(RAFT, SERVICES), (SERVICES, RAFT)] {
         let is_missed = |(generated, outcome): &&(GeneratedMutant, Outcome)| {
             generated.package == package
                 && generated.path.starts_with(RAFT)
@@ -63,7 +63,9 @@ pub fn main(arguments: &GeneratedArguments) -> Result<ExitCode, CliError> {
         if missed.is_empty() {
             continue;
         }
-        for (generated, outcome) in run_all(&mut tree, &sources, &explanations, arguments, other, missed)? {
+        for (generated, outcome) in
+            run_all(&mut tree, &sources, &explanations, arguments, other_package, missed)?
+        {
             let is_same = |row: &&mut (GeneratedMutant, Outcome)| {
                 (&row.0.path, &row.0.mutant) == (&generated.path, &generated.mutant)
             };
@@ -95,14 +97,18 @@ fn run_all(
     eprintln!("{package}: {} of {candidate_count} changes compile", mutants.len());
     let runner = run::Runner::new(&suites, arguments.seeds.get(), arguments.full)?;
     let jobs = bench::jobs(arguments.jobs, mutants.len());
-    let numbered: Vec<(usize, GeneratedMutant)> = (1..).zip(mutants).collect();
+    let numbered_mutants: Vec<(usize, GeneratedMutant)> = (1..).zip(mutants).collect();
     let work = |_, (number, mutant): &(usize, GeneratedMutant)| {
         let is_harmless = explanations.reason_for(mutant, sources).is_some();
         runner.run(*number, mutant, is_harmless).map(|outcome| (mutant.clone(), outcome))
     };
     let mut rows = Vec::new();
-    parallel::for_each(jobs, &numbered, &parallel::progress_bar(numbered.len(), "mutants"), work, |row| {
-        rows.push(row)
-    })?;
+    parallel::for_each(
+        jobs,
+        &numbered_mutants,
+        &parallel::progress_bar(numbered_mutants.len(), "mutants"),
+        work,
+        |row| rows.push(row),
+    )?;
     Ok(rows)
 }

@@ -71,16 +71,16 @@ impl<'a> Runner<'a> {
             let seeds = Seeds::UpTo(seeds);
             let traces = Traces::Failing { hashes: true };
             let request = Request { names, seeds, jobs: default_jobs(), traces };
-            let mut failed = None;
+            let mut failure = None;
             binary.run(&request, |line| {
                 if line.verdict != RunVerdict::Pass {
-                    failed.get_or_insert(format!("{} with seed {}", line.scenario, line.seed));
+                    failure.get_or_insert(format!("{} with seed {}", line.scenario, line.seed));
                 }
                 reference.insert((line.scenario, line.seed), line.hash.unwrap_or_default());
             })?;
-            if let Some(failed) = failed {
+            if let Some(failure) = failure {
                 return Err(CliError::failed(format!(
-                    "the reference fails {failed}, so no mutant was compared with it"
+                    "the reference fails {failure}, so no mutant was compared with it"
                 )));
             }
         }
@@ -103,19 +103,19 @@ impl<'a> Runner<'a> {
     pub(super) fn run(
         &self,
         number: usize,
-        generated: &GeneratedMutant,
+        mutant: &GeneratedMutant,
         is_harmless: bool,
     ) -> Result<Outcome, CliError> {
         let mut differing_runs = Vec::new();
         for Suite { binary, scenarios } in self.suites {
             let binary = binary.with_variable(MUTANT_VAR, &number.to_string());
-            let (quick_scenarios, slow_scenarios) = self.prioritize(scenarios, generated);
-            let first = self.seeds.min(IDENTICAL_SEEDS);
+            let (quick_scenarios, slow_scenarios) = self.prioritize(scenarios, mutant);
+            let initial_seeds = self.seeds.min(IDENTICAL_SEEDS);
             let stages = [
                 (&quick_scenarios, 0..1),
-                (&quick_scenarios, 1..first),
+                (&quick_scenarios, 1..initial_seeds),
                 (&slow_scenarios, 0..1),
-                (&quick_scenarios, first..self.seeds),
+                (&quick_scenarios, initial_seeds..self.seeds),
             ];
             for (stage, (names, seeds)) in stages.into_iter().enumerate() {
                 if names.is_empty() || seeds.is_empty() || is_harmless && stage > 0 && !self.full {
@@ -123,7 +123,7 @@ impl<'a> Runner<'a> {
                 }
                 // A mutant that behaves the same for a few seeds nearly always does so for all. Lab 5 is an exception,
                 // because traces do not show disk contents.
-                if stage > 1 && differing_runs.is_empty() && !self.full && generated.lab != REAL_SERVER_PART {
+                if stage > 1 && differing_runs.is_empty() && !self.full && mutant.lab != REAL_SERVER_PART {
                     break;
                 }
                 if let Some(finding) = self.run_stage(&binary, names, seeds, &mut differing_runs)? {
@@ -131,9 +131,7 @@ impl<'a> Runner<'a> {
                         return Ok(Outcome::NotJudged(Box::new(finding)));
                     }
                     let mut kill_counts = self.kill_counts.lock().expect("counting does not panic");
-                    *kill_counts
-                        .entry((generated.function.clone(), finding.scenario.clone()))
-                        .or_default() += 1;
+                    *kill_counts.entry((mutant.function.clone(), finding.scenario.clone())).or_default() += 1;
                     return Ok(Outcome::Killed(Box::new(finding)));
                 }
             }
@@ -159,10 +157,10 @@ impl<'a> Runner<'a> {
             traces: Traces::Failing { hashes: true },
         };
         let mut finding = None;
-        let mut last = None;
+        let mut last_run = None;
         let termination = binary.run_while(&request, Some(RUN_TIMEOUT), |line| {
             let Some(line) = line else { return false };
-            last = Some((line.scenario.clone(), line.seed));
+            last_run = Some((line.scenario.clone(), line.seed));
             if line.verdict != RunVerdict::Pass {
                 finding = attempt::failure(line);
                 return false;
@@ -173,7 +171,7 @@ impl<'a> Runner<'a> {
             true
         })?;
         let aborted_finding = |observation| {
-            let (scenario, seed) = next_run(names, &seeds, last.as_ref());
+            let (scenario, seed) = next_run(names, &seeds, last_run.as_ref());
             Finding { scenario, seeds: seed + 1, observation, report: None }
         };
         Ok(match (finding, termination) {
@@ -195,34 +193,30 @@ impl<'a> Runner<'a> {
     }
 
     /// Returns the fast scenarios, most promising first, and the slow ones.
-    fn prioritize(&self, scenarios: &[Listed], generated: &GeneratedMutant) -> (Vec<String>, Vec<String>) {
+    fn prioritize(&self, scenarios: &[Listed], mutant: &GeneratedMutant) -> (Vec<String>, Vec<String>) {
         let kill_counts = self.kill_counts.lock().expect("counting does not panic");
-        let count = |name: &str| {
-            kill_counts.get(&(generated.function.clone(), name.to_owned())).copied().unwrap_or(0)
-        };
+        let kill_count_of =
+            |name: &str| kill_counts.get(&(mutant.function.clone(), name.to_owned())).copied().unwrap_or(0);
         // Until a run enters the changed block, a mutant behaves like the reference.
         let reaches_change = |scenario: &&Listed| {
             // Real servers run as separate programs, which do not contain the mutants.
-            (scenario.part != REAL_SERVER_PART || generated.lab == REAL_SERVER_PART)
-                && self
-                    .covered_blocks
-                    .get(&scenario.name)
-                    .is_some_and(|marks| marks.contains(&generated.block))
+            (scenario.part != REAL_SERVER_PART || mutant.lab == REAL_SERVER_PART)
+                && self.covered_blocks.get(&scenario.name).is_some_and(|marks| marks.contains(&mutant.block))
         };
         let (slow_scenarios, mut quick_scenarios): (Vec<&Listed>, Vec<&Listed>) =
             scenarios.iter().filter(reaches_change).partition(|scenario| attempt::is_slow(scenario));
         quick_scenarios.sort_by_key(|scenario| {
-            (std::cmp::Reverse(count(&scenario.name)), scenario.part != generated.lab)
+            (std::cmp::Reverse(kill_count_of(&scenario.name)), scenario.part != mutant.lab)
         });
-        let names =
+        let names_of =
             |scenarios: Vec<&Listed>| scenarios.into_iter().map(|scenario| scenario.name.clone()).collect();
-        (names(quick_scenarios), names(slow_scenarios))
+        (names_of(quick_scenarios), names_of(slow_scenarios))
     }
 }
 
-/// Returns the run after `last`, that is, the run the program failed to finish.
-fn next_run(names: &[String], seeds: &Range<u64>, last: Option<&(String, u64)>) -> (String, u64) {
-    let Some((scenario, seed)) = last else { return (names[0].clone(), seeds.start) };
+/// Returns the run after `last_run`, that is, the run the program failed to finish.
+fn next_run(names: &[String], seeds: &Range<u64>, last_run: Option<&(String, u64)>) -> (String, u64) {
+    let Some((scenario, seed)) = last_run else { return (names[0].clone(), seeds.start) };
     if seed + 1 < seeds.end {
         return (scenario.clone(), seed + 1);
     }

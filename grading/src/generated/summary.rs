@@ -63,9 +63,9 @@ impl Summary {
         for line in text.lines().filter(|line| line.starts_with('{')) {
             let record: Value =
                 serde_json::from_str(line).map_err(|error| format_error(error.to_string()))?;
-            let word = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+            let string_of = |value: &Value| value.as_str().unwrap_or_default().to_owned();
             let counts = parts
-                .entry(word(&record["lab"]))
+                .entry(string_of(&record["lab"]))
                 .or_insert_with(|| Counts { commit: commit.clone(), ..Counts::default() });
             match (record["outcome"]["verdict"].as_str(), record["outcome"]["harmless"].as_str()) {
                 (Some("killed"), _) => counts.caught += 1,
@@ -74,8 +74,8 @@ impl Summary {
                     counts.missed += 1;
                     counts.survivors.push(format!(
                         "`{}`: {}",
-                        word(&record["function"]),
-                        word(&record["change"])
+                        string_of(&record["function"]),
+                        string_of(&record["change"])
                     ));
                 }
                 (None, _) => return Err(format_error("a line has no outcome".to_owned())),
@@ -103,8 +103,9 @@ impl Summary {
         );
         for (part, Counts { caught, harmless, missed, commit, .. }) in &self.parts {
             // Rounded down, so that a part that misses a target does not appear to reach it.
-            let share = f64::from(1_000 * caught / (caught + missed).max(1)) / 10.0;
-            let _ = writeln!(out, "| {part} | {caught} | {harmless} | {missed} | {share:.1} % | {commit} |");
+            let percent = f64::from(1_000 * caught / (caught + missed).max(1)) / 10.0;
+            let _ =
+                writeln!(out, "| {part} | {caught} | {harmless} | {missed} | {percent:.1} % | {commit} |");
         }
         if self.parts.values().any(|counts| counts.missed > 0) {
             let _ = writeln!(out, "\nThe missed bugs are listed in `{PATH}`.");

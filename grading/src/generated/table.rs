@@ -12,7 +12,7 @@ pub(super) fn json(
     generated: &GeneratedMutant,
     outcome: &Outcome,
     sources: &Sources,
-    arguments: &Explanations,
+    explanations: &Explanations,
 ) -> String {
     let text = sources.text(&generated.path);
     let finding = |finding: &Finding| json!({ "scenario": finding.scenario, "seeds": finding.seeds, "by": finding.label(), "sentence": finding.message() });
@@ -20,19 +20,19 @@ pub(super) fn json(
         Outcome::Killed(cause) => json!({ "verdict": "killed", "finding": finding(cause) }),
         Outcome::NotJudged(cause) => json!({ "verdict": "not-judged", "finding": finding(cause) }),
         Outcome::Survived { differing_runs, first_difference: first } => {
-            json!({ "verdict": "survived", "differ": differing_runs, "first": first, "harmless": arguments.reason_for(generated, sources) })
+            json!({ "verdict": "survived", "differ": differing_runs, "first": first, "harmless": explanations.reason_for(generated, sources) })
         }
     };
     json!({
         "file": generated.path, "line": generated.mutant.line, "function": generated.function, "lab": generated.lab, "kind": generated.mutant.kind.name(),
-        "change": generated.mutant.sentence(text), "from": generated.mutant.at.start, "to": generated.mutant.at.end, "new": generated.mutant.new,
+        "change": generated.mutant.describe(text), "from": generated.mutant.at.start, "to": generated.mutant.at.end, "new": generated.mutant.new,
         "outcome": outcome_json,
     })
     .to_string()
 }
 
 /// The key by which a table groups mutants.
-type Key = fn(&GeneratedMutant) -> String;
+type KeyFn = fn(&GeneratedMutant) -> String;
 
 /// The columns of the tables.
 const COLUMNS: [&str; 5] = ["mutants", "found", "harmless", "missed", "not judged"];
@@ -41,17 +41,17 @@ const COLUMNS: [&str; 5] = ["mutants", "found", "harmless", "missed", "not judge
 pub(super) fn render_text(
     rows: &[(GeneratedMutant, Outcome)],
     sources: &Sources,
-    arguments: &Explanations,
+    explanations: &Explanations,
 ) -> String {
     let mut out = String::new();
     let mut missed = String::new();
-    let by_part: Key = |mutant| mutant.lab.clone();
-    let by_kind: Key = |mutant| mutant.mutant.kind.name().to_owned();
+    let by_part: KeyFn = |mutant| mutant.lab.clone();
+    let by_kind: KeyFn = |mutant| mutant.mutant.kind.name().to_owned();
     let columns: Vec<usize> = rows
         .iter()
         .map(|(generated, outcome)| match outcome {
             Outcome::Killed(_) => 1,
-            Outcome::Survived { .. } if arguments.reason_for(generated, sources).is_some() => 2,
+            Outcome::Survived { .. } if explanations.reason_for(generated, sources).is_some() => 2,
             Outcome::Survived { .. } => 3,
             Outcome::NotJudged(_) => 4,
         })
@@ -63,14 +63,14 @@ pub(super) fn render_text(
             counts[0] += 1;
             counts[*column] += 1;
         }
-        let line = |name: &str, cells: [String; 5]| {
+        let format_row = |name: &str, cells: [String; 5]| {
             let cells = cells.map(|cell| format!(" {cell:>10}")).concat();
             format!("{name:<18}{cells}\n")
         };
-        out.push_str(&line(title, COLUMNS.map(str::to_owned)));
-        groups
-            .iter()
-            .for_each(|(name, counts)| out.push_str(&line(name, counts.map(|count| count.to_string()))));
+        out.push_str(&format_row(title, COLUMNS.map(str::to_owned)));
+        groups.iter().for_each(|(name, counts)| {
+            out.push_str(&format_row(name, counts.map(|count| count.to_string())))
+        });
         out.push('\n');
     }
     for ((generated, outcome), _) in rows.iter().zip(&columns).filter(|(_, column)| **column == 3) {
@@ -79,7 +79,7 @@ pub(super) fn render_text(
             Some((scenario, seed)) => format!("different trace in {scenario}, seed {seed}"),
             None => "identical traces".to_owned(),
         };
-        let message = generated.mutant.sentence(sources.text(&generated.path));
+        let message = generated.mutant.describe(sources.text(&generated.path));
         let _ = writeln!(
             missed,
             "{}:{} {}: {message} ({traces})",

@@ -28,16 +28,16 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Mutex;
 
-pub use sentences::{KIT_ONLY, untriggered_messages};
+pub use sentences::{KIT_ONLY_FILES, untriggered_messages};
 
 /// Directory of the reports.
-pub const REPORTS: &str = "grading/reports";
+pub const REPORTS_DIR: &str = "grading/reports";
 /// Maximum number of seeds to try when looking for a failure, as in `cargo test`.
 const MAX_SEEDS: u64 = 10;
 /// The directory where students find the traces of failing runs.
-const TRACES: &str = "target/raftlab";
+const TRACES_DIR: &str = "target/raftlab";
 
-/// A file in [`REPORTS`].
+/// A file in [`REPORTS_DIR`].
 struct ReportFile {
     /// The file name without its extension.
     name: String,
@@ -64,7 +64,7 @@ pub fn main(arguments: &ReportsArguments) -> Result<ExitCode, CliError> {
     }
     let traces = tree.root().with_file_name("traces");
     let tree = Mutex::new(tree);
-    let reports = |job: usize, mutant: &Mutant, suites: &[Suite]| {
+    let generate_reports = |job: usize, mutant: &Mutant, suites: &[Suite]| {
         // Two mutants may fail the same run of a scenario, so each job has its own directory for traces.
         let traces = format!("{}-{job}", traces.display());
         let suites =
@@ -78,27 +78,27 @@ pub fn main(arguments: &ReportsArguments) -> Result<ExitCode, CliError> {
     };
     let work = |job: usize, mutant: &Mutant| {
         if let Some((suites, _)) = programs.iter().find_map(|program| program.mutant(&mutant.id)) {
-            let texts = reports(job, mutant, &suites)?;
+            let texts = generate_reports(job, mutant, &suites)?;
             // A combined program has the wrong line numbers.
             if !texts.iter().any(|(_, text)| text.contains(".rs:")) {
                 return Ok(texts);
             }
         }
-        reports(job, mutant, &build(&tree, job, mutant)?)
+        generate_reports(job, mutant, &build(&tree, job, mutant)?)
     };
     let mut changed = Vec::new();
-    let mut failed = None;
+    let mut first_error = None;
     parallel::for_each(jobs, &mutants, &parallel::progress_bar(mutants.len(), "reports"), work, |texts| {
         for (text, new) in texts.into_iter().filter(|(text, new)| text.old_content.as_ref() != Some(new)) {
             if arguments.check {
                 println!("{}", difference(&text, &new));
             } else if let Err(error) = write(root, &text, &new) {
-                failed.get_or_insert(error);
+                first_error.get_or_insert(error);
             }
             changed.push(text.name);
         }
     })?;
-    failed.map_or_else(|| Ok(update_status::finish(&changed, arguments.check, "cargo kit reports")), Err)
+    first_error.map_or_else(|| Ok(update_status::finish(&changed, arguments.check, "cargo kit reports")), Err)
 }
 
 /// Returns the requested mutants; without `--only`, those that have a report.
@@ -118,18 +118,20 @@ fn selected_mutants(files: &Files, arguments: &ReportsArguments) -> Result<Vec<M
         mutants.iter().find(|mutant| arguments.check && existing_reports(files, &mutant.id).is_empty());
     match (without_report, mutants.is_empty()) {
         (Some(mutant), _) => Err(CliError::usage(format!(
-            "{REPORTS} has no report for {id}; create it with `cargo kit reports --only {id}`",
+            "{REPORTS_DIR} has no report for {id}; create it with `cargo kit reports --only {id}`",
             id = mutant.id
         ))),
-        (None, true) => Err(CliError::usage(format!("{REPORTS} has no reports; select mutants with --only"))),
+        (None, true) => {
+            Err(CliError::usage(format!("{REPORTS_DIR} has no reports; select mutants with --only")))
+        }
         (None, false) => Ok(mutants),
     }
 }
 
 /// Returns the existing reports for a mutant.
 fn existing_reports(files: &Files, id: &str) -> Vec<ReportFile> {
-    let text = |(path, bytes): (&String, &Vec<u8>)| {
-        let name = path.strip_prefix(REPORTS)?.strip_prefix('/')?.strip_suffix(".txt")?;
+    let to_report_file = |(path, bytes): (&String, &Vec<u8>)| {
+        let name = path.strip_prefix(REPORTS_DIR)?.strip_prefix('/')?.strip_suffix(".txt")?;
         let old = String::from_utf8_lossy(bytes).into_owned();
         let scenario = parse_run(&old).map(|(scenario, _)| scenario.to_owned());
         (mutant_of(name) == id).then(|| ReportFile {
@@ -138,7 +140,7 @@ fn existing_reports(files: &Files, id: &str) -> Vec<ReportFile> {
             scenario,
         })
     };
-    files.iter().filter_map(text).collect()
+    files.iter().filter_map(to_report_file).collect()
 }
 
 /// Returns the mutant id for a report file name.
@@ -148,16 +150,16 @@ pub fn mutant_of(name: &str) -> &str {
 
 /// Returns the reports to write or check: all of the mutant's reports, or only the one for the given scenario.
 fn selected_reports(files: &Files, mutant: &Mutant, scenario: Option<&str>) -> Vec<ReportFile> {
-    let mut texts = existing_reports(files, &mutant.id);
+    let mut reports = existing_reports(files, &mutant.id);
     let name = match scenario {
-        Some(scenario) if !texts.is_empty() => format!("{}.{scenario}", mutant.id),
+        Some(scenario) if !reports.is_empty() => format!("{}.{scenario}", mutant.id),
         _ => mutant.id.clone(),
     };
-    texts.retain(|text| scenario.is_none() || text.scenario.as_deref() == scenario);
-    if texts.is_empty() {
-        texts.push(ReportFile { name, old_content: None, scenario: scenario.map(str::to_owned) });
+    reports.retain(|text| scenario.is_none() || text.scenario.as_deref() == scenario);
+    if reports.is_empty() {
+        reports.push(ReportFile { name, old_content: None, scenario: scenario.map(str::to_owned) });
     }
-    texts
+    reports
 }
 
 /// Returns the first lines of a report, which describe the bug. Students do not see them.
@@ -169,8 +171,8 @@ pub fn header(mutant: &Mutant) -> String {
 
 /// Returns the scenario and the seed of a report.
 pub fn parse_run(text: &str) -> Option<(&str, u64)> {
-    let first = text.lines().find(|line| !line.is_empty() && !line.starts_with('#'))?;
-    let (name, rest) = first.split_once(", seed ")?;
+    let first_line = text.lines().find(|line| !line.is_empty() && !line.starts_with('#'))?;
+    let (name, rest) = first_line.split_once(", seed ")?;
     Some((name, rest.split(',').next()?.parse().ok()?))
 }
 
@@ -186,8 +188,8 @@ enum RunSelector<'a> {
 }
 
 /// Returns which run to report: the existing report's run when checking, otherwise the scenario's first failing seed.
-fn select_run(text: &ReportFile, check: bool) -> RunSelector<'_> {
-    match (text.old_content.as_deref().and_then(parse_run), text.scenario.as_deref()) {
+fn select_run(file: &ReportFile, check: bool) -> RunSelector<'_> {
+    match (file.old_content.as_deref().and_then(parse_run), file.scenario.as_deref()) {
         (Some((name, seed)), _) if check => RunSelector::Run(name, seed),
         (_, Some(scenario)) => RunSelector::Scenario(scenario),
         (_, None) => RunSelector::First,
@@ -244,28 +246,34 @@ fn first_failure_report(suite: &Suite, name: &str, seeds: Seeds) -> Result<Optio
         let report = line.report.unwrap_or_default();
         let folder = line.trace.as_deref().and_then(|path| Path::new(path).parent());
         let report =
-            folder.map_or(report.clone(), |folder| report.replace(&folder.display().to_string(), TRACES));
+            folder.map_or(report.clone(), |folder| report.replace(&folder.display().to_string(), TRACES_DIR));
         format!("{}\n", report.trim_end())
     }))
 }
 
-fn write(root: &Path, text: &ReportFile, new: &str) -> Result<(), CliError> {
-    let folder = root.join(REPORTS);
-    let path = folder.join(format!("{}.txt", text.name));
+fn write(root: &Path, file: &ReportFile, new: &str) -> Result<(), CliError> {
+    let folder = root.join(REPORTS_DIR);
+    let path = folder.join(format!("{}.txt", file.name));
     let result = std::fs::create_dir_all(&folder).and_then(|()| std::fs::write(&path, new));
     result.map_err(|error| CliError::failed(format!("cannot write {}: {error}", path.display())))
 }
 
 /// Returns the lines that differ, omitting the common prefix and suffix of the two texts.
-fn difference(text: &ReportFile, new: &str) -> String {
-    let old: Vec<&str> = text.old_content.as_deref().unwrap_or_default().lines().collect();
+fn difference(file: &ReportFile, new: &str) -> String {
+    let old: Vec<&str> = file.old_content.as_deref().unwrap_or_default().lines().collect();
     let new: Vec<&str> = new.lines().collect();
-    let common = old.iter().zip(&new).take_while(|(left, right)| left == right).count();
-    let tail = old[common..].iter().rev().zip(new[common..].iter().rev());
+    let prefix_len = old.iter().zip(&new).take_while(|(left, right)| left == right).count();
+    let tail = old[prefix_len..].iter().rev().zip(new[prefix_len..].iter().rev());
     let tail = tail.take_while(|(left, right)| left == right).count();
-    let side = |sign: char, lines: &[&str]| {
-        let lines = lines[common..lines.len() - tail].iter();
+    let format_side = |sign: char, lines: &[&str]| {
+        let lines = lines[prefix_len..lines.len() - tail].iter();
         lines.map(|line| format!("\n{sign} {line}")).collect::<String>()
     };
-    format!("{}, from line {}:{}{}", text.name, common + 1, side('-', &old), side('+', &new))
+    format!(
+        "{}, from line {}:{}{}",
+        file.name,
+        prefix_len + 1,
+        format_side('-', &old),
+        format_side('+', &new)
+    )
 }

@@ -12,7 +12,8 @@ use std::path::Path;
 use std::process::ExitCode;
 
 /// Files whose messages appear only if the kit itself is wrong, because rules detect the same problem earlier.
-pub const KIT_ONLY: [&str; 2] = ["labs/monitors/src/raft/deliveries.rs", "raft/tests/labs/explore/mod.rs"];
+pub const KIT_ONLY_FILES: [&str; 2] =
+    ["labs/monitors/src/raft/deliveries.rs", "raft/tests/labs/explore/mod.rs"];
 /// Maximum number of characters that a single message placeholder can match.
 const MAX_PLACEHOLDER_CHARS: usize = 250;
 
@@ -28,8 +29,8 @@ pub(super) fn main(files: &Files, file: &Path) -> Result<ExitCode, CliError> {
             ))
         })?;
         if let Line::Mutant(line) = line {
-            let report = |finding: &Finding| finding.report.as_deref().map(one_line);
-            reports.extend(line.findings.iter().filter_map(report));
+            let report_of = |finding: &Finding| finding.report.as_deref().map(one_line);
+            reports.extend(line.findings.iter().filter_map(report_of));
         }
     }
     let (count, untriggered) = untriggered_messages(files, &reports)?;
@@ -46,12 +47,14 @@ pub(super) fn main(files: &Files, file: &Path) -> Result<ExitCode, CliError> {
 pub fn untriggered_messages(files: &Files, reports: &[String]) -> anyhow::Result<(usize, Vec<String>)> {
     let mut count = 0;
     let mut untriggered = Vec::new();
-    let scenarios = |path: &str| {
+    let is_scenario_source = |path: &str| {
         (path.contains("/tests/labs/")
             || ["labs/monitors/", "labs/adversary/"].iter().any(|kit| path.starts_with(kit)))
             && path.ends_with(".rs")
     };
-    for (path, source) in files.iter().filter(|(path, _)| scenarios(path) && !KIT_ONLY.contains(&&***path)) {
+    for (path, source) in
+        files.iter().filter(|(path, _)| is_scenario_source(path) && !KIT_ONLY_FILES.contains(&&***path))
+    {
         let source: TokenStream = String::from_utf8_lossy(source)
             .parse()
             .map_err(|error| anyhow!("{path} is not valid Rust: {error}"))?;

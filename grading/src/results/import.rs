@@ -27,7 +27,7 @@ pub fn lines(course: &Course, file: &Path, all_results: &mut ResultsByPackage) -
         let origin = |package: &String| {
             origins.get(package).ok_or_else(|| format_error("missing header line before the results"))
         };
-        let unknown_id =
+        let unknown_id_error =
             |id: &str| format_error(&format!("{id} is not in grading/mutants or grading/variants"));
         match serde_json::from_str(line).map_err(|error| format_error(&error.to_string()))? {
             Line::Matrix(header) | Line::Variants(header) => {
@@ -41,8 +41,10 @@ pub fn lines(course: &Course, file: &Path, all_results: &mut ResultsByPackage) -
                 points.extend(header.points);
             }
             Line::Mutant(line) => {
-                let mutant =
-                    mutants.iter().find(|mutant| mutant.id == line.id).ok_or_else(|| unknown_id(&line.id))?;
+                let mutant = mutants
+                    .iter()
+                    .find(|mutant| mutant.id == line.id)
+                    .ok_or_else(|| unknown_id_error(&line.id))?;
                 let results = &mut all_results.entry(line.package.clone()).or_default().mutants;
                 let result = MutantResult::new(&line, mutant).with_costs(&line, &points);
                 replace(results, origin(&line.package)?, result);
@@ -51,7 +53,7 @@ pub fn lines(course: &Course, file: &Path, all_results: &mut ResultsByPackage) -
                 let variant = variants
                     .iter()
                     .find(|variant| variant.id == line.id)
-                    .ok_or_else(|| unknown_id(&line.id))?;
+                    .ok_or_else(|| unknown_id_error(&line.id))?;
                 let results = &mut all_results.entry(line.package.clone()).or_default().variants;
                 replace(results, origin(&line.package)?, VariantResult::new(&line, variant));
             }

@@ -8,7 +8,7 @@
 
 pub mod import;
 
-use crate::corpus::{MUTANTS, Mutant, VARIANTS, Variant};
+use crate::corpus::{MUTANTS_DIR, Mutant, VARIANTS_DIR, Variant};
 use crate::json_lines::{Finding, MutantLine, MutantVerdict, VariantLine, VariantVerdict};
 use anyhow::Context;
 use labs::error::CliError;
@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 /// Directory of the result files.
-pub const RESULTS: &str = "grading/results";
+pub const RESULTS_DIR: &str = "grading/results";
 
 /// The results for one package's scenarios.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -59,11 +59,11 @@ pub struct Origin {
 impl Origin {
     /// Creates an origin for the results of running `command` at the given commit.
     pub fn new(root: &Path, command: String, commit: Option<&str>) -> Origin {
-        let day = |commit: &str| {
+        let date_of = |commit: &str| {
             let commit = commit.trim_end_matches("-dirty");
             Git::at(root).run(&["show", "--no-patch", "--format=%cs", commit]).ok()
         };
-        Origin { command, commit: commit.unwrap_or("unknown").to_owned(), date: commit.and_then(day) }
+        Origin { command, commit: commit.unwrap_or("unknown").to_owned(), date: commit.and_then(date_of) }
     }
 }
 
@@ -100,15 +100,15 @@ pub struct MutantResult {
 impl MutantResult {
     /// Creates the result for a mutant.
     pub fn new(line: &MutantLine, mutant: &Mutant) -> MutantResult {
-        let mut failed: Vec<&Finding> = line.findings.iter().filter(|finding| finding.kills()).collect();
-        failed.sort_by_key(|finding| finding.seeds);
+        let mut failures: Vec<&Finding> = line.findings.iter().filter(|finding| finding.kills()).collect();
+        failures.sort_by_key(|finding| finding.seeds);
         MutantResult {
             id: line.id.clone(),
             description: mutant.description.clone(),
             verdict: line.verdict,
             seeds: line.seeds,
             detected_by: line.detected_by().into_iter().collect(),
-            scenarios: failed.iter().take(3).map(|finding| finding.scenario.clone()).collect(),
+            scenarios: failures.iter().take(3).map(|finding| finding.scenario.clone()).collect(),
             equivalent: mutant.equivalent.clone(),
             unexpected: !line.as_expected,
             costs: BTreeMap::new(),
@@ -147,14 +147,14 @@ pub struct VariantResult {
 impl VariantResult {
     /// Creates the result for a variant.
     pub fn new(line: &VariantLine, variant: &Variant) -> VariantResult {
-        let failed = line.findings.iter().filter(|finding| finding.kills());
+        let failures = line.findings.iter().filter(|finding| finding.kills());
         VariantResult {
             id: line.id.clone(),
             verdict: line.verdict,
             seeds: line.seeds,
             runs: line.runs,
             difference: variant.description.clone(),
-            failed: failed.map(|finding| finding.scenario.clone()).collect(),
+            failed: failures.map(|finding| finding.scenario.clone()).collect(),
         }
     }
 }
@@ -204,8 +204,8 @@ fn retain_results<T: NamedResult>(batches: &mut Vec<Batch<T>>, keep: impl Fn(&st
 pub fn drop_deleted(files: &Files, all_results: &mut ResultsByPackage) {
     let exists = |folder: &str, id: &str| files.contains_key(&format!("{folder}/{id}.toml"));
     for results in all_results.values_mut() {
-        retain_results(&mut results.mutants, |id| exists(MUTANTS, id));
-        retain_results(&mut results.variants, |id| exists(VARIANTS, id));
+        retain_results(&mut results.mutants, |id| exists(MUTANTS_DIR, id));
+        retain_results(&mut results.variants, |id| exists(VARIANTS_DIR, id));
     }
 }
 
@@ -227,7 +227,7 @@ pub type ResultsByPackage = BTreeMap<String, Results>;
 /// Returns an error if a file does not contain results.
 pub fn load(files: &Files) -> Result<ResultsByPackage, CliError> {
     let results = files.iter().filter_map(|(path, bytes)| {
-        let package = path.strip_prefix(RESULTS)?.strip_prefix('/')?.strip_suffix(".json")?;
+        let package = path.strip_prefix(RESULTS_DIR)?.strip_prefix('/')?.strip_suffix(".json")?;
         let results = serde_json::from_slice(bytes)
             .map_err(|error| CliError::usage(format!("{path} does not contain results: {error}")));
         Some(results.map(|results| (package.to_owned(), results)))
@@ -237,7 +237,7 @@ pub fn load(files: &Files) -> Result<ResultsByPackage, CliError> {
 
 /// Writes the results of every package.
 pub fn save(root: &Path, all_results: &ResultsByPackage) -> Result<(), CliError> {
-    let folder = root.join(RESULTS);
+    let folder = root.join(RESULTS_DIR);
     for (package, results) in all_results {
         let path = folder.join(format!("{package}.json"));
         let result = std::fs::create_dir_all(&folder).and_then(|()| std::fs::write(&path, results.to_json()));
@@ -256,11 +256,11 @@ impl Results {
 }
 
 fn batches_to_json<T: Serialize>(batches: &[Batch<T>]) -> String {
-    let batch = |Batch { origin, results }: &Batch<T>| {
+    let batch_to_json = |Batch { origin, results }: &Batch<T>| {
         let results: Vec<String> = results.iter().map(json).collect();
         format!("{},\"results\":[\n{}\n]}}", json(origin).trim_end_matches('}'), results.join(",\n"))
     };
-    format!("[\n{}\n]", batches.iter().map(batch).collect::<Vec<_>>().join(",\n"))
+    format!("[\n{}\n]", batches.iter().map(batch_to_json).collect::<Vec<_>>().join(",\n"))
 }
 
 fn json(value: &impl Serialize) -> String {

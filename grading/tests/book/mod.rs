@@ -52,8 +52,10 @@ impl Names {
         let words =
             texts.flat_map(|text| page::identifiers(&text).map(str::to_owned).collect::<Vec<_>>()).collect();
         let manifests = files.iter().filter(|(path, _)| path.ends_with("Cargo.toml"));
-        let name = |text: &str| Some(text.split_once("\nname = \"")?.1.split_once('"')?.0.to_owned());
-        let packages = manifests.filter_map(|(_, bytes)| name(&String::from_utf8_lossy(bytes))).collect();
+        let parse_package_name =
+            |text: &str| Some(text.split_once("\nname = \"")?.1.split_once('"')?.0.to_owned());
+        let packages =
+            manifests.filter_map(|(_, bytes)| parse_package_name(&String::from_utf8_lossy(bytes))).collect();
         let student_files = StudentFiles::load(root()).expect("the list of students' files is readable");
         Names {
             tests: tables::tests(files).into_iter().map(|test| test.name).collect(),
@@ -102,8 +104,9 @@ fn books_refer_only_to_existing_names() {
     let files = files();
     let names = Names::from_files(&files);
     let mut problems = Vec::new();
-    let others = OTHER_PAGES.map(|path| (path, std::str::from_utf8(&files[path]).expect("a page is UTF-8")));
-    for (path, text) in book::pages(&files).into_iter().chain(others) {
+    let other_pages =
+        OTHER_PAGES.map(|path| (path, std::str::from_utf8(&files[path]).expect("a page is UTF-8")));
+    for (path, text) in book::pages(&files).into_iter().chain(other_pages) {
         // The extension guide creates the things it refers to; `cargo kit book --follow` checks it.
         if path.ends_with("instructors/extend.md") {
             continue;
@@ -191,12 +194,13 @@ fn chapters_cover_every_function_and_test() {
             problems
                 .extend(missing.map(|region| format!("{path}: no step implements `{}`", region.function)));
         }
-        let passing: Vec<&str> = steps.lines().filter(|line| line.starts_with("**Passes now:**")).collect();
-        let catch_all_steps = passing.iter().filter(|line| line.ends_with("everything else")).count();
+        let passing_lines: Vec<&str> =
+            steps.lines().filter(|line| line.starts_with("**Passes now:**")).collect();
+        let catch_all_steps = passing_lines.iter().filter(|line| line.ends_with("everything else")).count();
         if catch_all_steps != 1 {
             problems.push(format!("{path}: one step must end with **Passes now:** everything else"));
         }
-        let unknown = passing.iter().flat_map(|line| line.split('`').skip(1).step_by(2));
+        let unknown = passing_lines.iter().flat_map(|line| line.split('`').skip(1).step_by(2));
         let unknown =
             unknown.filter(|test| !names.tests.iter().any(|name| name.starts_with(&format!("{test}_"))));
         problems.extend(unknown.map(|test| format!("{path}: {test} is not the number of a test")));

@@ -29,11 +29,11 @@ fn the_readme_quotes_real_output() {
 fn hours(page: &str) -> Vec<(char, u32)> {
     let table = page.split("| lab | ").nth(1).expect("the page has a table of labs");
     let rows = table.lines().skip(2).take_while(|line| line.starts_with('|'));
-    let row = |line: &str| {
+    let parse_row = |line: &str| {
         let hours = line.split('|').nth(3)?.trim().parse().ok()?;
         Some((line.chars().find(char::is_ascii_digit)?, hours))
     };
-    rows.map(|line| row(line).unwrap_or_else(|| panic!("no hours in {line}"))).collect()
+    rows.map(|line| parse_row(line).unwrap_or_else(|| panic!("no hours in {line}"))).collect()
 }
 
 #[test]

@@ -58,15 +58,15 @@ fn nearly_all_mutants_can_be_combined() {
     let files = crate::files();
     let mutants = corpus::mutants(&files).expect("the mutants are valid");
     let sources = Sources::parse(&files).expect("the sources are valid Rust");
-    let separate = mutants.iter().filter(|mutant| {
+    let separate_mutants = mutants.iter().filter(|mutant| {
         let texts = sources.apply(&mutant.edits).expect("the edits apply");
         texts
             .iter()
             .any(|(path, text)| changed_bodies(&String::from_utf8_lossy(&files[path]), text).is_none())
     });
-    let separate: Vec<&str> = separate.map(|mutant| mutant.id.as_str()).collect();
+    let separate_mutants: Vec<&str> = separate_mutants.map(|mutant| mutant.id.as_str()).collect();
     assert!(
-        10 * separate.len() < mutants.len(),
-        "too many mutants change more than function bodies: {separate:?}"
+        10 * separate_mutants.len() < mutants.len(),
+        "too many mutants change more than function bodies: {separate_mutants:?}"
     );
 }

@@ -1,11 +1,11 @@
 //! Tests corpus loading and the message for each possible error.
 
-use grading::corpus::{self, MUTANTS, VARIANTS};
+use grading::corpus::{self, MUTANTS_DIR, VARIANTS_DIR};
 use labs::files::Files;
 
-const LIST: &str = "[[part]]\nlab = \"lab2a\"\nfiles = [\"raft/src/core/election.rs\"]\n";
+const STUDENT_FILES_TOML: &str = "[[part]]\nlab = \"lab2a\"\nfiles = [\"raft/src/core/election.rs\"]\n";
 const SOURCE: &str = "fn vote() { yes }\n";
-const KIT: &str = "fn drive() { yes }\n";
+const KIT_SOURCE: &str = "fn drive() { yes }\n";
 const VALID_HEADER: &str = "sentence = \"It votes twice.\"\npaper = \"§5.2\"\nexpect = [\"E3\"]\n";
 
 fn edit_toml(item: &str, old: &str, new: &str) -> String {
@@ -18,9 +18,9 @@ fn valid_edit() -> String {
 
 fn workspace(sources: &[(&str, String)]) -> Files {
     let mut files = Files::new();
-    files.insert("labs/student-files.toml".to_owned(), LIST.into());
+    files.insert("labs/student-files.toml".to_owned(), STUDENT_FILES_TOML.into());
     files.insert("raft/src/core/election.rs".to_owned(), SOURCE.into());
-    files.insert("raft/src/driver.rs".to_owned(), KIT.into());
+    files.insert("raft/src/driver.rs".to_owned(), KIT_SOURCE.into());
     files.insert("raft/tests/labs/main.rs".to_owned(), "[(\"lab2b_05_figure8\", 1)]".into());
     files.insert("kvserver/tests/labs/main.rs".to_owned(), Vec::new());
     files.extend(sources.iter().map(|(path, text)| ((*path).to_owned(), text.clone().into_bytes())));
@@ -103,7 +103,7 @@ fn invalid_file_names_are_rejected() {
         (&["01-votes", "01-again"], "grading/mutants/01-votes.toml: 01-again has the same number"),
         (&[], "grading/mutants contains no .toml files, so there is nothing to run"),
     ] {
-        let paths: Vec<String> = names.iter().map(|name| format!("{MUTANTS}/{name}.toml")).collect();
+        let paths: Vec<String> = names.iter().map(|name| format!("{MUTANTS_DIR}/{name}.toml")).collect();
         let sources: Vec<(&str, String)> = paths.iter().map(|path| (path.as_str(), source.clone())).collect();
         let error = corpus::mutants(&workspace(&sources)).expect_err(expected);
         assert!(error.code == 2 && error.message.contains(expected), "{expected}\n{error}");
@@ -123,7 +123,8 @@ fn variants_require_a_justification() {
         let files = workspace(&[("grading/variants/x.toml", source.to_owned() + &valid_edit())]);
         let error = corpus::variants(&files).expect_err(source);
         assert!(
-            error.message.starts_with(&format!("{VARIANTS}/x.toml: ")) && error.message.contains(expected),
+            error.message.starts_with(&format!("{VARIANTS_DIR}/x.toml: "))
+                && error.message.contains(expected),
             "{error}"
         );
     }
@@ -165,7 +166,7 @@ fn the_corpus_applies_to_the_reference() {
             "bug {number} of the catalogue is missing"
         );
     }
-    if files.keys().any(|path| path.starts_with(VARIANTS)) {
+    if files.keys().any(|path| path.starts_with(VARIANTS_DIR)) {
         corpus::variants(&files).unwrap_or_else(|error| panic!("{error}"));
     }
     assert!(grading::store::read(&files).unwrap_or_else(|error| panic!("{error}")).len() >= 15);

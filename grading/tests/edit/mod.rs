@@ -58,8 +58,8 @@ fn an_edit_changes_its_fragment_and_nothing_else() {
 
 #[test]
 fn edits_apply_after_a_byte_order_mark_or_shebang() {
-    for before in ["\u{feff}", "#!/usr/bin/env rust\n"] {
-        let text = format!("{before}{CORE}");
+    for prefix in ["\u{feff}", "#!/usr/bin/env rust\n"] {
+        let text = format!("{prefix}{CORE}");
         let files = files(&[("raft/src/core.rs", &text)]);
         let edited = edit::apply(&[edit("MOST", "3", "4")], &files).expect("the edit applies");
         assert_eq!(edited["raft/src/core.rs"], text.replacen('3', "4", 1));
@@ -171,7 +171,7 @@ fn normalize(text: &str) -> String {
 /// Across many random functions, fragments and layouts, an edit replaces exactly the one matching fragment.
 #[test]
 fn layout_does_not_matter() {
-    let mut replaced = 0;
+    let mut replaced_count = 0;
     for seed in 0..500 {
         let mut rng = Rng { state: seed };
         let body = rng.calls(6);
@@ -189,7 +189,7 @@ fn layout_does_not_matter() {
                     normalize(&texts["a/src/main.rs"]),
                     normalize(&format!("fn main() {{ {} }}", expected.concat()))
                 );
-                replaced += 1;
+                replaced_count += 1;
             }
             (Err(error), []) => {
                 assert!(error.contains("does not occur in this item"), "seed {seed}: {error}")
@@ -203,5 +203,5 @@ fn layout_does_not_matter() {
             (result, positions) => panic!("seed {seed}: found at {positions:?}: {result:?}\n{source}\n{old}"),
         }
     }
-    assert!(replaced > 100, "only {replaced} edits applied, too few to be meaningful");
+    assert!(replaced_count > 100, "only {replaced_count} edits applied, too few to be meaningful");
 }

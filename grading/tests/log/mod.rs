@@ -38,14 +38,14 @@ fn for_every_log(action: impl Fn(&[u64], usize)) {
 fn replacing_entries_changes_only_the_suffix() {
     for_every_log(|terms, covered| {
         for prefix_len in covered..=terms.len() {
-            for new in term_sequences(2, terms[..prefix_len].last().copied().unwrap_or(1)) {
-                let expected = log(&[&terms[..prefix_len], &new].concat(), covered);
-                let change = Change { from: prefix_len as u64 + 1, entries: entries(&new) };
+            for new_terms in term_sequences(2, terms[..prefix_len].last().copied().unwrap_or(1)) {
+                let expected = log(&[&terms[..prefix_len], &new_terms].concat(), covered);
+                let change = Change { from: prefix_len as u64 + 1, entries: entries(&new_terms) };
                 let mut replaced = log(terms, covered);
                 let mut rewritten = log(terms, covered);
                 replaced.replace_from(change.from, change.entries.clone());
                 rewritten.rewrite(&change);
-                let case = format!("{terms:?} after {covered}, with {new:?} after {prefix_len}");
+                let case = format!("{terms:?} after {covered}, with {new_terms:?} after {prefix_len}");
                 assert_eq!(rewritten, expected, "{case}");
                 // The log also records what changed.
                 assert_eq!(
@@ -86,7 +86,7 @@ fn a_snapshot_keeps_matching_entries() {
 }
 
 #[test]
-fn terms_are_looked_up() {
+fn term_lookups_are_correct() {
     for_every_log(|terms, covered| {
         let log = log(terms, covered);
         let case = format!("{terms:?} after {covered}");
@@ -142,8 +142,8 @@ fn messages_covered_by_a_snapshot_are_accepted() {
             };
             let mut effects = vec![];
             follower.step(Input::Request { from: Server(2), call: 1, req: Req::Append(args) }, &mut effects);
-            let accepted = |effect: &Effect| matches!(effect, Effect::Reply { rep: Rep::Append(rep), .. } if rep.success);
-            assert!(effects.iter().any(accepted), "{prev} to {end}, after {covered}: {effects:?}");
+            let is_accepted = |effect: &Effect| matches!(effect, Effect::Reply { rep: Rep::Append(rep), .. } if rep.success);
+            assert!(effects.iter().any(is_accepted), "{prev} to {end}, after {covered}: {effects:?}");
             assert_eq!(
                 follower.log().entries(),
                 log(&terms, covered).entries(),

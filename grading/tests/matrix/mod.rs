@@ -81,51 +81,52 @@ fn a_wide_matrix_is_split_between_parts() {
 
 #[test]
 fn findings_determine_the_verdict() {
-    let verdict = |expect: &[&str], findings| {
+    let verdict_of = |expect: &[&str], findings| {
         let line = mutants::result_line(&mutant("01-x", expect), trial(findings));
         (line.verdict, line.seeds, line.as_expected, line.is_ok())
     };
     use MutantVerdict::{Killed, NotJudged, Survived};
     let e3_finding = || rule_finding("lab2a_02_votes_once", 3, "E3");
     assert_eq!(
-        verdict(&["E3"], vec![rule_finding("lab2a_01_first_leader", 5, "E4"), e3_finding()]),
+        verdict_of(&["E3"], vec![rule_finding("lab2a_01_first_leader", 5, "E4"), e3_finding()]),
         (Killed, Some(3), true, true)
     );
-    assert_eq!(verdict(&["E4", "lab2a_02_votes_once"], vec![e3_finding()]), (Killed, Some(3), true, true));
+    assert_eq!(verdict_of(&["E4", "lab2a_02_votes_once"], vec![e3_finding()]), (Killed, Some(3), true, true));
     assert_eq!(
-        verdict(&["E4"], vec![e3_finding()]),
+        verdict_of(&["E4"], vec![e3_finding()]),
         (Killed, Some(3), false, false),
         "found by another rule"
     );
-    assert_eq!(verdict(&["E3"], vec![]), (Survived, None, false, false));
-    assert_eq!(verdict(&[], vec![]), (Survived, None, true, true), "equivalent");
-    assert_eq!(verdict(&[], vec![e3_finding()]), (Killed, Some(3), false, false), "declared equivalent");
+    assert_eq!(verdict_of(&["E3"], vec![]), (Survived, None, false, false));
+    assert_eq!(verdict_of(&[], vec![]), (Survived, None, true, true), "equivalent");
+    assert_eq!(verdict_of(&[], vec![e3_finding()]), (Killed, Some(3), false, false), "declared equivalent");
 
     // A timeout or a failure in the kit is not a kill.
     let timed_out =
         new_finding("lab2a_01_first_leader", Observation::NotJudged("no verdict within 60 s".to_owned()));
-    assert_eq!(verdict(&["E3"], vec![timed_out.clone()]), (NotJudged, None, false, false));
+    assert_eq!(verdict_of(&["E3"], vec![timed_out.clone()]), (NotJudged, None, false, false));
     assert_eq!(
-        verdict(&[], vec![timed_out.clone()]),
+        verdict_of(&[], vec![timed_out.clone()]),
         (NotJudged, None, false, false),
         "it does not count as survived either"
     );
-    assert_eq!(verdict(&["E3"], vec![timed_out, e3_finding()]), (Killed, Some(3), true, true));
-    let mut kit = e3_finding();
-    let Observation::Failed(cause) = &mut kit.observation else {
+    assert_eq!(verdict_of(&["E3"], vec![timed_out, e3_finding()]), (Killed, Some(3), true, true));
+    let mut kit_finding = e3_finding();
+    let Observation::Failed(cause) = &mut kit_finding.observation else {
         unreachable!("it was created as a failure")
     };
     cause.kind = scenario::line::CauseKind::Kit;
-    assert_eq!(verdict(&["lab2a_02_votes_once"], vec![kit]), (NotJudged, None, false, false));
+    assert_eq!(verdict_of(&["lab2a_02_votes_once"], vec![kit_finding]), (NotJudged, None, false, false));
     let crash_finding =
         new_finding("lab2a_01_first_leader", Observation::Died("the test program died".to_owned()));
-    assert_eq!(verdict(&["lab2a_01_first_leader"], vec![crash_finding]), (Killed, Some(1), true, true));
+    assert_eq!(verdict_of(&["lab2a_01_first_leader"], vec![crash_finding]), (Killed, Some(1), true, true));
 }
 
 #[test]
 fn a_compile_error_is_not_a_kill() {
-    let broken = TrialResult { compiler_output: Some("error: no such field".to_owned()), ..trial(vec![]) };
-    let line = mutants::result_line(&mutant("01-x", &["E3"]), broken);
+    let broken_trial =
+        TrialResult { compiler_output: Some("error: no such field".to_owned()), ..trial(vec![]) };
+    let line = mutants::result_line(&mutant("01-x", &["E3"]), broken_trial);
     assert!(line.verdict == MutantVerdict::NotBuilt && !line.is_ok());
     let text = matrix::render_text(&[header()], &[mutant("01-x", &["E3"])], &[line]);
     assert!(text.contains("DOES NOT COMPILE") && text.contains("  | error: no such field"), "{text}");
@@ -134,13 +135,17 @@ fn a_compile_error_is_not_a_kill() {
 
 #[test]
 fn each_package_has_its_own_matrix() {
-    let other = |mut line: MutantLine| {
+    let in_kvserver = |mut line: MutantLine| {
         line.package = "kvserver".to_owned();
         line
     };
     let lines = [
         line("01-votes-twice", MutantVerdict::Killed, vec![rule_finding("lab2a_02_votes_once", 1, "E3")]),
-        other(line("34-twice", MutantVerdict::Killed, vec![rule_finding("lab1_04_lost_reply", 2, "K5")])),
+        in_kvserver(line(
+            "34-twice",
+            MutantVerdict::Killed,
+            vec![rule_finding("lab1_04_lost_reply", 2, "K5")],
+        )),
     ];
     let scenarios = vec!["lab1_04_lost_reply".to_owned()];
     let headers = [header(), Header { package: "kvserver".to_owned(), scenarios, ..header() }];

@@ -15,7 +15,7 @@ struct Imports {
 impl Imports {
     /// Records what a `use` tree imports from the crate's root.
     fn record_use_tree(&mut self, tree: &UseTree, first: Option<&str>) {
-        let mut note = |word: &syn::Ident| {
+        let mut record_segment = |word: &syn::Ident| {
             let word = word.to_string();
             self.paths.insert(first.map_or((word.clone(), String::new()), |first| (first.to_owned(), word)));
         };
@@ -23,9 +23,9 @@ impl Imports {
             UseTree::Path(path) if first.is_none() => {
                 self.record_use_tree(&path.tree, Some(&path.ident.to_string()))
             }
-            UseTree::Path(path) => note(&path.ident),
-            UseTree::Name(name) => note(&name.ident),
-            UseTree::Rename(name) => note(&name.ident),
+            UseTree::Path(path) => record_segment(&path.ident),
+            UseTree::Name(name) => record_segment(&name.ident),
+            UseTree::Rename(name) => record_segment(&name.ident),
             UseTree::Group(group) => group.items.iter().for_each(|tree| self.record_use_tree(tree, first)),
             // A glob import names no item, and its module has already been recorded.
             UseTree::Glob(_) => self.paths.extend(first.map(|first| (first.to_owned(), String::new()))),
@@ -43,8 +43,8 @@ impl<'a> Visit<'a> for Imports {
     }
 
     fn visit_path(&mut self, path: &'a syn::Path) {
-        let words: Vec<String> = path.segments.iter().map(|segment| segment.ident.to_string()).collect();
-        if let [root, first, rest @ ..] = &words[..]
+        let segments: Vec<String> = path.segments.iter().map(|segment| segment.ident.to_string()).collect();
+        if let [root, first, rest @ ..] = &segments[..]
             && root == "crate"
         {
             self.paths.insert((first.clone(), rest.first().cloned().unwrap_or_default()));
@@ -83,25 +83,25 @@ fn module_dependencies(folder: &Path) -> BTreeMap<String, BTreeSet<String>> {
     };
     let topics: BTreeSet<&str> =
         files.iter().filter(is_topic).filter_map(|path| path.strip_suffix("/mod.rs")).collect();
-    let qualified = |first: &str, second: &str| {
+    let qualify = |first: &str, second: &str| {
         if topics.contains(first) { format!("{first}::{second}") } else { first.to_owned() }
     };
-    let module = |path: &str| {
+    let module_of = |path: &str| {
         let mut names = path.trim_end_matches(".rs").split('/');
-        qualified(names.next().unwrap_or_default(), names.next().unwrap_or_default())
+        qualify(names.next().unwrap_or_default(), names.next().unwrap_or_default())
     };
-    let modules: BTreeSet<String> = files.iter().map(|path| module(path)).collect();
+    let modules: BTreeSet<String> = files.iter().map(|path| module_of(path)).collect();
     let mut uses: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for path in &files {
         let mut names = Imports::default();
         names.visit_file(&read(path));
-        let current = module(path);
+        let current_module = module_of(path);
         for (first, second) in names.paths {
-            let first = qualified(&first, &second);
+            let first = qualify(&first, &second);
             let used = if modules.contains(&first) { Some(&first) } else { reexported.get(&first) };
-            uses.entry(current.clone())
+            uses.entry(current_module.clone())
                 .or_default()
-                .extend(used.filter(|dependency| **dependency != current).cloned());
+                .extend(used.filter(|dependency| **dependency != current_module).cloned());
         }
     }
     uses
@@ -182,13 +182,13 @@ fn server_folders_use_only_lower_layers() {
 
 #[test]
 fn a_cycle_is_detected() {
-    let cyclic_count = |pairs: &[(&str, &str)]| {
+    let count_cyclic = |pairs: &[(&str, &str)]| {
         let mut uses: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         pairs
             .iter()
             .for_each(|(user, other)| uses.entry((*user).into()).or_default().extend([(*other).into()]));
         find_cycles(uses).len()
     };
-    assert_eq!(cyclic_count(&[("a", "b"), ("b", "c"), ("a", "c")]), 0);
-    assert_eq!(cyclic_count(&[("a", "b"), ("b", "c"), ("c", "b"), ("c", "d")]), 2);
+    assert_eq!(count_cyclic(&[("a", "b"), ("b", "c"), ("a", "c")]), 0);
+    assert_eq!(count_cyclic(&[("a", "b"), ("b", "c"), ("c", "b"), ("c", "d")]), 2);
 }

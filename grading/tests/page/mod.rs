@@ -9,7 +9,7 @@ use grading::results::{self, Results, ResultsByPackage, import};
 use std::path::PathBuf;
 
 /// Creates a file with this text.
-fn file(text: &str) -> (tempfile::TempDir, PathBuf) {
+fn temp_file(text: &str) -> (tempfile::TempDir, PathBuf) {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let path = folder.path().join("printed");
     std::fs::write(&path, text).expect("the file is writable");
@@ -22,7 +22,7 @@ fn json_lines(lines: impl IntoIterator<Item = Line>) -> String {
 
 /// Returns the results after adding these lines.
 fn with_lines(mut results: ResultsByPackage, lines: impl IntoIterator<Item = Line>) -> ResultsByPackage {
-    let (_folder, file) = file(&json_lines(lines));
+    let (_folder, file) = temp_file(&json_lines(lines));
     import::lines(&Course::discover().expect("a course"), &file, &mut results)
         .unwrap_or_else(|error| panic!("{error}"));
     results
@@ -70,15 +70,15 @@ fn explanations_match_existing_changes() {
 
 #[test]
 fn generated_mutants_are_summarized_by_part() {
-    let row = |lab: &str, outcome: &str| {
+    let format_row = |lab: &str, outcome: &str| {
         format!(r#"{{"lab":"{lab}","function":"f","change":"c","outcome":{outcome}}}"#) + "\n"
     };
     let text = [
-        row("lab2a", r#"{"verdict":"killed"}"#),
-        row("lab2a", r#"{"verdict":"survived","harmless":"why"}"#),
-        row("lab4a", r#"{"verdict":"survived","harmless":null}"#),
+        format_row("lab2a", r#"{"verdict":"killed"}"#),
+        format_row("lab2a", r#"{"verdict":"survived","harmless":"why"}"#),
+        format_row("lab4a", r#"{"verdict":"survived","harmless":null}"#),
     ];
-    let (folder, file) = file(&text.concat());
+    let (folder, file) = temp_file(&text.concat());
     std::fs::create_dir(folder.path().join("grading")).expect("the folder is writable");
     let section = Summary::import(folder.path(), &file).expect("the file is the command's output").section();
     assert!(
@@ -111,10 +111,10 @@ fn results_survive_a_round_trip() {
 #[test]
 fn new_results_replace_only_their_own_kind() {
     let results = mutant_results();
-    let later = Header { command: "cargo kit mutants --only 2".to_owned(), ..header() };
+    let new_header = Header { command: "cargo kit mutants --only 2".to_owned(), ..header() };
     let killed =
         line("02-longer-log-wins", MutantVerdict::Killed, vec![rule_finding("lab2a_02_votes_once", 1, "E7")]);
-    let results = with_lines(results, [Line::Matrix(later), Line::Mutant(killed)]);
+    let results = with_lines(results, [Line::Matrix(new_header), Line::Mutant(killed)]);
     let batches = &results["raft"].mutants;
     let actual: Vec<_> = batches
         .iter()
@@ -152,7 +152,7 @@ fn failures_and_survivors_are_listed() {
 }
 
 /// A soak report in the format of earlier kit versions: with `subjects`, and without a commit.
-fn soak(version: u32, scenario: &str) -> String {
+fn soak_json(version: u32, scenario: &str) -> String {
     serde_json::json!({
         "soak_report": version, "kit": "0", "fingerprint": "f", "subjects": {"raft": "c0de"}, "labs": ["lab2a_01"],
         "from": 0, "seeds": 9, "runs": 9, "failed": 1, "events": 8, "virtual_ns": 86_400_000_000_000_u64, "rpcs": 7,
@@ -167,7 +167,7 @@ fn soak(version: u32, scenario: &str) -> String {
 
 #[test]
 fn soak_results_are_added() {
-    let (_folder, file) = file(&soak(2, "lab2a_01_first_leader"));
+    let (_folder, file) = temp_file(&soak_json(2, "lab2a_01_first_leader"));
     let mut results = ResultsByPackage::new();
     import::soak(&Course::discover().expect("a course"), &file, &mut results)
         .unwrap_or_else(|error| panic!("{error}"));
@@ -184,8 +184,8 @@ fn soak_results_are_added() {
 #[test]
 fn unrelated_files_are_rejected() {
     let course = Course::discover().expect("a course");
-    let unknown = line("77-gone", MutantVerdict::Survived, vec![]);
-    let partial = Header { command: "cargo kit variants --scenario lab2a".to_owned(), ..header() };
+    let unknown_mutant = line("77-gone", MutantVerdict::Survived, vec![]);
+    let partial_header = Header { command: "cargo kit variants --scenario lab2a".to_owned(), ..header() };
     for (text, expected) in [
         ("nonsense".to_owned(), "line 1: expected"),
         (
@@ -193,24 +193,24 @@ fn unrelated_files_are_rejected() {
             "line 1: missing header line before the results",
         ),
         (
-            json_lines([Line::Matrix(header()), Line::Mutant(unknown)]),
+            json_lines([Line::Matrix(header()), Line::Mutant(unknown_mutant)]),
             "line 2: 77-gone is not in grading/mutants",
         ),
         (
-            json_lines([Line::Variants(partial)]),
+            json_lines([Line::Variants(partial_header)]),
             "it covers only some scenarios; run the command without --scenario",
         ),
     ] {
-        let (_folder, file) = file(&text);
+        let (_folder, file) = temp_file(&text);
         let error = import::lines(&course, &file, &mut ResultsByPackage::new()).expect_err(expected);
         assert!(error.code == 2 && error.message.contains(expected), "{expected}\n{error}");
     }
     for (text, expected) in [
-        (soak(1, "lab2a_01_first_leader"), "it was written by a different version"),
-        (soak(2, "lab2a_99_gone"), "unknown scenario lab2a_99_gone"),
+        (soak_json(1, "lab2a_01_first_leader"), "it was written by a different version"),
+        (soak_json(2, "lab2a_99_gone"), "unknown scenario lab2a_99_gone"),
         (String::new(), "is not the output of `cargo labs soak --format json`: EOF"),
     ] {
-        let (_folder, file) = file(&text);
+        let (_folder, file) = temp_file(&text);
         let error = import::soak(&course, &file, &mut ResultsByPackage::new()).expect_err(expected);
         assert!(error.code == 2 && error.message.contains(expected), "{expected}\n{error}");
     }
@@ -218,15 +218,15 @@ fn unrelated_files_are_rejected() {
 
 #[test]
 fn a_bug_costs_the_points_of_the_failed_tests() {
-    let page = |mutant: MutantLine| {
+    let render_page = |mutant: MutantLine| {
         let results = with_lines(ResultsByPackage::new(), [Line::Matrix(header()), Line::Mutant(mutant)]);
         page::render(&results, &Summary::default(), &files()) + &page::section("raft", &results["raft"])
     };
     let [killed, survived] = mutants();
-    let complete = page(killed);
+    let full_page = render_page(killed);
     assert!(
-        complete.contains("| lab2a | 1 | 7 | 0 |") && complete.contains("`01-votes-twice` 7"),
-        "{complete}"
+        full_page.contains("| lab2a | 1 | 7 | 0 |") && full_page.contains("`01-votes-twice` 7"),
+        "{full_page}"
     );
-    assert!(!page(survived).contains("What a bug costs"));
+    assert!(!render_page(survived).contains("What a bug costs"));
 }

@@ -3,7 +3,7 @@
 
 use crate::{files, root};
 use grading::corpus;
-use grading::reports::{KIT_ONLY, REPORTS, header, mutant_of, parse_run, untriggered_messages};
+use grading::reports::{KIT_ONLY_FILES, REPORTS_DIR, header, mutant_of, parse_run, untriggered_messages};
 use labs::files::Files;
 use std::fs;
 
@@ -13,7 +13,7 @@ const MAX_COLUMNS: usize = 80;
 
 /// Returns each report with the name of its mutant.
 fn load_reports() -> Vec<(String, String)> {
-    let folder = fs::read_dir(root().join(REPORTS)).expect("the folder exists");
+    let folder = fs::read_dir(root().join(REPORTS_DIR)).expect("the folder exists");
     let mut texts: Vec<(String, String)> = folder
         .flatten()
         .map(|entry| {
@@ -33,8 +33,8 @@ fn report(text: &str) -> &str {
 /// Validates a report. Returns the problem, if any.
 fn check_report(report: &str) -> Option<String> {
     // Lines that are meant to be copied are never wrapped.
-    let copied = |line: &&str| line.contains("cargo ") || line.contains("target/raftlab/");
-    let max_width = report.lines().filter(|line| !copied(line)).map(|line| line.chars().count()).max();
+    let is_copyable = |line: &&str| line.contains("cargo ") || line.contains("target/raftlab/");
+    let max_width = report.lines().filter(|line| !is_copyable(line)).map(|line| line.chars().count()).max();
     let (name, seed) = parse_run(report)?;
     let parts = ["\n  tried  ", &format!("\n  replay      cargo labs replay {name} {seed}\n")];
     // The expected behaviour, the contradicting evidence or, for a panic, the preceding events.
@@ -82,21 +82,24 @@ fn every_report_belongs_to_a_mutant_and_fits_a_screen() {
 
 #[test]
 fn unused_messages_are_listed() {
-    assert!(KIT_ONLY.iter().all(|file| files().contains_key(*file)), "a file in KIT_ONLY was moved");
+    assert!(
+        KIT_ONLY_FILES.iter().all(|file| files().contains_key(*file)),
+        "a file in KIT_ONLY_FILES was moved"
+    );
     let source = r#"
         fn other() { panic!("This sentence is never printed.") }
         fn check() { unmet("§5.2", format!("{leader} sent {count} messages."), "At most ten are needed.") }
     "#;
     let files = Files::from([("raft/tests/labs/a.rs".to_owned(), source.into())]);
-    let untriggered = |reports: &[&str]| {
+    let find_untriggered = |reports: &[&str]| {
         let reports: Vec<String> = reports.iter().map(|report| (*report).to_owned()).collect();
         untriggered_messages(&files, &reports).expect("the source is valid Rust")
     };
-    let second = "raft/tests/labs/a.rs: At most ten are needed.";
-    assert_eq!(untriggered(&["happened s1 sent 40 messages."]), (2, vec![second.to_owned()]));
-    assert_eq!(untriggered(&["s1 sent 40 messages. should At most ten are needed."]), (2, vec![]));
+    let second_message = "raft/tests/labs/a.rs: At most ten are needed.";
+    assert_eq!(find_untriggered(&["happened s1 sent 40 messages."]), (2, vec![second_message.to_owned()]));
+    assert_eq!(find_untriggered(&["s1 sent 40 messages. should At most ten are needed."]), (2, vec![]));
     assert_eq!(
-        untriggered(&["s1 sent nothing.", "40 messages."]).1.len(),
+        find_untriggered(&["s1 sent nothing.", "40 messages."]).1.len(),
         2,
         "a message must occur within one report"
     );

@@ -20,10 +20,10 @@ struct EditFile {
 #[test]
 fn no_solution_or_planted_bug_is_rejected() {
     let files = crate::files();
-    let students = StudentFiles::load(crate::root()).expect("the list is readable");
+    let student_files = StudentFiles::load(crate::root()).expect("the list is readable");
     let mut violations = Vec::new();
-    let mut pieces = 0;
-    for path in students.files() {
+    let mut snippet_count = 0;
+    for path in student_files.files() {
         violations.extend(rejections("reference", path, &String::from_utf8_lossy(&files[path])));
     }
     let is_edit_file =
@@ -36,9 +36,9 @@ fn no_solution_or_planted_bug_is_rejected() {
                 "{path}: a fragment is not valid Rust on its own"
             );
             violations.extend(rejections(path, "raft/src/core/election.rs", &edit.new));
-            pieces += 1;
+            snippet_count += 1;
         }
     }
-    assert!(pieces > 200, "only {pieces} fragments");
+    assert!(snippet_count > 200, "only {snippet_count} fragments");
     assert!(violations.is_empty(), "{violations:#?}");
 }

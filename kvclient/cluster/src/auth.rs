@@ -141,10 +141,10 @@ pub struct UserInfo {
 impl Overview {
     /// Returns the JSON that `kv` and the HTTP API print.
     pub fn to_json(&self) -> Value {
-        let role = |(name, granted): (&String, &Vec<Permission>)| {
+        let role_json = |(name, granted): (&String, &Vec<Permission>)| {
             (name.clone(), granted.iter().map(permission_json).collect())
         };
-        let roles: Map<String, Value> = self.roles.iter().map(role).collect();
+        let roles: Map<String, Value> = self.roles.iter().map(role_json).collect();
         json!({"enabled": self.enabled, "users": self.users, "roles": roles})
     }
 }
@@ -166,11 +166,11 @@ pub fn describe_keys(keys: &Keys) -> Vec<(&'static str, Bytes)> {
 }
 
 fn permission_json(permission: &Permission) -> Value {
-    let field = |(name, value): (&str, Bytes)| match std::str::from_utf8(&value) {
+    let field_json = |(name, value): (&str, Bytes)| match std::str::from_utf8(&value) {
         Ok(text) => (name.to_owned(), text.into()),
         Err(_) => (format!("{name}Base64"), STANDARD.encode(&value).into()),
     };
-    let keys = describe_keys(&permission.keys).into_iter().map(field);
+    let keys = describe_keys(&permission.keys).into_iter().map(field_json);
     keys.chain([("access".to_owned(), json!(permission.access))]).collect::<Map<_, _>>().into()
 }
 
@@ -203,19 +203,23 @@ mod tests {
     use rand::{RngExt, SeedableRng};
 
     #[test]
-    fn printed_permissions_parse_to_themselves() {
+    fn permissions_round_trip_through_json() {
         let mut random = rand_pcg::Pcg32::seed_from_u64(1);
         for round in 0..2_000 {
-            let mut key = || -> Bytes {
+            let mut random_key = || -> Bytes {
                 let bytes = (0..random.random_range(1..3)).map(|_| b"\0ab\"\xff"[random.random_range(0..5)]);
                 bytes.collect::<Vec<u8>>().into()
             };
-            let ranges =
-                [Keys::One(key()), Keys::From(key()), Keys::Range(key(), key()), keys_with_prefix(&key())];
+            let ranges = [
+                Keys::One(random_key()),
+                Keys::From(random_key()),
+                Keys::Range(random_key(), random_key()),
+                keys_with_prefix(&random_key()),
+            ];
             let access = [Access::Read, Access::Write, Access::ReadWrite][round % 3];
             for keys in ranges {
-                let printed = permission_json(&Permission { access, keys: keys.clone() }).to_string();
-                assert_eq!(parse_permission(printed.as_bytes()), Ok((Some(access), keys)), "{printed}");
+                let json = permission_json(&Permission { access, keys: keys.clone() }).to_string();
+                assert_eq!(parse_permission(json.as_bytes()), Ok((Some(access), keys)), "{json}");
             }
         }
         for invalid in

@@ -8,11 +8,11 @@ use crc32fast::Hasher;
 use std::io::{self, Read, Seek, SeekFrom, Write};
 
 /// The first line of a backup.
-const TITLE: &[u8] = b"raftlab store backup, form 1\n";
+const HEADER: &[u8] = b"raftlab store backup, form 1\n";
 /// The marker before the length and the checksum.
-const END: &[u8; 8] = b"\xff\xff\xff\xffend\n";
+const END_MARKER: &[u8; 8] = b"\xff\xff\xff\xffend\n";
 /// The size of the marker, the length (8 bytes) and the checksum (4 bytes).
-const TRAILER: u64 = 20;
+const TRAILER_BYTES: u64 = 20;
 
 /// Writes a backup file.
 pub struct Writer<W: Write> {
@@ -27,7 +27,7 @@ impl<W: Write> Writer<W> {
     /// # Errors
     /// Returns an error if writing to `out` fails.
     pub fn begin(mut out: W) -> io::Result<Writer<W>> {
-        out.write_all(TITLE)?;
+        out.write_all(HEADER)?;
         Ok(Writer { out, length: 0, hasher: Hasher::new() })
     }
 
@@ -46,7 +46,7 @@ impl<W: Write> Writer<W> {
     /// # Errors
     /// Returns an error if writing to `out` fails.
     pub fn finish(mut self) -> io::Result<W> {
-        self.out.write_all(END)?;
+        self.out.write_all(END_MARKER)?;
         self.out.write_all(&self.length.to_le_bytes())?;
         self.out.write_all(&self.hasher.finalize().to_le_bytes())?;
         self.out.flush()?;
@@ -60,16 +60,16 @@ impl<W: Write> Writer<W> {
 /// Returns an error if the file cannot be read, is not a backup, or is truncated or modified.
 pub fn open(mut file: impl Read + Seek) -> io::Result<impl Read> {
     let invalid = |reason: &str| io::Error::new(io::ErrorKind::InvalidData, reason.to_owned());
-    let mut title = [0; TITLE.len()];
+    let mut title = [0; HEADER.len()];
     let length = file.seek(SeekFrom::End(0))?;
     file.seek(SeekFrom::Start(0))?;
-    if length < TITLE.len() as u64 || file.read_exact(&mut title).is_err() || title != TITLE {
+    if length < HEADER.len() as u64 || file.read_exact(&mut title).is_err() || title != HEADER {
         return Err(invalid(
             "not a backup file. `kv backup` and `etcdctl snapshot save` create backups; use `kv import` to load an export",
         ));
     }
     let cut = "the backup is truncated or corrupted. Use another copy";
-    let length = length.checked_sub(TITLE.len() as u64 + TRAILER).ok_or_else(|| invalid(cut))?;
+    let length = length.checked_sub(HEADER.len() as u64 + TRAILER_BYTES).ok_or_else(|| invalid(cut))?;
     let mut hasher = Hasher::new();
     let mut content = io::BufReader::with_capacity(1 << 20, (&mut file).take(length));
     loop {
@@ -83,12 +83,12 @@ pub fn open(mut file: impl Read + Seek) -> io::Result<impl Read> {
     }
     drop(content);
     let mut trailer = Vec::new();
-    file.seek(SeekFrom::Start(TITLE.len() as u64 + length))?;
-    (&mut file).take(TRAILER).read_to_end(&mut trailer)?;
-    if trailer != [&END[..], &length.to_le_bytes(), &hasher.finalize().to_le_bytes()].concat() {
+    file.seek(SeekFrom::Start(HEADER.len() as u64 + length))?;
+    (&mut file).take(TRAILER_BYTES).read_to_end(&mut trailer)?;
+    if trailer != [&END_MARKER[..], &length.to_le_bytes(), &hasher.finalize().to_le_bytes()].concat() {
         return Err(invalid(cut));
     }
-    file.seek(SeekFrom::Start(TITLE.len() as u64))?;
+    file.seek(SeekFrom::Start(HEADER.len() as u64))?;
     Ok(file.take(length))
 }
 
@@ -106,21 +106,21 @@ mod tests {
     #[test]
     fn truncated_and_modified_backups_are_rejected() {
         for parts in [&[&b"one"[..], b"", b"two"][..], &[]] {
-            let complete = backup(parts);
+            let intact_backup = backup(parts);
             let mut binary_entries = Vec::new();
-            open(Cursor::new(&complete))
+            open(Cursor::new(&intact_backup))
                 .expect("the backup is complete")
                 .read_to_end(&mut binary_entries)
                 .expect("reading from memory cannot fail");
             assert_eq!(binary_entries, parts.concat());
-            for length in 0..complete.len() {
+            for length in 0..intact_backup.len() {
                 assert!(
-                    open(Cursor::new(&complete[..length])).is_err(),
+                    open(Cursor::new(&intact_backup[..length])).is_err(),
                     "accepted a backup truncated after {length} bytes"
                 );
-                let mut changed = complete.clone();
-                changed[length] ^= 1;
-                assert!(open(Cursor::new(changed)).is_err(), "accepted a backup modified at byte {length}");
+                let mut corrupted = intact_backup.clone();
+                corrupted[length] ^= 1;
+                assert!(open(Cursor::new(corrupted)).is_err(), "accepted a backup modified at byte {length}");
             }
         }
     }

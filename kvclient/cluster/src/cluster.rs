@@ -80,7 +80,7 @@ pub fn describe_rpc_error(error: &RpcError) -> String {
     }
 }
 
-fn no_answer(reasons: Vec<(String, String)>) -> ClusterError {
+fn no_response_error(reasons: Vec<(String, String)>) -> ClusterError {
     if reasons.is_empty() { ClusterError::NoAddress } else { ClusterError::NoAnswer(reasons) }
 }
 
@@ -128,7 +128,7 @@ impl Cluster {
                 Err(error) => reasons.push((address.to_owned(), describe_rpc_error(&error))),
             }
         }
-        Err(no_answer(reasons))
+        Err(no_response_error(reasons))
     }
 
     /// Sends an idempotent request to each server in turn until one executes it or rejects it for a reason that applies
@@ -154,7 +154,7 @@ impl Cluster {
                 Err(error) => reasons.push((address.to_owned(), describe_rpc_error(&error))),
             }
         }
-        refusal.map_or_else(|| Err(no_answer(reasons)), |error| Ok(Err(error)))
+        refusal.map_or_else(|| Err(no_response_error(reasons)), |error| Ok(Err(error)))
     }
 
     /// Sends a non-idempotent request, and stops as soon as a server may have applied it. Servers that definitely did
@@ -164,10 +164,10 @@ impl Cluster {
     /// Returns [`NodeError::Unknown`] if the outcome is unknown.
     pub async fn send_once<T>(
         &self,
-        until: impl Into<std::time::Instant>,
+        deadline: impl Into<std::time::Instant>,
         request: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
     ) -> Result<T, NodeError> {
-        let until = Instant::from_std(until.into());
+        let deadline = Instant::from_std(deadline.into());
         loop {
             let mut reason = NodeError::NoLeader;
             // Servers that did not respond last time are tried last.
@@ -179,7 +179,7 @@ impl Cluster {
                     reason = NodeError::Stopping;
                     continue;
                 }
-                match timeout(until.saturating_duration_since(Instant::now()), request(node)).await {
+                match timeout(deadline.saturating_duration_since(Instant::now()), request(node)).await {
                     Ok(Ok(Ok(answer))) => return Ok(answer),
                     Ok(Ok(Err(NodeError::Stopping))) => {
                         self.rotation.mark_stopping(address);
@@ -194,7 +194,7 @@ impl Cluster {
                     Ok(Err(_)) | Err(_) => return Err(NodeError::Unknown),
                 }
             }
-            if Instant::now() + RETRY_DELAY >= until {
+            if Instant::now() + RETRY_DELAY >= deadline {
                 return Err(reason);
             }
             sleep(RETRY_DELAY).await;
@@ -265,9 +265,9 @@ impl Cluster {
     ) -> BTreeMap<Server, String> {
         let mut members: BTreeMap<_, _> =
             node_status.members.iter().map(|member| (member.server, member.address.clone())).collect();
-        let unknown =
+        let unknown_nodes =
             self.nodes().iter().filter(|(address, _)| !members.values().any(|member| member == address));
-        let statuses = join_all(unknown.map(async |(address, node)| {
+        let statuses = join_all(unknown_nodes.map(async |(address, node)| {
             let status = timeout(max_wait, node.status(context())).await.ok()?.ok()?;
             (status.cluster == node_status.cluster).then(|| (status.server, address.clone()))
         }));
@@ -341,9 +341,9 @@ fn client_on<'a>(
     options: &Options,
 ) -> KvClient {
     let me = Node::Client(lease.client_id);
-    let last = host.recorder().stamps();
+    let stamps = host.recorder().stamps();
     let ends = members.into_iter().map(|(server, address)| {
-        (*server, End::over_tcp(me, last.clone(), connection(address, me, Purpose::Kv, options)))
+        (*server, End::over_tcp(me, stamps.clone(), connection(address, me, Purpose::Kv, options)))
     });
     KvClient::start_after(host, lease.client_id, lease.last_op, ends, timeouts)
 }

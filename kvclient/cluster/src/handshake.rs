@@ -220,9 +220,10 @@ pub async fn exchange(
     hello: &Hello,
     extension: &[u8],
 ) -> io::Result<Reply> {
-    let rest = [&encode(hello), extension].concat();
-    let length = u16::try_from(rest.len()).map_err(|_| invalid("the cluster name is too long"))?;
-    let message = [&MAGIC[..], &PROTOCOL.to_be_bytes(), &length.to_be_bytes(), &rest].concat();
+    let payload = [&encode(hello), extension].concat();
+    let length =
+        u16::try_from(payload.len()).map_err(|_| invalid_data_error("the cluster name is too long"))?;
+    let message = [&MAGIC[..], &PROTOCOL.to_be_bytes(), &length.to_be_bytes(), &payload].concat();
     stream.write_all(&message).await?;
     let length = stream.read_u16().await.map_err(|error| match error.kind() {
         ErrorKind::UnexpectedEof => io::Error::new(
@@ -233,23 +234,23 @@ pub async fn exchange(
         _ => error,
     })?;
     if length.to_be_bytes() == TLS_PREFIXES[1] {
-        return Err(invalid(
+        return Err(invalid_data_error(
             "the server requires TLS, but no certificate is configured. For `kv`, set --tls; for a server, \
              set --security-authority, --security-certificate and --security-key",
         ));
     }
-    let other = || {
-        invalid(
+    let protocol_error = || {
+        invalid_data_error(
             "unexpected response: not a raftlab server, or an incompatible version. Check the address; it \
              may be the HTTP port",
         )
     };
     if length > MAX_REPLY_BYTES {
-        return Err(other());
+        return Err(protocol_error());
     }
     let mut answer = vec![0; usize::from(length)];
     stream.read_exact(&mut answer).await?;
-    let (answer, extension) = split(&answer).map_err(|_| other())?;
+    let (answer, extension) = split(&answer).map_err(|_| protocol_error())?;
     Ok(Reply { answer, extension })
 }
 
@@ -278,27 +279,29 @@ pub async fn read_extended_hello(stream: &mut (impl Stream + ?Sized)) -> io::Res
         let reason = "rejected a TLS connection: no certificate is configured on this server. Either all servers and \
             clients must use TLS, or none";
         warn_limited(reason);
-        return Err(invalid(reason));
+        return Err(invalid_data_error(reason));
     }
     if magic != MAGIC {
-        return Err(invalid("not a raftlab client: the connection does not start with a handshake"));
+        return Err(invalid_data_error(
+            "not a raftlab client: the connection does not start with a handshake",
+        ));
     }
     let version = stream.read_u32().await?;
     let length = stream.read_u16().await?;
     if length > MAX_HELLO_BYTES {
-        return Err(invalid("not a raftlab client: the handshake is too long"));
+        return Err(invalid_data_error("not a raftlab client: the handshake is too long"));
     }
-    let mut rest = vec![0; usize::from(length)];
-    stream.read_exact(&mut rest).await?;
+    let mut payload = vec![0; usize::from(length)];
+    stream.read_exact(&mut payload).await?;
     if version != PROTOCOL {
         let reason = format!(
             "protocol version mismatch: this server uses version {PROTOCOL}, but the client uses version {version}. \
              Run the same release on both sides"
         );
         refuse(stream, &reason).await?;
-        return Err(invalid(&reason));
+        return Err(invalid_data_error(&reason));
     }
-    split(&rest).map_err(|error| invalid(&format!("cannot parse the handshake: {error}")))
+    split(&payload).map_err(|error| invalid_data_error(&format!("cannot parse the handshake: {error}")))
 }
 
 /// Accepts the client.
@@ -323,11 +326,11 @@ pub async fn refuse(stream: &mut (impl Stream + ?Sized), reason: &str) -> io::Re
 /// Returns an error if the connection breaks.
 pub async fn reply(stream: &mut (impl Stream + ?Sized), reply: Reply) -> io::Result<()> {
     let answer = [encode(&reply.answer), reply.extension].concat();
-    let length = u16::try_from(answer.len()).map_err(|_| invalid("the response is too long"))?;
+    let length = u16::try_from(answer.len()).map_err(|_| invalid_data_error("the response is too long"))?;
     stream.write_all(&[&length.to_be_bytes()[..], &answer].concat()).await?;
     stream.flush().await
 }
 
-fn invalid(reason: &str) -> io::Error {
+fn invalid_data_error(reason: &str) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, reason.to_owned())
 }

@@ -118,14 +118,14 @@ mod tests {
     fn only_an_intact_token_is_accepted() {
         let mut random = rand_pcg::Pcg32::seed_from_u64(1);
         for _ in 0..500 {
-            let mut bytes = || (0..random.random_range(0..100)).map(|_| random.random()).collect();
-            let authority = Anchor { subject: bytes(), public_key: bytes() };
+            let mut random_bytes = || (0..random.random_range(0..100)).map(|_| random.random()).collect();
+            let authority = Anchor { subject: random_bytes(), public_key: random_bytes() };
             let token = JoinToken { secret: Secret(random.random()), authority };
             let text = token.to_text();
             let (start, end) = text.split_at(random.random_range(0..text.len()));
             assert_eq!(format!(" {start}\r\n{end}\n").parse(), Ok(token));
-            let other = if end.starts_with('A') { 'B' } else { 'A' };
-            for damaged_token in [start.to_owned(), format!("{start}{other}{}", &end[1..])] {
+            let replacement = if end.starts_with('A') { 'B' } else { 'A' };
+            for damaged_token in [start.to_owned(), format!("{start}{replacement}{}", &end[1..])] {
                 assert!(damaged_token.parse::<JoinToken>().is_err(), "{damaged_token}");
             }
         }

@@ -17,12 +17,12 @@ use serde::{Deserialize, Serialize};
 /// # Errors
 /// Returns an error message if the transaction is invalid.
 pub fn parse_transaction(json: &str) -> Result<Txn, String> {
-    let read: Transaction = serde_json::from_str(json).map_err(|error| {
+    let transaction: Transaction = serde_json::from_str(json).map_err(|error| {
         format!(
             r#"invalid transaction: {error}. Expected something like {{"if":[{{"key":"a","value":"1"}}],"then":[{{"put":{{"key":"a","value":"2"}}}}]}}"#
         )
     })?;
-    read.into_txn().map_err(|error| format!("invalid transaction: {error}"))
+    transaction.into_txn().map_err(|error| format!("invalid transaction: {error}"))
 }
 
 /// Formats a lease ID as etcd clients do: hexadecimal, with a sign if it is negative.
@@ -70,7 +70,7 @@ struct Transaction {
 
 impl Transaction {
     fn into_txn(self) -> Result<Txn, TransactionError> {
-        let steps = |steps: Vec<Step>| steps.into_iter().map(Step::operation).collect::<Result<_, _>>();
+        let steps = |steps: Vec<Step>| steps.into_iter().map(Step::into_operation).collect::<Result<_, _>>();
         Ok(Txn {
             compare: self.compare.into_iter().map(Condition::compare).collect::<Result<_, _>>()?,
             success: steps(self.success)?,
@@ -176,7 +176,7 @@ struct Remove {
 }
 
 impl Step {
-    fn operation(self) -> Result<Operation, TransactionError> {
+    fn into_operation(self) -> Result<Operation, TransactionError> {
         Ok(match self {
             Step::Get(Get { key, key_base64, prefix, revision, limit }) => {
                 let keys = keys(key, key_base64, prefix)?;
@@ -243,13 +243,13 @@ pub struct KeyValue {
 
 /// Converts a key, a value or both for JSON output.
 pub fn key_value(key: Option<&[u8]>, value: Option<&[u8]>) -> KeyValue {
-    let text = |bytes: &[u8]| std::str::from_utf8(bytes).ok().map(str::to_owned);
-    let base64 = |bytes: &[u8]| text(bytes).is_none().then(|| STANDARD.encode(bytes));
+    let to_text = |bytes: &[u8]| std::str::from_utf8(bytes).ok().map(str::to_owned);
+    let to_base64 = |bytes: &[u8]| to_text(bytes).is_none().then(|| STANDARD.encode(bytes));
     KeyValue {
-        key: key.and_then(text),
-        key_base64: key.and_then(base64),
-        value: value.and_then(text),
-        value_base64: value.and_then(base64),
+        key: key.and_then(to_text),
+        key_base64: key.and_then(to_base64),
+        value: value.and_then(to_text),
+        value_base64: value.and_then(to_base64),
     }
 }
 
@@ -378,7 +378,7 @@ mod tests {
 
     #[test]
     fn invalid_transactions_are_rejected_with_the_reason() {
-        for (json, words) in [
+        for (json, expected_error) in [
             (r#"{"then":[{"put":{"key":"a"}}]}"#, "expected either `value` or `valueBase64`"),
             (r#"{"if":[{"key":"a"}]}"#, "a condition needs exactly one of"),
             (r#"{"if":[{"key":"a","value":"1","version":2}]}"#, "a condition needs exactly one of"),
@@ -387,7 +387,7 @@ mod tests {
             ("nonsense", "invalid transaction:"),
         ] {
             let error = parse_transaction(json).expect_err("accepted an invalid transaction");
-            assert!(error.contains(words), "{json}: {error}");
+            assert!(error.contains(expected_error), "{json}: {error}");
         }
     }
 }

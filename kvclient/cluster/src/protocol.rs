@@ -132,12 +132,12 @@ pub struct Pairs {
 
 impl From<Page> for Pairs {
     fn from(Page { keys, more, how: read_info }: Page) -> Pairs {
-        let pair = |(key, value): (String, String)| Pair {
+        let to_pair = |(key, value): (String, String)| Pair {
             key: key.as_str().into(),
             value: value.as_str().into(),
             ..Pair::default()
         };
-        Pairs { pairs: keys.into_iter().map(pair).collect(), more, revision: 0, how: read_info }
+        Pairs { pairs: keys.into_iter().map(to_pair).collect(), more, revision: 0, how: read_info }
     }
 }
 
@@ -412,7 +412,7 @@ mod tests {
 
     #[test]
     fn server_names_resolve_by_member_host() {
-        let member = |server, address: &str| Member {
+        let new_member = |server, address: &str| Member {
             server: Server(server),
             address: address.to_owned(),
             http: None,
@@ -421,8 +421,8 @@ mod tests {
             matched: None,
             refused: None,
         };
-        let zero_based = [member(2, "kv-1.kv:7001"), member(3, "kv-2.kv:7001")];
-        let one_based = [member(1, "node-1:7001"), member(2, "10.0.0.2:7001")];
+        let zero_based = [new_member(2, "kv-1.kv:7001"), new_member(3, "kv-2.kv:7001")];
+        let one_based = [new_member(1, "node-1:7001"), new_member(2, "10.0.0.2:7001")];
         for (name, members, server) in [
             ("kv-0", &zero_based, Some(1)),
             ("kv-3", &zero_based, Some(4)),

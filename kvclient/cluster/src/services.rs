@@ -42,8 +42,8 @@ pub fn register(name: &str, addresses: &[String], lease: LeaseId) -> Vec<Command
         let value = Some(address.as_str().into());
         Operation::Put(Put { key, value, lease: Some(lease), previous: false })
     };
-    let txn = |chunk: &[&String]| Txn { success: chunk.iter().map(put).collect(), ..Txn::default() };
-    addresses.chunks(MAX_OPERATIONS).map(|chunk| Command::Do(Operation::Txn(txn(chunk)))).collect()
+    let to_txn = |chunk: &[&String]| Txn { success: chunk.iter().map(put).collect(), ..Txn::default() };
+    addresses.chunks(MAX_OPERATIONS).map(|chunk| Command::Do(Operation::Txn(to_txn(chunk)))).collect()
 }
 
 /// Returns the command that deregisters an address.

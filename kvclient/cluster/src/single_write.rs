@@ -110,8 +110,8 @@ impl Cluster {
             Ok(Response::Done(outcome)) => {
                 if outcome != (KvOutcome::Unknown {}) {
                     // Nothing depends on the response, so only give the connection a turn to send the request.
-                    let used = ClientIdLease { last_op: reservation.op().op_id, ..reservation.lease };
-                    node.give_back(context(), used).now_or_never();
+                    let used_lease = ClientIdLease { last_op: reservation.op().op_id, ..reservation.lease };
+                    node.give_back(context(), used_lease).now_or_never();
                     portable_tokio::task::yield_now().await;
                 }
                 return Ok(Ok(outcome));
@@ -132,11 +132,11 @@ impl Cluster {
 
     async fn retry(
         &self,
-        reserved: Reservation,
+        reservation: Reservation,
         call: &KvCall,
         timeouts: Patience,
     ) -> Result<KvOutcome, KvError> {
-        let Reservation { lease, status } = reserved;
+        let Reservation { lease, status } = reservation;
         let members = self.locate(&status, STATUS_TIMEOUT).await;
         let mut members: Vec<_> = members.iter().collect();
         members.sort_by_key(|(server, _)| **server == status.server);

@@ -103,7 +103,7 @@ impl StoreClient {
         request: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
         max_closed_rounds: usize,
     ) -> Result<Option<T>, Failure> {
-        let end = Instant::now() + self.timeout;
+        let deadline = Instant::now() + self.timeout;
         // The timeout may expire in the middle of a round, so keep the errors from earlier rounds.
         let mut reasons = BTreeMap::new();
         let mut closed_rounds = 0;
@@ -111,7 +111,7 @@ impl StoreClient {
             let mut answers = self.cluster.answers(&request);
             let mut disconnected = false;
             let mut refused = false;
-            while let Ok(Some((address, answer))) = timeout_at(end, answers.next()).await {
+            while let Ok(Some((address, answer))) = timeout_at(deadline, answers.next()).await {
                 let error = match answer {
                     Ok(Ok(answer)) => return Ok(Some(answer)),
                     Ok(Err(
@@ -135,7 +135,7 @@ impl StoreClient {
             if closed_rounds == max_closed_rounds {
                 return Ok(None);
             }
-            if Instant::now() + RETRY_DELAY >= end {
+            if Instant::now() + RETRY_DELAY >= deadline {
                 let reason = |(address, _): &(String, _)| {
                     let reason = reasons.get(address.as_str()).map_or("request timed out", String::as_str);
                     format!("{address}: {reason}")

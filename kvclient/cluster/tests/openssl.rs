@@ -42,46 +42,52 @@ fn external_ca_folder(create_key: &str, extension: &str) -> TempDir {
     folder
 }
 
-const SEC1: &str = "ecparam -genkey -name secp384r1 -out FILE";
+const CREATE_SEC1_KEY: &str = "ecparam -genkey -name secp384r1 -out FILE";
 
 fn an_external_ca_issues_and_renews_with_a_key_in_any_format() {
-    for create_key in ["genrsa -traditional -out FILE 2048", SEC1, "genpkey -algorithm ed25519 -out FILE"] {
+    for create_key in
+        ["genrsa -traditional -out FILE 2048", CREATE_SEC1_KEY, "genpkey -algorithm ed25519 -out FILE"]
+    {
         let folder = external_ca_folder(create_key, "");
         let year = current_year();
         let path = folder.path();
-        let file = |name| folder.path().join(name);
-        let authority = fs::read(file("ca.pem")).expect("the file exists");
+        let path_of = |name| folder.path().join(name);
+        let authority = fs::read(path_of("ca.pem")).expect("the file exists");
         renew(path, &holders(path).expect("the files are readable"), year).expect("the key is usable");
         let client = [Holder { name: "bob".to_owned(), server: false, hosts: Vec::new() }];
         make(path, &client, year).expect("the key is usable");
         openssl(path, "verify -CAfile ca.pem -purpose sslclient node.pem bob.pem");
         assert!(openssl(path, "x509 -in node.pem -noout -subject").ends_with("ann\n"));
-        let files =
-            Files { authority: file("ca.pem"), certificate: file("node.pem"), key: file("node-key.pem") };
+        let files = Files {
+            authority: path_of("ca.pem"),
+            certificate: path_of("node.pem"),
+            key: path_of("node-key.pem"),
+        };
         Tls::open(files).expect("the files match").check_server("s1").expect("the names are kept");
 
         keep_current(path, &client, year).expect("the files are usable");
-        assert_eq!(fs::read(file("ca.pem")).expect("the file exists"), authority);
-        let authority = Authority::open(&file("ca.pem"), &file("ca-key.pem")).expect("the files match");
+        assert_eq!(fs::read(path_of("ca.pem")).expect("the file exists"), authority);
+        let authority = Authority::open(&path_of("ca.pem"), &path_of("ca-key.pem")).expect("the files match");
         assert!(authority.shareable_key().is_none());
     }
 }
 
 fn a_ca_that_cannot_issue_a_valid_certificate_replaces_nothing() {
-    let other_key = external_ca_folder(SEC1, "");
-    fs::copy(other_key.path().join("node-key.pem"), other_key.path().join("ca-key.pem"))
+    let mismatched_ca = external_ca_folder(CREATE_SEC1_KEY, "");
+    fs::copy(mismatched_ca.path().join("node-key.pem"), mismatched_ca.path().join("ca-key.pem"))
         .expect("the file exists");
-    let constrained = external_ca_folder(SEC1, "-addext nameConstraints=critical,permitted;DNS:corp.example");
-    let encrypted = external_ca_folder(SEC1, "");
-    openssl(encrypted.path(), "pkey -in node-key.pem -aes128 -passout pass:secret -out ca-key.pem");
+    let constrained_ca =
+        external_ca_folder(CREATE_SEC1_KEY, "-addext nameConstraints=critical,permitted;DNS:corp.example");
+    let encrypted_ca = external_ca_folder(CREATE_SEC1_KEY, "");
+    openssl(encrypted_ca.path(), "pkey -in node-key.pem -aes128 -passout pass:secret -out ca-key.pem");
     for (folder, cause) in
-        [(other_key, "not the key of"), (constrained, "NameConstraint"), (encrypted, "passphrase")]
+        [(mismatched_ca, "not the key of"), (constrained_ca, "NameConstraint"), (encrypted_ca, "passphrase")]
     {
-        let certificate = || fs::read(folder.path().join("node.pem")).expect("the file exists");
-        let before = certificate();
+        let read_certificate = || fs::read(folder.path().join("node.pem")).expect("the file exists");
+        let before = read_certificate();
         let servers = holders(folder.path()).expect("the files are readable");
         let error = renew(folder.path(), &servers, current_year()).expect_err(cause).to_string();
         assert!(error.contains(cause), "{error}");
-        assert_eq!(certificate(), before);
+        assert_eq!(read_certificate(), before);
     }
 }

@@ -12,7 +12,7 @@ use std::io;
 use std::path::Path;
 
 pub(crate) async fn backup(requester: &Requester, file: &Path) -> Result<(), Failure> {
-    let mut last = Failure::Cluster("no server address given".to_owned());
+    let mut last_error = Failure::Cluster("no server address given".to_owned());
     for (address, node) in requester.cluster.nodes() {
         let with_address = |error| Failure::Cluster(format!("{address}: {error}"));
         // Once data has been written to a pipe, the backup cannot be retried on another server, so write nothing until
@@ -20,7 +20,7 @@ pub(crate) async fn backup(requester: &Requester, file: &Path) -> Result<(), Fai
         let first = match next_part(node, None).await {
             Ok(first) => first,
             Err(error) => {
-                last = with_address(error);
+                last_error = with_address(error);
                 continue;
             }
         };
@@ -33,13 +33,13 @@ pub(crate) async fn backup(requester: &Requester, file: &Path) -> Result<(), Fai
                 return Ok(());
             }
             Err(BackupError::Write(error)) => return Err(out.write_error(&error)),
-            Err(BackupError::Server(error)) if out.is_file() => last = with_address(error),
+            Err(BackupError::Server(error)) if out.is_file() => last_error = with_address(error),
             Err(BackupError::Server(error)) => {
                 return Err(with_address(anyhow!("{error}; the backup is incomplete")));
             }
         }
     }
-    Err(last)
+    Err(last_error)
 }
 
 /// Why a backup failed.

@@ -341,7 +341,7 @@ async fn run_store_command(
     consistency: Consistency,
     timeout: Option<Duration>,
 ) -> Result<(), Failure> {
-    let request = |name, seconds| kv_cluster::lock::LockRequest { name, seconds, timeout };
+    let lock_request = |name, seconds| kv_cluster::lock::LockRequest { name, seconds, timeout };
     match command {
         Command::Put { key, value, lease } => keys::put(requester, key, value, lease).await,
         Command::Get { key: prefix, json, rev, prefix: true, .. } | Command::List { prefix, json, rev } => {
@@ -363,7 +363,7 @@ async fn run_store_command(
         Command::Lease(LeaseCommand::Revoke { lease }) => requester.revoke(lease).await,
         Command::Lease(LeaseCommand::Show { lease }) => store::remaining(requester, lease).await,
         Command::Lock { name, ttl, command } => {
-            match lock::lock(requester, request(&name, ttl), &command).await {
+            match lock::lock(requester, lock_request(&name, ttl), &command).await {
                 Ok(Some(code)) if code != 0 => std::process::exit(code),
                 result => result.map(drop),
             }
@@ -373,7 +373,7 @@ async fn run_store_command(
             result => result.map(drop),
         },
         Command::Elect { name, value: Some(value), ttl } => {
-            lock::elect(requester, request(&name, ttl), &value).await
+            lock::elect(requester, lock_request(&name, ttl), &value).await
         }
         Command::Elect { name, value: None, .. } => lock::leader(requester, &name).await,
         Command::Get { key, json, raw, rev: None, .. } => {

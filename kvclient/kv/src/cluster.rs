@@ -67,9 +67,9 @@ pub(crate) async fn leave(requester: &Requester, server: Server) -> Result<(), F
 
 /// Migrates a cluster created by an earlier version to the store.
 pub(crate) async fn finalize_upgrade(requester: &Requester) -> Result<(), Failure> {
-    let end = Instant::now() + requester.timeout;
+    let deadline = Instant::now() + requester.timeout;
     while !requester.ask(async |node| node.finalize_upgrade(context()).await).await? {
-        if Instant::now() >= end {
+        if Instant::now() >= deadline {
             let reason = "the upgrade started but did not finish in time. Run the command again";
             return Err(Failure::Cluster(reason.to_owned()));
         }
@@ -127,7 +127,7 @@ pub(crate) async fn peers(requester: &Requester, as_json: bool) -> Result<(), Fa
         return json(&status.members);
     }
     let headers = ["SERVER", "ROLE", "LAG", "LAST SEEN", "ADDRESS"].map(str::to_owned).to_vec();
-    let row = |member: &Member| {
+    let row_of = |member: &Member| {
         let role = match member.votes {
             true if member.server == status.server => "leader",
             true => "follower",
@@ -143,7 +143,7 @@ pub(crate) async fn peers(requester: &Requester, as_json: bool) -> Result<(), Fa
             escape_line(&member.address),
         ]
     };
-    print(&table(&std::iter::once(headers).chain(status.members.iter().map(row)).collect::<Vec<_>>()))
+    print(&table(&std::iter::once(headers).chain(status.members.iter().map(row_of)).collect::<Vec<_>>()))
 }
 
 pub(crate) async fn may_stop(requester: &Requester, server: Server, wait: bool) -> Result<(), Failure> {
@@ -161,7 +161,7 @@ pub(crate) async fn request_stop_permit(
     server: Server,
     max_wait: Duration,
 ) -> Result<Option<String>, Failure> {
-    let end = Instant::now() + max_wait;
+    let deadline = Instant::now() + max_wait;
     loop {
         let result = requester.cluster.request(async |node| node.may_stop(context(), server).await).await;
         let reason = match result {
@@ -172,7 +172,7 @@ pub(crate) async fn request_stop_permit(
             // Either there is no leader yet, or the leader runs an earlier version that lacks this call.
             _ => reason_not_to_stop(&leader_status(requester).await?, server)?,
         };
-        if reason.is_none() || Instant::now() >= end {
+        if reason.is_none() || Instant::now() >= deadline {
             return Ok(reason);
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -181,13 +181,13 @@ pub(crate) async fn request_stop_permit(
 
 /// Returns why the cluster would lose its quorum without `server`, according to the leader, or `None` if it would not.
 fn reason_not_to_stop(leader: &NodeStatus, server: Server) -> Result<Option<String>, Failure> {
-    let Some(stopped) = leader.members.iter().find(|member| member.server == server) else {
+    let Some(target) = leader.members.iter().find(|member| member.server == server) else {
         return Err(Failure::Usage(format!("{server} is not a member of this cluster")));
     };
     if leader.changing {
         return Ok(Some("a membership change is in progress. Retry when it has finished".to_owned()));
     }
-    if !stopped.votes {
+    if !target.votes {
         return Ok(None);
     }
     let voters = leader.members.iter().filter(|member| member.votes);

@@ -57,7 +57,7 @@ enum GuardMessage {
 }
 
 /// A running command. Dropping this terminates it and waits until all its processes have exited.
-pub(crate) struct Running {
+pub(crate) struct RunningCommand {
     messages: Option<PipeWriter>,
     /// The thread that waits for the guard.
     waiter: Option<JoinHandle<()>>,
@@ -66,13 +66,13 @@ pub(crate) struct Running {
     terminal: Option<Terminal>,
 }
 
-impl Running {
+impl RunningCommand {
     /// Starts a command. `grace` is how long its processes get to exit if the lock is lost.
     pub(crate) fn start(
         command: &[String],
         environment: &[(&str, String)],
         grace: Duration,
-    ) -> io::Result<Running> {
+    ) -> io::Result<RunningCommand> {
         // If the guard is killed, its descendants become children of this process.
         set_child_subreaper(true)?;
         let terminal = Terminal::save();
@@ -94,13 +94,13 @@ impl Running {
             });
             sender.send_replace(Some(code));
         });
-        let running = Running { messages: Some(messages), waiter: Some(waiter), exit_code, terminal };
+        let running = RunningCommand { messages: Some(messages), waiter: Some(waiter), exit_code, terminal };
         running.send_to_guard(&GuardMessage::Run { command: command.to_vec(), grace });
         Ok(running)
     }
 
-    fn send_to_guard(&self, order: &GuardMessage) {
-        let line = serde_json::to_string(order).expect("guard messages are always serializable") + "\n";
+    fn send_to_guard(&self, message: &GuardMessage) {
+        let line = serde_json::to_string(message).expect("guard messages are always serializable") + "\n";
         if let Some(mut messages) = self.messages.as_ref() {
             // The write fails if the guard has exited, which is harmless.
             let _ = messages.write_all(line.as_bytes());
@@ -125,7 +125,7 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for RunningCommand {
     fn drop(&mut self) {
         drop(self.messages.take());
         if let Some(waiter) = self.waiter.take() {
@@ -166,13 +166,13 @@ fn guard(messages: RawFd) -> anyhow::Result<i32> {
     let Ok(GuardMessage::Run { command, grace }) = messages.recv() else { return Ok(1) };
     let mut launcher = Command::new("/proc/self/exe");
     let started = launcher.arg0(LAUNCHER_NAME).arg(std::process::id().to_string()).args(command).spawn();
-    let main = started.context("cannot start a process for the command")?.id();
-    let mut children = Children { main: Some(Pid::from_raw(main as i32)), code: None };
+    let main_pid = started.context("cannot start a process for the command")?.id();
+    let mut children = Children { main_pid: Some(Pid::from_raw(main_pid as i32)), exit_code: None };
     // Called after the launcher has started, so that the command stays in the session of `kv`. This fails only for a
     // process group leader, which the guard never is.
     let _ = setsid();
     supervise(&mut children, &messages, grace);
-    Ok(children.code.unwrap_or(1))
+    Ok(children.exit_code.unwrap_or(1))
 }
 
 /// Replaces this process with the command, once the guard has its own session. Until then, a signal to the process group
@@ -195,8 +195,8 @@ fn listen(messages: File) -> Receiver<GuardMessage> {
     let (sender, receiver) = channel();
     spawn(move || {
         for line in BufReader::new(messages).lines().map_while(Result::ok) {
-            let Ok(order) = serde_json::from_str(&line) else { return };
-            if sender.send(order).is_err() {
+            let Ok(message) = serde_json::from_str(&line) else { return };
+            if sender.send(message).is_err() {
                 return;
             }
         }
@@ -209,8 +209,8 @@ fn listen(messages: File) -> Receiver<GuardMessage> {
 fn supervise(children: &mut Children, messages: &Receiver<GuardMessage>, lock_loss_grace: Duration) {
     let mut lost_at = None;
     let mut kill_at = None;
-    while children.reap() && kill_at.is_none_or(|at| Instant::now() < at) {
-        let mut grace = children.code.map(|_| SHUTDOWN_GRACE_PERIOD);
+    while children.reap() && kill_at.is_none_or(|deadline| Instant::now() < deadline) {
+        let mut grace = children.exit_code.map(|_| SHUTDOWN_GRACE_PERIOD);
         match messages.recv_timeout(POLL_INTERVAL) {
             Ok(GuardMessage::Renewed(remaining)) => lost_at = Some(Instant::now() + remaining),
             Ok(GuardMessage::End) => grace = Some(SHUTDOWN_GRACE_PERIOD),
@@ -220,16 +220,16 @@ fn supervise(children: &mut Children, messages: &Receiver<GuardMessage>, lock_lo
             }
             Ok(GuardMessage::Run { .. }) | Err(RecvTimeoutError::Timeout) => {}
         }
-        if lost_at.is_some_and(|at| Instant::now() >= at) {
+        if lost_at.is_some_and(|deadline| Instant::now() >= deadline) {
             grace = Some(lock_loss_grace);
         }
         if let Some(grace) = grace {
-            let at = Instant::now() + grace;
+            let deadline = Instant::now() + grace;
             if kill_at.is_none() {
                 terminate_all();
             }
             // The lock may be lost during the grace period.
-            kill_at = Some(kill_at.map_or(at, |before: Instant| before.min(at)));
+            kill_at = Some(kill_at.map_or(deadline, |before: Instant| before.min(deadline)));
         }
     }
     children.kill();
@@ -238,9 +238,9 @@ fn supervise(children: &mut Children, messages: &Receiver<GuardMessage>, lock_lo
 /// The descendants of this process.
 #[derive(Default)]
 struct Children {
-    main: Option<Pid>,
+    main_pid: Option<Pid>,
     /// The exit code of `main`.
-    code: Option<i32>,
+    exit_code: Option<i32>,
 }
 
 impl Children {
@@ -254,8 +254,8 @@ impl Children {
                 Ok(_) | Err(Errno::EINTR) => continue,
                 Err(_) => return false,
             };
-            if self.main == Some(pid) {
-                self.code = Some(code);
+            if self.main_pid == Some(pid) {
+                self.exit_code = Some(code);
             }
         }
     }
@@ -314,10 +314,10 @@ fn descendants(root: Pid) -> Vec<Pid> {
     let pids = names.filter_map(|name| name.to_str()?.parse::<i32>().ok());
     let processes: Vec<(i32, i32)> = pids.filter_map(|pid| Some((pid, stat(pid)?.parent))).collect();
     let mut pids = vec![root.as_raw()];
-    let mut at = 0;
-    while let Some(parent) = pids.get(at).copied() {
+    let mut index = 0;
+    while let Some(parent) = pids.get(index).copied() {
         pids.extend(processes.iter().filter(|(_, parent_pid)| *parent_pid == parent).map(|(pid, _)| *pid));
-        at += 1;
+        index += 1;
     }
     pids.into_iter().skip(1).map(Pid::from_raw).collect()
 }

@@ -154,17 +154,17 @@ pub(crate) async fn put(
 }
 
 pub(crate) async fn append(requester: &Requester, key: Bytes, value: Value) -> Result<(), Failure> {
-    let added = read_value(value)?;
-    check_size(&key, &added)?;
-    if let Some((key, added)) = as_text_pair(&key, &added)
-        && requester.write(KvCall::Append { key: key.to_owned(), value: added.to_owned() }).await?
+    let suffix = read_value(value)?;
+    check_size(&key, &suffix)?;
+    if let Some((key, suffix)) = as_text_pair(&key, &suffix)
+        && requester.write(KvCall::Append { key: key.to_owned(), value: suffix.to_owned() }).await?
     {
         return Ok(());
     }
     // Only the store supports bytes, and values of more than one megabyte.
-    let appended =
-        |value: Option<&Bytes>| Some([value.map_or(&[][..], |value| value), &added].concat().into());
-    requester.update(&key, appended).await.map(drop)
+    let append_suffix =
+        |value: Option<&Bytes>| Some([value.map_or(&[][..], |value| value), &suffix].concat().into());
+    requester.update(&key, append_suffix).await.map(drop)
 }
 
 pub(crate) async fn delete(requester: &Requester, key: Bytes) -> Result<(), Failure> {

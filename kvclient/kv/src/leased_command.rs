@@ -5,7 +5,7 @@
 //! the next holder starts.
 
 use crate::Failure;
-use crate::guard::Running;
+use crate::guard::RunningCommand;
 use crate::signals::StopSignal;
 use kv_cluster::lease::HeldLease;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ pub(crate) async fn run(
         return Ok(None);
     }
     stop.delegate_ctrl_c();
-    let running = Running::start(command, environment, MAX_GRACE_PERIOD.min(lease.ttl / 4))
+    let running = RunningCommand::start(command, environment, MAX_GRACE_PERIOD.min(lease.ttl / 4))
         .map_err(|error| Failure::Usage(format!("cannot run `{}`: {error}", command[0].escape_debug())))?;
     let mut is_ending = false;
     loop {

@@ -65,7 +65,7 @@ pub(crate) struct Load {
 
 impl Load {
     fn plan(&self) -> Plan {
-        let new = || {
+        let new_prefix = || {
             let unix_time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
             if self.history.is_some() {
                 format!("load/{}/", unix_time.as_millis())
@@ -83,7 +83,7 @@ impl Load {
                 mix: self.mix.clone(),
                 keys: self.keys,
                 choice: self.choice,
-                prefix: self.prefix.clone().unwrap_or_else(new),
+                prefix: self.prefix.clone().unwrap_or_else(new_prefix),
                 value_bytes: self.value_bytes,
                 seed: self.seed,
             },

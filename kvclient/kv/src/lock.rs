@@ -42,12 +42,12 @@ pub(crate) async fn elect(
 
 /// Prints the current leader.
 pub(crate) async fn leader(requester: &Requester, name: &str) -> Result<(), Failure> {
-    let first = Read {
+    let read_first = Read {
         order: Some((Field::Created, false)),
         limit: Some(1),
         ..Read::of(Keys::with_prefix(format!("{name}/").as_bytes()))
     };
-    let answer = requester.find(&first, Consistency::Strong).await?;
+    let answer = requester.find(&read_first, Consistency::Strong).await?;
     let Done::Read(result) = answer.done else { unreachable!("a read returns pairs") };
     let leader = result.pairs.first().ok_or_else(|| Failure::No(format!("no leader for {name:?}")))?;
     crate::show::value(&String::from_utf8_lossy(&leader.value))

@@ -33,7 +33,8 @@ pub(crate) fn identity(folder: Option<&Path>, user: Option<String>) -> Result<Id
         |name: &str| folder.is_some_and(|folder| folder.join(format!("{name}-key.pem")).exists());
     let token = env_var("KV_TOKEN").filter(|_| user.is_none());
     let user = user.or_else(|| env_var("KV_USER"));
-    let password = |name: &str, password| Some(Credentials::Password(name.to_owned(), Secret(password)));
+    let with_password =
+        |name: &str, with_password| Some(Credentials::Password(name.to_owned(), Secret(with_password)));
     let mut certificate = DEFAULT_CLIENTS.into_iter().find(|name| has_certificate(name));
     let credentials = match (token, user.as_deref()) {
         (Some(token), _) => Some(Credentials::Token(Secret(token.trim().to_owned()))),
@@ -43,15 +44,20 @@ pub(crate) fn identity(folder: Option<&Path>, user: Option<String>) -> Result<Id
                 certificate = Some(user);
                 None
             }
-            (Some((name, secret)), _) => password(name, secret.to_owned()),
-            (None, Some(secret)) => password(user, secret),
-            (None, None) => password(user, prompt(&format!("Password for {user}: "))?),
+            (Some((name, secret)), _) => with_password(name, secret.to_owned()),
+            (None, Some(secret)) => with_password(user, secret),
+            (None, None) => with_password(user, prompt(&format!("Password for {user}: "))?),
         },
     };
     let open = |folder: &Path| {
-        let file =
-            |end: &str| certificate.map_or_else(PathBuf::new, |name| folder.join(format!("{name}{end}.pem")));
-        Tls::open(Files { authority: folder.join("ca.pem"), certificate: file(""), key: file("-key") })
+        let path_with = |suffix: &str| {
+            certificate.map_or_else(PathBuf::new, |name| folder.join(format!("{name}{suffix}.pem")))
+        };
+        Tls::open(Files {
+            authority: folder.join("ca.pem"),
+            certificate: path_with(""),
+            key: path_with("-key"),
+        })
     };
     if let Some(folder) = folder
         .filter(|folder| certificate.is_none() && credentials.is_none() && folder.join("ca.pem").exists())
@@ -63,7 +69,11 @@ pub(crate) fn identity(folder: Option<&Path>, user: Option<String>) -> Result<Id
     }
     let tls = folder.map(open).transpose().map_err(|error| Failure::Usage(error.to_string()))?;
     let fallback = user.as_deref().filter(|user| user.contains(':')).zip(env_var("KV_PASSWORD"));
-    Ok(Identity { tls, credentials, fallback: fallback.and_then(|(user, secret)| password(user, secret)) })
+    Ok(Identity {
+        tls,
+        credentials,
+        fallback: fallback.and_then(|(user, secret)| with_password(user, secret)),
+    })
 }
 
 fn prompt(text: &str) -> Result<String, Failure> {

@@ -52,9 +52,9 @@ impl Output {
     pub(crate) fn finish(mut self) -> Result<(), Failure> {
         let result = (|| {
             self.out.take().map_or(Ok(()), |mut out| out.flush())?;
-            if let Some((file, part, path)) = &self.new {
+            if let Some((file, temp_path, path)) = &self.new {
                 file.sync_all()?;
-                fs::rename(part, path)?;
+                fs::rename(temp_path, path)?;
             }
             Ok(())
         })();
@@ -76,9 +76,9 @@ impl Write for Output {
 
 impl Drop for Output {
     fn drop(&mut self) {
-        if let Some((_, part, _)) = &self.new {
+        if let Some((_, temp_path, _)) = &self.new {
             // Remove the incomplete file.
-            let _ = fs::remove_file(part);
+            let _ = fs::remove_file(temp_path);
         }
     }
 }
@@ -101,17 +101,17 @@ fn open(path: &Path) -> io::Result<Destination> {
     }
     let mut name = OsString::from(&target);
     name.push(".part");
-    let part = PathBuf::from(name);
+    let temp_path = PathBuf::from(name);
     // One that a crash has left behind may be readable by others.
-    let _ = fs::remove_file(&part);
-    let file = private::options().write(true).create_new(true).open(&part)?;
+    let _ = fs::remove_file(&temp_path);
+    let file = private::options().write(true).create_new(true).open(&temp_path)?;
     #[cfg(unix)]
-    if let Ok(old) = fs::metadata(&target) {
+    if let Ok(old_metadata) = fs::metadata(&target) {
         use std::os::unix::fs::PermissionsExt;
         // A file that everybody can read was most likely created that way by default. Any other mode was chosen.
-        if old.permissions().mode() & 0o004 == 0 {
-            file.set_permissions(old.permissions())?;
+        if old_metadata.permissions().mode() & 0o004 == 0 {
+            file.set_permissions(old_metadata.permissions())?;
         }
     }
-    Ok((Box::new(file.try_clone()?), Some((file, part, target))))
+    Ok((Box::new(file.try_clone()?), Some((file, temp_path, target))))
 }

@@ -18,8 +18,9 @@ impl Requester {
         consistency: Consistency,
     ) -> Result<(Option<Bytes>, ReadInfo), Failure> {
         // The key itself is the first key with this prefix.
-        let first = async |node: &NodeClient| node.pairs(context(), key.clone(), None, 1, consistency).await;
-        match self.ask_if_supported(first).await? {
+        let read_first =
+            async |node: &NodeClient| node.pairs(context(), key.clone(), None, 1, consistency).await;
+        match self.ask_if_supported(read_first).await? {
             Some(page) => {
                 let pair = page.pairs.into_iter().next().filter(|pair| pair.key == *key);
                 Ok((pair.map(|pair| pair.value), page.how))
@@ -37,9 +38,9 @@ impl Requester {
     ) -> Result<(Option<Bytes>, ReadInfo), Failure> {
         let text = String::from_utf8_lossy(key).into_owned();
         let stored = self.ask(async |node| node.read(context(), text.clone(), consistency).await).await?;
-        let changed = [&text, &stored.value].iter().any(|text| text.contains(char::REPLACEMENT_CHARACTER));
+        let is_lossy = [&text, &stored.value].iter().any(|text| text.contains(char::REPLACEMENT_CHARACTER));
         let value = Some(Bytes::from(&stored.value)).filter(|value| !value.is_empty());
-        if value.is_some() && !changed {
+        if value.is_some() && !is_lossy {
             return Ok((value, stored.how));
         }
         let result = self.find_in_store(&Read::of(Keys::One(key.clone())), consistency).await?;

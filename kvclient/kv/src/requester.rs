@@ -76,11 +76,11 @@ impl Requester {
     /// Applies a write at most once. Returns false if it changed nothing: a comparison failed, or an appended value
     /// would exceed one megabyte.
     pub(crate) async fn write(&self, call: KvCall) -> Result<bool, Failure> {
-        let end = Instant::now() + self.timeout;
+        let deadline = Instant::now() + self.timeout;
         let outcome = match self.cluster.write_once(&call, self.timeouts()).await {
             Ok(outcome) => outcome?,
             Err(error) => {
-                let mut client = self.client_until(end, Some(error.to_string())).await?;
+                let mut client = self.client_until(deadline, Some(error.to_string())).await?;
                 let outcome = client.operate(call.clone()).await?;
                 if outcome != (KvOutcome::Unknown {}) {
                     self.cluster.release_client(client).await;
@@ -101,15 +101,19 @@ impl Requester {
     }
 
     /// `last_error` is the error to report if no attempt ends in time.
-    async fn client_until(&self, end: Instant, mut last_error: Option<String>) -> Result<KvClient, Failure> {
+    async fn client_until(
+        &self,
+        deadline: Instant,
+        mut last_error: Option<String>,
+    ) -> Result<KvClient, Failure> {
         let timeouts = self.timeouts();
         loop {
-            match timeout_at(end, self.cluster.client(timeouts)).await {
+            match timeout_at(deadline, self.cluster.client(timeouts)).await {
                 Ok(Ok(client)) => return Ok(client),
-                Ok(Err(error)) if Instant::now() + RETRY_DELAY >= end => {
+                Ok(Err(error)) if Instant::now() + RETRY_DELAY >= deadline => {
                     // An attempt that used up the time says less than an earlier error.
-                    let earlier = last_error.filter(|_| Instant::now() >= end);
-                    return Err(Failure::Cluster(earlier.unwrap_or_else(|| error.to_string())));
+                    let earlier_error = last_error.filter(|_| Instant::now() >= deadline);
+                    return Err(Failure::Cluster(earlier_error.unwrap_or_else(|| error.to_string())));
                 }
                 Ok(Err(error)) => {
                     last_error = Some(error.to_string());

@@ -83,17 +83,19 @@ impl Restart<'_> {
             requester.ask(async |node| node.transfer(context(), None).await).await?;
         }
         execute(command).await.map_err(|error| Failure::Usage(error.to_string()))?;
-        let end = Instant::now() + self.timeout;
+        let deadline = Instant::now() + self.timeout;
         loop {
             let reason = match self.status().await {
-                Ok(now) if now.incarnation == before.incarnation => {
+                Ok(status) if status.incarnation == before.incarnation => {
                     "its process is still the same".to_owned()
                 }
-                Ok(now) if now.ready && now.applied_index >= before.commit_index => return Ok(now.version),
+                Ok(status) if status.ready && status.applied_index >= before.commit_index => {
+                    return Ok(status.version);
+                }
                 Ok(_) => "it has not caught up".to_owned(),
                 Err(error) => error.to_string(),
             };
-            if Instant::now() >= end {
+            if Instant::now() >= deadline {
                 return Err(Failure::Cluster(format!(
                     "after {}, {reason}",
                     humantime::format_duration(self.timeout)

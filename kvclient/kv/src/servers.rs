@@ -26,9 +26,10 @@ pub(crate) fn find(explicit_servers: Option<String>) -> Result<Vec<String>, Fail
         TcpStream::connect(address).is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
     };
     if addresses.iter().all(is_refused) {
-        let start = if env::var_os("CARGO").is_some() { "cargo kvserver dev" } else { "kvserver dev" };
+        let start_command =
+            if env::var_os("CARGO").is_some() { "cargo kvserver dev" } else { "kvserver dev" };
         return Err(Failure::Cluster(format!(
-            "no cluster is running here. Start one with `{start}`, or specify the servers with --servers"
+            "no cluster is running here. Start one with `{start_command}`, or specify the servers with --servers"
         )));
     }
     Ok(addresses)

@@ -64,17 +64,17 @@ fn is_invisible(c: char) -> bool {
 pub(crate) fn table(rows: &[Vec<String>]) -> String {
     const MAX_WIDTH: usize = 100;
     let columns = rows.iter().map(Vec::len).max().unwrap_or_default();
-    let width = |at: usize| {
+    let width = |column: usize| {
         let cells = rows
             .iter()
-            .filter(|row| row.len() == columns || at + 1 < row.len())
-            .filter_map(|row| row.get(at));
+            .filter(|row| row.len() == columns || column + 1 < row.len())
+            .filter_map(|row| row.get(column));
         cells.map(|cell| cell.chars().count()).filter(|width| *width <= MAX_WIDTH).max().unwrap_or_default()
     };
     let widths: Vec<usize> = (0..columns).map(width).collect();
-    let line = |row: &Vec<String>| {
+    let format_row = |row: &Vec<String>| {
         let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:width$}"));
         cells.collect::<Vec<_>>().join("  ").trim_end().to_owned() + "\n"
     };
-    rows.iter().map(line).collect()
+    rows.iter().map(format_row).collect()
 }

@@ -48,9 +48,10 @@ mod system {
     /// Returns the termination signals, excluding SIGHUP if it is ignored, as it is under `nohup`.
     fn termination_signals() -> Vec<i32> {
         let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-        let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-        let ignored = ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or_default();
-        let is_handled = |signal: &i32| *signal != SIGHUP || ignored >> (SIGHUP - 1) & 1 == 0;
+        let ignored_mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+        let ignored_mask =
+            ignored_mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or_default();
+        let is_handled = |signal: &i32| *signal != SIGHUP || ignored_mask >> (SIGHUP - 1) & 1 == 0;
         [SIGINT, SIGQUIT, SIGTERM, SIGHUP].into_iter().filter(is_handled).collect()
     }
 

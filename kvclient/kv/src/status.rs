@@ -77,7 +77,7 @@ pub(crate) async fn main(requester: &Requester, as_json: bool) -> Result<(), Fai
     let running = voters.iter().filter(|report| report.error.is_none()).count();
     let majority = voters.len() / 2 + 1;
     let is_leader = |report: &&&ServerReport| Some(report.server) == leader;
-    let full = voters
+    let is_disk_full = voters
         .iter()
         .find(is_leader)
         .and_then(|report| report.status.as_ref())
@@ -85,7 +85,7 @@ pub(crate) async fn main(requester: &Requester, as_json: bool) -> Result<(), Fai
     let health = cluster_health(&voters);
     let tolerated_failures = health.tolerance(voters.len()).unwrap_or(0);
     match leader {
-        Some(leader) if running >= majority && full => Err(Failure::Cluster(format!(
+        Some(leader) if running >= majority && is_disk_full => Err(Failure::Cluster(format!(
             "the cluster is not accepting writes: the leader, {leader}, is almost out of disk space, and no other \
              server has more"
         ))),
@@ -156,22 +156,22 @@ fn problem_messages(report: &ServerReport) -> Vec<String> {
 
 /// Adds failed health checks to an error message, for example a missing quorum or a full disk.
 pub(crate) async fn explain(requester: &Requester, reason: String) -> String {
-    let problems = async |node: &NodeClient| node.checks(context()).await;
+    let fetch_checks = async |node: &NodeClient| node.checks(context()).await;
     let requests = requester
         .cluster
         .nodes()
         .iter()
-        .map(|(_, node)| tokio::time::timeout(HEALTH_CHECK_TIMEOUT, problems(node)));
-    let statuses = join_all(requests).await.into_iter().flatten().flatten().flatten();
-    let severe: BTreeSet<String> =
-        statuses.filter(|check| !check.harmless).filter_map(|check| check.problem).collect();
-    severe.into_iter().fold(reason, |reason, problem| format!("{reason}\n{problem}"))
+        .map(|(_, node)| tokio::time::timeout(HEALTH_CHECK_TIMEOUT, fetch_checks(node)));
+    let checks = join_all(requests).await.into_iter().flatten().flatten().flatten();
+    let severe_problems: BTreeSet<String> =
+        checks.filter(|check| !check.harmless).filter_map(|check| check.problem).collect();
+    severe_problems.into_iter().fold(reason, |reason, problem| format!("{reason}\n{problem}"))
 }
 
 /// Queries every server once. Returns the results and the leader, if there is one.
 async fn query_servers(requester: &Requester) -> Result<(Vec<ServerReport>, Option<Server>), Failure> {
-    let failed = |reason: kv_cluster::ClusterError| Failure::Cluster(reason.to_string());
-    let (status, members) = requester.cluster.discover().await.map_err(failed)?;
+    let cluster_error = |reason: kv_cluster::ClusterError| Failure::Cluster(reason.to_string());
+    let (status, members) = requester.cluster.discover().await.map_err(cluster_error)?;
     let check_health = async |node: &NodeClient| {
         // Older servers have no health checks.
         Ok((node.status(context()).await?, node.checks(context()).await.unwrap_or_default()))
@@ -210,8 +210,9 @@ async fn query_servers(requester: &Requester) -> Result<(Vec<ServerReport>, Opti
         report.votes = member.map_or(leader.is_none(), |member| member.votes);
         if let Some(status) = &report.status {
             report.error = unavailable_reason(report, status, &cluster, leader.as_ref());
-            let severe = report.problems(true).next().map(|problem| format!("{}: {problem}", report.server));
-            let full = (status.disk.free_bytes < Disk::MIN_FREE_BYTES)
+            let severe_problem =
+                report.problems(true).next().map(|problem| format!("{}: {problem}", report.server));
+            let disk_problem = (status.disk.free_bytes < Disk::MIN_FREE_BYTES)
                 .then(|| format!("{} is not accepting entries because its disk is full", report.server));
             // If a server does not belong to a cluster yet, its own health checks best explain what it is waiting for.
             let connection_error = report.error.take();
@@ -221,9 +222,12 @@ async fn query_servers(requester: &Requester) -> Result<(Vec<ServerReport>, Opti
                 (report.status, report.checks, report.error) = (None, Vec::new(), connection_error);
                 continue;
             }
-            report.error =
-                if is_same_cluster { severe.or(connection_error) } else { connection_error.or(severe) }
-                    .or(full);
+            report.error = if is_same_cluster {
+                severe_problem.or(connection_error)
+            } else {
+                connection_error.or(severe_problem)
+            }
+            .or(disk_problem);
         }
     }
     Ok((reports, leader.map(|leader| leader.server)))
@@ -237,17 +241,17 @@ fn unavailable_reason(
     leader: Option<&NodeStatus>,
 ) -> Option<String> {
     let ServerReport { server, address, .. } = report;
-    let other = status.server;
+    let actual_server = status.server;
     if status.cluster != cluster {
         return Some(format!(
-            "{server} is not available: the server at {address} is {other} of cluster `{}`, not \
+            "{server} is not available: the server at {address} is {actual_server} of cluster `{}`, not \
              `{cluster}`. Check the address",
             status.cluster
         ));
     }
-    if other != *server {
+    if actual_server != *server {
         return Some(format!(
-            "{server} is not available: the server at {address} is {other}. Check the members' addresses, \
+            "{server} is not available: the server at {address} is {actual_server}. Check the members' addresses, \
              which must be the same on every server"
         ));
     }
@@ -281,8 +285,8 @@ fn rows(reports: &[ServerReport]) -> Vec<Vec<String>> {
         ["SERVER", "ROLE", "TERM", "READY", "INDEX", "LAG", "KEYS", "LOG", "DISK FREE", "UP", "ADDRESS"];
     let statuses =
         reports.iter().filter(|report| report.error.is_none()).filter_map(|report| report.status.as_ref());
-    let committed = statuses.map(|status| status.commit_index).max().unwrap_or(0);
-    let row = |report: &ServerReport| {
+    let commit_index = statuses.map(|status| status.commit_index).max().unwrap_or(0);
+    let row_of = |report: &ServerReport| {
         let Some(status) = &report.status else {
             let reason = escape_line(report.error.as_deref().unwrap_or_default());
             return vec![
@@ -296,7 +300,7 @@ fn rows(reports: &[ServerReport]) -> Vec<Vec<String>> {
             Role::Follower => "follower",
             Role::PreCandidate | Role::Candidate => "candidate",
         };
-        let size = |bytes: u64| ByteSize(bytes).display().iec().to_string();
+        let format_size = |bytes: u64| ByteSize(bytes).display().iec().to_string();
         let full = if status.disk.nearly_full { " (nearly full)" } else { "" };
         vec![
             report.server.to_string(),
@@ -304,16 +308,16 @@ fn rows(reports: &[ServerReport]) -> Vec<Vec<String>> {
             status.term.to_string(),
             if status.ready && report.error.is_none() { "yes" } else { "no" }.to_owned(),
             status.applied_index.to_string(),
-            committed.saturating_sub(status.applied_index).to_string(),
+            commit_index.saturating_sub(status.applied_index).to_string(),
             status.keys.to_string(),
-            size(status.log_bytes),
-            size(status.disk.free_bytes) + full,
+            format_size(status.log_bytes),
+            format_size(status.disk.free_bytes) + full,
             humantime::format_duration(Duration::from_secs(status.up_ms / 1000)).to_string(),
             escape_line(&report.address),
         ]
     };
     let headers = headers.map(str::to_owned).to_vec();
-    std::iter::once(headers).chain(reports.iter().map(row)).collect()
+    std::iter::once(headers).chain(reports.iter().map(row_of)).collect()
 }
 
 pub(crate) async fn snapshot(requester: &Requester) -> Result<(), Failure> {

@@ -37,11 +37,11 @@ impl KeySelection {
 
 pub(crate) async fn txn(requester: &Requester, text: String) -> Result<(), Failure> {
     let text = if text == "-" {
-        let mut read = String::new();
+        let mut input = String::new();
         std::io::stdin()
-            .read_to_string(&mut read)
+            .read_to_string(&mut input)
             .map_err(|error| Failure::Usage(format!("cannot read standard input: {error}")))?;
-        read
+        input
     } else {
         text
     };

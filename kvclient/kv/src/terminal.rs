@@ -11,7 +11,7 @@ pub(crate) struct Terminal {
     device: File,
     settings: Termios,
     /// The foreground process group.
-    foreground: Pid,
+    foreground_group: Pid,
 }
 
 impl Terminal {
@@ -20,23 +20,23 @@ impl Terminal {
         let device = File::open("/dev/tty").ok()?;
         let foreground = tcgetpgrp(&device).ok().filter(|group| *group == getpgrp())?;
         let settings = tcgetattr(&device).ok()?;
-        Some(Terminal { device, settings, foreground })
+        Some(Terminal { device, settings, foreground_group: foreground })
     }
 
     /// Restores the settings, unless another program has since taken control of the terminal.
     pub(crate) fn restore(&self) {
         let now = tcgetpgrp(&self.device);
-        if !now.is_ok_and(|now| now == self.foreground || killpg(now, None) == Err(Errno::ESRCH)) {
+        if !now.is_ok_and(|now| now == self.foreground_group || killpg(now, None) == Err(Errno::ESRCH)) {
             return;
         }
         // Without this, the kernel suspends a background process that changes the terminal settings.
         let stop_signals = SigSet::from(Signal::SIGTTOU);
-        let Ok(before) = stop_signals.thread_swap_mask(nix::sys::signal::SigmaskHow::SIG_BLOCK) else {
+        let Ok(old_mask) = stop_signals.thread_swap_mask(nix::sys::signal::SigmaskHow::SIG_BLOCK) else {
             return;
         };
         // If this fails, the terminal is gone and its settings no longer matter.
-        let _ = tcsetpgrp(&self.device, self.foreground);
+        let _ = tcsetpgrp(&self.device, self.foreground_group);
         let _ = tcsetattr(&self.device, SetArg::TCSADRAIN, &self.settings);
-        let _ = before.thread_set_mask();
+        let _ = old_mask.thread_set_mask();
     }
 }

@@ -28,7 +28,7 @@ pub(crate) async fn export(
 ) -> Result<(), Failure> {
     let path = file.unwrap_or(Path::new("-"));
     let mut pages = Pages::new(requester, selection);
-    let first = pages.next().await?;
+    let first_page = pages.next().await?;
     let needs_fallback = selection.revision.is_none()
         && selection.consistency == Consistency::Stale
         && !requester.has_majority().await;
@@ -40,7 +40,7 @@ pub(crate) async fn export(
         )));
     }
     let mut out = Output::create(path)?;
-    let count = write(first, pages, Pages::new(requester, selection), &mut out).await?;
+    let count = write(first_page, pages, Pages::new(requester, selection), &mut out).await?;
     let name = out.name.clone();
     out.finish()?;
     if !is_stdout(path) {
@@ -62,26 +62,26 @@ fn as_text(pair: &Pair) -> Option<(&str, &str)> {
 /// Writes all pages. If any pairs are not text, reads the pages of `second_pass` to append them. Returns the number of
 /// keys.
 async fn write(
-    first: Option<Pairs>,
+    first_page: Option<Pairs>,
     mut pages: Pages<'_>,
     mut second_pass: Pages<'_>,
     out: &mut Output,
 ) -> Result<u64, Failure> {
     let mut json = Vec::new();
     let mut count = 0;
-    let mut others = false;
-    let (index, first_revision) = first.as_ref().map_or((0, 0), |page| (page.how.index, page.revision));
+    let mut has_binary = false;
+    let (index, first_revision) = first_page.as_ref().map_or((0, 0), |page| (page.how.index, page.revision));
     let mut export = Export::begin(index, &mut json);
-    let mut next = first;
+    let mut next = first_page;
     while let Some(Pairs { pairs, .. }) = next {
         count += pairs.len() as u64;
-        others |= pairs.iter().any(|pair| as_text(pair).is_none());
+        has_binary |= pairs.iter().any(|pair| as_text(pair).is_none());
         pairs.iter().filter_map(as_text).for_each(|(key, value)| export.add(key, value, &mut json));
         out.write_all(&json).map_err(|error| out.write_error(&error))?;
         json.clear();
         next = pages.next().await?;
     }
-    while others && let Some(Pairs { pairs, .. }) = second_pass.next().await? {
+    while has_binary && let Some(Pairs { pairs, .. }) = second_pass.next().await? {
         // A pair that became text after the export started may have been missed in the first pass.
         for pair in pairs
             .iter()
@@ -112,15 +112,15 @@ pub(crate) async fn import(
         delimiter => Some(Format::Csv { delimiter }),
     };
     let (name, input) = open(file, format)?;
-    let (to, mut batches) = mpsc::channel(2);
-    tokio::task::spawn_blocking(move || kv_cluster::transfer::send_all(input, format, &to));
+    let (sender, mut batches) = mpsc::channel(2);
+    tokio::task::spawn_blocking(move || kv_cluster::transfer::send_all(input, format, &sender));
     let mut import = Import { requester, clients: Vec::new(), skipped: SkippedKeys::default() };
     for _ in 0..IMPORT_CLIENTS {
         import.clients.push(requester.client().await?);
     }
     let mut count = 0;
     while let Some(batch) = batches.recv().await {
-        let after = |reason: String| match count {
+        let with_progress = |reason: String| match count {
             0 => reason,
             count => {
                 format!(
@@ -129,10 +129,11 @@ pub(crate) async fn import(
                 )
             }
         };
-        let (texts, others) = batch.map_err(|error| Failure::Usage(after(format!("{name}: {error}"))))?;
-        count += import.write(texts, others).await.map_err(|error| match error {
-            Failure::Cluster(reason) => Failure::Cluster(after(reason)),
-            Failure::Usage(reason) | Failure::No(reason) => Failure::Usage(after(reason)),
+        let (texts, binary) =
+            batch.map_err(|error| Failure::Usage(with_progress(format!("{name}: {error}"))))?;
+        count += import.write(texts, binary).await.map_err(|error| match error {
+            Failure::Cluster(reason) => Failure::Cluster(with_progress(reason)),
+            Failure::Usage(reason) | Failure::No(reason) => Failure::Usage(with_progress(reason)),
         })?;
     }
     let Import { clients, skipped, .. } = import;
@@ -166,15 +167,15 @@ struct Import<'a> {
 
 impl Import<'_> {
     /// Writes a batch, which contains each key only once. Returns the number of keys that were set.
-    async fn write(&mut self, texts: Batch, mut others: BinaryBatch) -> Result<u64, Failure> {
+    async fn write(&mut self, texts: Batch, mut binary: BinaryBatch) -> Result<u64, Failure> {
         let is_plain =
             |(key, value): &(String, String)| as_text_pair(key.as_bytes(), value.as_bytes()).is_some();
         let (texts, rest): (Vec<_>, Vec<_>) = texts.into_iter().partition(is_plain);
-        others.extend(rest.into_iter().map(|(key, value)| (key.into_bytes(), value.into_bytes())));
-        if !others.is_empty() && !self.requester.runs_store().await? {
-            self.skip_unsupported(&mut others)?;
+        binary.extend(rest.into_iter().map(|(key, value)| (key.into_bytes(), value.into_bytes())));
+        if !binary.is_empty() && !self.requester.runs_store().await? {
+            self.skip_unsupported(&mut binary)?;
         }
-        let count = (texts.len() + others.len()) as u64;
+        let count = (texts.len() + binary.len()) as u64;
         let chunk = texts.len().div_ceil(self.clients.len()).max(1);
         let writes = self.clients.iter_mut().zip(texts.chunks(chunk)).map(async |(client, chunk)| {
             for (key, value) in chunk {
@@ -184,7 +185,7 @@ impl Import<'_> {
         });
         try_join_all(writes).await?;
         let requester = self.requester;
-        let puts = others
+        let puts = binary
             .into_iter()
             .map(async |(key, value)| requester.put_bytes(key.into(), value.into(), 0).await);
         stream::iter(puts).buffer_unordered(IMPORT_CLIENTS).try_collect::<()>().await?;
@@ -192,9 +193,9 @@ impl Import<'_> {
     }
 
     /// Skips keys with an empty value and rejects all others. Called if the cluster does not run the store.
-    fn skip_unsupported(&mut self, others: &mut BinaryBatch) -> Result<(), Failure> {
+    fn skip_unsupported(&mut self, binary: &mut BinaryBatch) -> Result<(), Failure> {
         let mut empty = Batch::new();
-        for (key, value) in std::mem::take(others) {
+        for (key, value) in std::mem::take(binary) {
             let key = String::from_utf8(key).ok().filter(|_| value.is_empty());
             empty.insert(key.ok_or_else(|| Failure::Usage(TEXT_ONLY_MESSAGE.to_owned()))?, String::new());
         }

@@ -13,20 +13,20 @@ const GRACE_PERIOD: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A running command. Dropping this kills it.
-pub(crate) struct Running {
+pub(crate) struct RunningCommand {
     command: RefCell<Child>,
     kill_at: Cell<Option<Instant>>,
 }
 
-impl Running {
+impl RunningCommand {
     pub(crate) fn start(
         command: &[String],
         environment: &[(&str, String)],
         _: Duration,
-    ) -> io::Result<Running> {
+    ) -> io::Result<RunningCommand> {
         let mut process = Command::new(&command[0]);
         process.args(&command[1..]).envs(environment.iter().map(|(name, value)| (name, value)));
-        Ok(Running { command: process.spawn()?.into(), kill_at: Cell::default() })
+        Ok(RunningCommand { command: process.spawn()?.into(), kill_at: Cell::default() })
     }
 
     pub(crate) fn extend_deadline(&self, _: Duration) {}
@@ -51,7 +51,7 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for RunningCommand {
     fn drop(&mut self) {
         // This fails if the command has already exited.
         let command = self.command.get_mut();

@@ -231,18 +231,18 @@ pub(crate) async fn role(requester: &Requester, command: RoleCommand) -> Result<
         RoleCommand::List { json: true } => return json(&overview.to_json()["roles"]),
         RoleCommand::List { json: false } => {
             let mut rows = vec![["ROLE", "ACCESS", "KEYS"].map(str::to_owned).to_vec()];
-            for (name, granted) in &overview.roles {
-                let row =
+            for (name, permissions) in &overview.roles {
+                let row_of =
                     |access: &str, keys: &str| vec![escape_line(name), access.to_owned(), keys.to_owned()];
                 if name == ROOT {
-                    rows.push(row("all", "all"));
-                } else if granted.is_empty() {
-                    rows.push(row("none", ""));
+                    rows.push(row_of("all", "all"));
+                } else if permissions.is_empty() {
+                    rows.push(row_of("none", ""));
                 }
-                for Permission { access, keys } in granted {
+                for Permission { access, keys } in permissions {
                     let parts =
                         describe_keys(keys).into_iter().map(|(name, key)| format!("{name} {}", quoted(&key)));
-                    rows.push(row(
+                    rows.push(row_of(
                         &format!("{access:?}").to_lowercase(),
                         &parts.collect::<Vec<_>>().join(" "),
                     ));

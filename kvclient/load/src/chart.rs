@@ -27,18 +27,18 @@ pub fn draw(report: &Report) -> anyhow::Result<String> {
     let result = area.fill(&WHITE).and_then(|()| {
         let (upper_area, lower_area) = area.split_vertically(280);
         let title = format!("operations per second, {} clients, {}", report.asked.clients, report.asked.mix);
-        chart(
+        draw_chart(
             &upper_area,
             &title,
             &report.slices,
             &[("done", BLUE, Slice::per_second), ("failed", RED, failure_count)],
         )?;
-        let times: [DataSeries; 3] = [
+        let latency_series: [DataSeries; 3] = [
             ("99%", RED, |slice| slice.latency.p99_ms),
             ("95%", ORANGE, |slice| slice.latency.p95_ms),
             ("median", BLUE, |slice| slice.latency.p50_ms),
         ];
-        chart(&lower_area, "latency in milliseconds", &report.slices, &times)?;
+        draw_chart(&lower_area, "latency in milliseconds", &report.slices, &latency_series)?;
         area.present()
     });
     drop(area);
@@ -55,13 +55,13 @@ fn label(number: &f64) -> String {
     format!("{number:.3}").trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
-fn chart(
+fn draw_chart(
     area: &DrawingArea<SVGBackend<'_>, Shift>,
     title: &str,
     slices: &[Slice],
     lines: &[DataSeries],
 ) -> Result<(), DrawingAreaErrorKind<io::Error>> {
-    let max_value = lines.iter().flat_map(|(_, _, height)| slices.iter().map(height)).fold(0.0, f64::max);
+    let max_value = lines.iter().flat_map(|(_, _, value_of)| slices.iter().map(value_of)).fold(0.0, f64::max);
     let width = slices.iter().map(|slice| slice.from + slice.seconds).fold(1.0, f64::max);
     let mut chart = ChartBuilder::on(area)
         .caption(title, ("sans-serif", 17))
@@ -72,11 +72,11 @@ fn chart(
     let mut mesh = chart.configure_mesh();
     mesh.x_label_formatter(&label).y_label_formatter(&label);
     mesh.light_line_style(WHITE).x_desc("seconds").draw()?;
-    for (name, colour, height) in lines {
+    for (name, colour, value_of) in lines {
         // Each value covers a whole second, so draw a step chart instead of interpolating.
         let steps = slices
             .iter()
-            .flat_map(|slice| [(slice.from, height(slice)), (slice.from + slice.seconds, height(slice))]);
+            .flat_map(|slice| [(slice.from, value_of(slice)), (slice.from + slice.seconds, value_of(slice))]);
         let colour = *colour;
         chart
             .draw_series(LineSeries::new(steps, colour.stroke_width(2)))?

@@ -141,18 +141,19 @@ impl HttpClient {
 
 /// Returns the response status and the start and end offsets of the body, or `None` if the header is incomplete.
 fn parse_head(bytes: &[u8]) -> io::Result<Option<(u16, usize, usize)>> {
-    let invalid = |error: &str| io::Error::new(ErrorKind::InvalidData, error.to_owned());
+    let invalid_data_error = |error: &str| io::Error::new(ErrorKind::InvalidData, error.to_owned());
     let mut headers = [httparse::EMPTY_HEADER; 32];
     let mut response = httparse::Response::new(&mut headers);
-    let status =
-        response.parse(bytes).map_err(|error| invalid(&format!("invalid HTTP response: {error}")))?;
+    let status = response
+        .parse(bytes)
+        .map_err(|error| invalid_data_error(&format!("invalid HTTP response: {error}")))?;
     let httparse::Status::Complete(body_start) = status else { return Ok(None) };
     let length = response.headers.iter().find(|header| header.name.eq_ignore_ascii_case("content-length"));
     let length =
         length.and_then(|header| std::str::from_utf8(header.value).ok()?.trim().parse::<usize>().ok());
-    let length = length.ok_or_else(|| invalid("the response has no Content-Length"))?;
+    let length = length.ok_or_else(|| invalid_data_error("the response has no Content-Length"))?;
     if length > MAX_RESPONSE_BYTES {
-        return Err(invalid("the response is too large"));
+        return Err(invalid_data_error("the response is too large"));
     }
     Ok(Some((response.code.unwrap_or_default(), body_start, body_start + length)))
 }
@@ -167,9 +168,9 @@ impl Client for HttpClient {
         }
         self.write(&call);
         let limit = self.http.timeout;
-        let answer = timeout(limit, self.exchange()).await;
-        let (status, body_start) = match answer.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
-            Ok(answer) => answer,
+        let response = timeout(limit, self.exchange()).await;
+        let (status, body_start) = match response.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
+            Ok(response) => response,
             Err(error) => {
                 // Any data still in flight on this connection belongs to an earlier request.
                 self.connection = None;

@@ -44,12 +44,12 @@ impl Native {
         let options = tcp::Options { call_timeout: self.timeout, ..tcp::Options::default() };
         let cluster = Some(cluster.to_owned());
         let hello = Hello { cluster, from, to: None, purpose: Purpose::Kv, card: None };
-        let connection = |address: &String| {
+        let connection_to = |address: &String| {
             let handshake =
                 Handshake::new(hello.clone(), tls.clone()).for_client(self.options.credentials.clone());
             Connection::through(address, options.clone(), Rc::new(handshake))
         };
-        members.iter().map(|(server, address)| (*server, connection(address))).collect()
+        members.iter().map(|(server, address)| (*server, connection_to(address))).collect()
     }
 
     async fn clients(&self, numbers: Range<usize>) -> Result<Vec<KvClient>, ClusterError> {
@@ -69,11 +69,12 @@ impl Native {
                 connections = self.connections(&status.cluster, &members, me);
             }
             let host = RealHost::without_disk(me, 1, HostOptions::default(), false)?;
-            let end = |(server, connection): (&Server, &Connection<_, _>)| {
+            let end_for = |(server, connection): (&Server, &Connection<_, _>)| {
                 (*server, End::over_tcp(me, Rc::new(|| None), connection.clone()))
             };
             // A client starts with the first server in its list.
-            let ends = connections.iter().cycle().skip(number % members.len()).take(members.len()).map(end);
+            let ends =
+                connections.iter().cycle().skip(number % members.len()).take(members.len()).map(end_for);
             clients.push(KvClient::start_after(host, client_id, last_op, ends, timeouts));
         }
         Ok(clients)

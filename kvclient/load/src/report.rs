@@ -24,14 +24,14 @@ pub struct Latency {
 }
 
 impl Latency {
-    pub(crate) fn from_histogram(times: &LatencyHistogram) -> Latency {
-        let at = |share| times.value_at_quantile(share) as f64 / 1000.0;
+    pub(crate) fn from_histogram(histogram: &LatencyHistogram) -> Latency {
+        let quantile_ms = |share| histogram.value_at_quantile(share) as f64 / 1000.0;
         Latency {
-            p50_ms: at(0.5),
-            p95_ms: at(0.95),
-            p99_ms: at(0.99),
-            p999_ms: at(0.999),
-            max_ms: times.max() as f64 / 1000.0,
+            p50_ms: quantile_ms(0.5),
+            p95_ms: quantile_ms(0.95),
+            p99_ms: quantile_ms(0.99),
+            p999_ms: quantile_ms(0.999),
+            max_ms: histogram.max() as f64 / 1000.0,
         }
     }
 }
@@ -60,10 +60,10 @@ pub struct Slice {
 
 impl Slice {
     pub(crate) fn new(from: f64, seconds: f64, tally: &Tally) -> Slice {
-        let times = tally.all();
-        let operations = times.len();
+        let latencies = tally.all_latencies();
+        let operations = latencies.len();
         let failed = tally.failed();
-        let latency = Latency::from_histogram(&times);
+        let latency = Latency::from_histogram(&latencies);
         Slice { from, seconds, operations, failed, latency }
     }
 
@@ -138,7 +138,7 @@ impl Report {
         longest_outage: (Duration, Duration),
         slices: Vec<Slice>,
     ) -> Report {
-        let latencies = total.all();
+        let latencies = total.all_latencies();
         let seconds = elapsed.as_secs_f64();
         let kind_report = |times: &LatencyHistogram| KindReport {
             operations: times.len(),

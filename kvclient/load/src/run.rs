@@ -70,7 +70,7 @@ impl Plan {
 
 /// The state shared by all threads.
 struct Shared {
-    pace: Schedule,
+    schedule: Schedule,
     start: Instant,
     /// The start of the measurement period.
     measurement_start: Instant,
@@ -85,17 +85,18 @@ struct Shared {
 /// Returns an error if the plan is invalid, no server can be reached at the start, or the history cannot be written.
 pub fn run<S: Store>(store: &S, plan: &Plan, mut progress: impl FnMut(&Slice)) -> Result<Report, LoadError> {
     plan.check()?;
-    let failed = |error| LoadError::History { path: plan.history.clone().unwrap_or_default(), error };
-    let history = plan.history.as_deref().map(History::create).transpose().map_err(failed)?.map(Arc::new);
+    let history_error = |error| LoadError::History { path: plan.history.clone().unwrap_or_default(), error };
+    let history =
+        plan.history.as_deref().map(History::create).transpose().map_err(history_error)?.map(Arc::new);
     let threads = plan.threads.min(plan.clients);
     let (ready, connected) = mpsc::channel();
-    let (report_sender, parts) = mpsc::channel();
-    let mut starts = Vec::new();
+    let (report_sender, reports) = mpsc::channel();
+    let mut start_senders = Vec::new();
     let mut workers = Vec::new();
     for thread in 0..threads {
         let clients = plan.clients * thread / threads..plan.clients * (thread + 1) / threads;
         let (start, started) = oneshot::channel();
-        starts.push(start);
+        start_senders.push(start);
         let store = store.clone();
         let ready = ready.clone();
         let report_sender = report_sender.clone();
@@ -122,7 +123,7 @@ pub fn run<S: Store>(store: &S, plan: &Plan, mut progress: impl FnMut(&Slice)) -
     };
     let measurement_start = start + warm_up;
     let shared = Arc::new(Shared {
-        pace: Schedule::new(start, time.map(|time| measurement_start + time), plan.rate, max_operations),
+        schedule: Schedule::new(start, time.map(|time| measurement_start + time), plan.rate, max_operations),
         start,
         measurement_start,
         outages: OutageTracker::default(),
@@ -130,20 +131,20 @@ pub fn run<S: Store>(store: &S, plan: &Plan, mut progress: impl FnMut(&Slice)) -
         workload: plan.work.clone(),
     });
     shared.outages.begin(warm_up);
-    for start in starts {
+    for start in start_senders {
         // A missing thread is detected below.
         let _ = start.send(shared.clone());
     }
-    let (total, slices) = collect_results(&parts, threads, &mut progress);
+    let (total, slices) = collect_results(&reports, threads, &mut progress);
     let elapsed = measurement_start.elapsed();
     for thread in workers {
-        if let Err(panicked) = thread.join() {
-            std::panic::resume_unwind(panicked);
+        if let Err(payload) = thread.join() {
+            std::panic::resume_unwind(payload);
         }
     }
     shared.outages.end_gap(start.elapsed());
     if let Some(history) = history {
-        history.finish(start.elapsed()).map_err(failed)?;
+        history.finish(start.elapsed()).map_err(history_error)?;
     }
     let (from, length) = shared.outages.longest();
     Ok(Report::new(plan, elapsed, &total, (from.saturating_sub(warm_up), length), slices))
@@ -160,32 +161,32 @@ struct ThreadReport {
 
 /// Combines the results of all threads until they have finished.
 fn collect_results(
-    parts: &mpsc::Receiver<ThreadReport>,
+    reports: &mpsc::Receiver<ThreadReport>,
     threads: usize,
     progress: &mut impl FnMut(&Slice),
 ) -> (Tally, Vec<Slice>) {
     let mut total = Tally::default();
     let mut slices = Vec::new();
-    let mut open: BTreeMap<u32, (usize, Duration, Tally)> = BTreeMap::new();
+    let mut pending: BTreeMap<u32, (usize, Duration, Tally)> = BTreeMap::new();
     let mut close = |number: u32, length: Duration, tally: Tally| {
         let slice = Slice::new((REPORT_INTERVAL * number).as_secs_f64(), length.as_secs_f64(), &tally);
         progress(&slice);
         slices.push(slice);
         total.add(tally);
     };
-    for ThreadReport { number, length, tally } in parts {
-        let (count, longest, histogram) = open.entry(number).or_default();
+    for ThreadReport { number, length, tally } in reports {
+        let (count, longest, histogram) = pending.entry(number).or_default();
         *count += 1;
         *longest = length.max(*longest);
         histogram.add(tally);
         if *count == threads
-            && let Some((_, length, tally)) = open.remove(&number)
+            && let Some((_, length, tally)) = pending.remove(&number)
         {
             close(number, length, tally);
         }
     }
     // Some threads finish earlier than others.
-    for (number, (_, length, tally)) in open {
+    for (number, (_, length, tally)) in pending {
         close(number, length, tally);
     }
     (total, slices)
@@ -224,7 +225,7 @@ async fn run_thread<S: Store>(
         let interval_end = shared.measurement_start + REPORT_INTERVAL * (number + 1);
         tokio::select! {
             // Operations that finish shortly after the run ends are counted in its last second.
-            () = sleep_until(interval_end), if !shared.pace.is_near_end(interval_end) => {
+            () = sleep_until(interval_end), if !shared.schedule.is_near_end(interval_end) => {
                 send_report(number);
                 number += 1;
             }
@@ -268,7 +269,7 @@ async fn run_client(mut client: impl Client, number: usize, shared: Arc<Shared>,
     let mut calls = CallGenerator::new(&shared.workload, number);
     let name = u32::try_from(number + 1).unwrap_or(u32::MAX);
     let mut count = 0;
-    while let Some((index, due)) = shared.pace.next().await {
+    while let Some((index, due)) = shared.schedule.next().await {
         let call = calls.next(index);
         let kind = Kind::from_call(&call);
         count += 1;

@@ -58,7 +58,7 @@ impl Tally {
     }
 
     /// Returns the combined latencies of all operation kinds.
-    pub(crate) fn all(&self) -> LatencyHistogram {
+    pub(crate) fn all_latencies(&self) -> LatencyHistogram {
         let mut histogram = new_histogram();
         for times in self.latencies.values() {
             histogram.add(times).expect("resizable histograms can be added");
@@ -75,7 +75,7 @@ impl Tally {
 #[derive(Default)]
 pub(crate) struct OutageTracker {
     /// The time of the last success, in nanoseconds from the start of the run.
-    last: AtomicU64,
+    last_success_ns: AtomicU64,
     /// A copy of the longest interval so far, so that most successes do not need the lock.
     longest_ns: AtomicU64,
     /// The start and the duration of the longest interval.
@@ -85,13 +85,13 @@ pub(crate) struct OutageTracker {
 impl OutageTracker {
     /// Starts the measurement period.
     pub(crate) fn begin(&self, at: Duration) {
-        self.last.store(nanos(at), Ordering::Relaxed);
+        self.last_success_ns.store(nanos(at), Ordering::Relaxed);
     }
 
     /// Records a success or the end of the run.
     pub(crate) fn end_gap(&self, at: Duration) {
         let at = nanos(at);
-        let last = self.last.fetch_max(at, Ordering::Relaxed);
+        let last = self.last_success_ns.fetch_max(at, Ordering::Relaxed);
         let length = at.saturating_sub(last);
         if length > self.longest_ns.load(Ordering::Relaxed) {
             let mut longest = self.longest.lock().unwrap_or_else(std::sync::PoisonError::into_inner);

@@ -65,8 +65,8 @@ impl Mix {
 
     fn sample(&self, random: &mut Pcg64Mcg) -> Kind {
         let mut remaining = random.random_range(0..self.0.values().sum());
-        for (kind, share) in &self.0 {
-            match remaining.checked_sub(*share) {
+        for (kind, weight) in &self.0 {
+            match remaining.checked_sub(*weight) {
                 Some(rest) => remaining = rest,
                 None => return *kind,
             }
@@ -86,35 +86,35 @@ impl FromStr for Mix {
     type Err = anyhow::Error;
 
     fn from_str(text: &str) -> anyhow::Result<Mix> {
-        let mut shares = BTreeMap::new();
+        let mut weights = BTreeMap::new();
         for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
-            let (name, share) = part.split_once('=').unwrap_or((part, "1"));
+            let (name, weight) = part.split_once('=').unwrap_or((part, "1"));
             let name = name.trim();
             let kind = Kind::ALL.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(name));
             let kind = kind.with_context(|| {
                 format!("unknown operation `{name}`; expected get, put, append, cas or delete")
             })?;
-            let share = share.trim().parse::<u32>().ok().filter(|share| *share <= 1_000_000);
-            let share = share.with_context(|| {
+            let weight = weight.trim().parse::<u32>().ok().filter(|weight| *weight <= 1_000_000);
+            let weight = weight.with_context(|| {
                 format!(
                     "invalid weight in `{part}`; expected a number from 0 to 1000000, for example {name}=3"
                 )
             })?;
-            ensure!(shares.insert(kind, share).is_none(), "duplicate operation `{name}`");
+            ensure!(weights.insert(kind, weight).is_none(), "duplicate operation `{name}`");
         }
-        shares.retain(|_, share| *share > 0);
+        weights.retain(|_, weight| *weight > 0);
         ensure!(
-            !shares.is_empty(),
+            !weights.is_empty(),
             "the mix contains no operations; specify at least one, for example put=1,get=3"
         );
-        Ok(Mix(shares))
+        Ok(Mix(weights))
     }
 }
 
 impl fmt::Display for Mix {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let parts: Vec<String> =
-            self.0.iter().map(|(kind, share)| format!("{}={share}", kind.name())).collect();
+            self.0.iter().map(|(kind, weight)| format!("{}={weight}", kind.name())).collect();
         f.write_str(&parts.join(","))
     }
 }
@@ -257,8 +257,8 @@ impl CallGenerator {
 
     fn value(&self) -> String {
         let mut value = format!("{}.{}.", self.client, self.count);
-        let missing = self.workload.value_bytes.saturating_sub(value.len());
-        value.extend(std::iter::repeat_n('x', missing));
+        let padding = self.workload.value_bytes.saturating_sub(value.len());
+        value.extend(std::iter::repeat_n('x', padding));
         value
     }
 }

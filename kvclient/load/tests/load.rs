@@ -120,7 +120,7 @@ fn latency_includes_waiting_at_a_fixed_rate() {
 #[test]
 fn history_reveals_lost_writes() {
     let folder = tempfile::tempdir().expect("a temporary directory");
-    let judge = |store: &FakeStore| {
+    let check_history = |store: &FakeStore| {
         let path = folder.path().join("history.jsonl");
         let mix = "get=4,put=1,append=1,cas=1,delete=1".parse().expect("a mix");
         let work = Workload { mix, keys: 3, value_bytes: 0, ..Workload::default() };
@@ -134,12 +134,12 @@ fn history_reveals_lost_writes() {
         linear::check(&loaded.history, linear::Budget::default())
     };
     let healthy_verdict =
-        judge(&FakeStore { failing_operations: 100..120, latency: MS, ..FakeStore::default() });
+        check_history(&FakeStore { failing_operations: 100..120, latency: MS, ..FakeStore::default() });
     assert!(
         matches!(healthy_verdict, Verdict::Linearizable { operations: 600, keys: 3, .. }),
         "{healthy_verdict:?}"
     );
-    let lossy_verdict = judge(&FakeStore { lose_every: Some(5), ..FakeStore::default() });
+    let lossy_verdict = check_history(&FakeStore { lose_every: Some(5), ..FakeStore::default() });
     assert!(matches!(lossy_verdict, Verdict::Violation(_)), "{lossy_verdict:?}");
 }
 
@@ -168,12 +168,13 @@ fn invalid_plans_are_rejected() {
         invalid_plans.push(Plan { rate: Some(rate), ..Plan::default() });
     }
     for plan in invalid_plans {
-        let refused = run(&FakeStore::default(), &plan, |_| {});
-        assert!(matches!(refused, Err(LoadError::Plan(_))), "{plan:?}: {refused:?}");
+        let result = run(&FakeStore::default(), &plan, |_| {});
+        assert!(matches!(result, Err(LoadError::Plan(_))), "{plan:?}: {result:?}");
     }
-    let bad_path = Plan { history: Some("no/such/folder/h.jsonl".into()), ..Plan::default() };
-    let error =
-        run(&FakeStore::default(), &bad_path, |_| {}).expect_err("the directory does not exist").to_string();
+    let bad_path_plan = Plan { history: Some("no/such/folder/h.jsonl".into()), ..Plan::default() };
+    let error = run(&FakeStore::default(), &bad_path_plan, |_| {})
+        .expect_err("the directory does not exist")
+        .to_string();
     assert!(error.starts_with("cannot write the history to no/such/folder/h.jsonl: "), "{error}");
 }
 

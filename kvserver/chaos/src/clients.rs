@@ -160,7 +160,7 @@ pub(crate) async fn run_clients(
     }
     let reader =
         client(&workload, &recording, workload.client_offset + workload.clients + 1, (2_000, 20_000))?;
-    let names = keys.borrow().all();
+    let names = keys.borrow().all_names();
     let final_reads = FinalReads { store: Some(store), ..settle(reader, &cluster, &names).await };
     Ok((recording.finish()?, Some(final_reads)))
 }
@@ -225,12 +225,13 @@ impl Keys {
     }
 
     fn new(prefix: char) -> Keys {
-        let key = || Key { operations: OPERATIONS_PER_KEY - OPERATIONS_PER_INITIAL_KEY, ..Key::default() };
-        Keys { prefix, slots: std::array::from_fn(|_| key()) }
+        let new_key =
+            || Key { operations: OPERATIONS_PER_KEY - OPERATIONS_PER_INITIAL_KEY, ..Key::default() };
+        Keys { prefix, slots: std::array::from_fn(|_| new_key()) }
     }
 
     /// Returns all keys that were ever in use.
-    fn all(&self) -> Vec<String> {
+    fn all_names(&self) -> Vec<String> {
         let slots = self.slots.iter().enumerate();
         slots
             .flat_map(|(slot, key)| (0..=key.generation).map(move |generation| self.name(slot, generation)))

@@ -90,8 +90,8 @@ fn run(arguments: &Arguments) -> Result<u8> {
     let path = program.display();
     ensure!(program.is_file(), "{path} does not exist; build it with `cargo build -p raftlab-kvserver`");
     let folder = create_run_folder(arguments)?;
-    let hosts = choose_network(arguments)?;
-    let faults = select_faults(&arguments.faults, &folder, hosts)?;
+    let use_hosts = choose_network(arguments)?;
+    let faults = select_faults(&arguments.faults, &folder, use_hosts)?;
     let plan = Plan {
         seed: arguments.seed,
         time: arguments.time,
@@ -99,7 +99,7 @@ fn run(arguments: &Arguments) -> Result<u8> {
         clients: arguments.clients,
         rate: arguments.rate,
         faults,
-        hosts,
+        hosts: use_hosts,
         folder,
         program,
         traced: arguments.time <= MAX_TRACED_TIME,
@@ -126,10 +126,10 @@ fn run(arguments: &Arguments) -> Result<u8> {
         Err(RunError::Failed(reason)) => bail!(reason),
     };
     print_report(&report);
-    let chart = plan.folder.join("chaos.svg");
-    fs::write(&chart, draw(&report, &format!("seed {}", plan.seed))?)
-        .with_context(|| format!("cannot write {}", chart.display()))?;
-    println!("Chart: {}", chart.display());
+    let chart_path = plan.folder.join("chaos.svg");
+    fs::write(&chart_path, draw(&report, &format!("seed {}", plan.seed))?)
+        .with_context(|| format!("cannot write {}", chart_path.display()))?;
+    println!("Chart: {}", chart_path.display());
     let code = exit_code(&report);
     if code == 0 && !arguments.keep {
         clean_up(&plan.folder);
@@ -163,13 +163,13 @@ fn choose_network(arguments: &Arguments) -> Result<bool> {
 }
 
 /// Returns the requested faults, or all that this machine supports.
-fn select_faults(requested: &[Kind], folder: &Path, hosts: bool) -> Result<Vec<Kind>> {
+fn select_faults(requested: &[Kind], folder: &Path, use_hosts: bool) -> Result<Vec<Kind>> {
     let mut supported = Vec::new();
     // Excluded by default, because it replaces the cluster.
     let defaults: Vec<Kind> =
         Kind::value_variants().iter().copied().filter(|kind| *kind != Kind::LostMajority).collect();
     for kind in if requested.is_empty() { &defaults } else { requested } {
-        match (check_fault_supported(*kind, folder, hosts), requested) {
+        match (check_fault_supported(*kind, folder, use_hosts), requested) {
             (Ok(()), _) => supported.push(*kind),
             (Err(error), []) => println!("Skipping {kind}: {error}."),
             (Err(error), _) => bail!("{kind} is not available on this machine: {error}"),

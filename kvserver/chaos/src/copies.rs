@@ -40,14 +40,14 @@ pub(crate) fn remove(folder: &Path) -> io::Result<()> {
 pub(crate) fn damage_snapshot(folder: &Path) -> io::Result<()> {
     let files =
         fs::read_dir(folder)?.map(|file| file.map(|file| file.path())).collect::<io::Result<Vec<_>>>()?;
-    let newest = files
+    let newest_snapshot = files
         .into_iter()
         .filter(|file| file.extension().is_some_and(|extension| extension == "snapshot"))
         .max();
-    let Some(newest) = newest else { return Ok(()) };
-    let mut bytes = fs::read(&newest)?;
+    let Some(newest_snapshot) = newest_snapshot else { return Ok(()) };
+    let mut bytes = fs::read(&newest_snapshot)?;
     if let Some(last) = bytes.last_mut() {
         *last ^= 0x5a;
     }
-    fs::write(newest, bytes)
+    fs::write(newest_snapshot, bytes)
 }

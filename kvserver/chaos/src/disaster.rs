@@ -157,17 +157,20 @@ impl Recovery {
     /// key, or both keys of a transaction.
     fn check_data_kept(&self, final_data: &BTreeMap<String, String>) -> Finding {
         let Recovery { from, survivor_state: ((index, survivor_data), unapplied_count), .. } = self;
-        let changed: Vec<&String> =
+        let changed_keys: Vec<&String> =
             survivor_data.keys().filter(|key| final_data.get(*key) != survivor_data.get(*key)).collect();
-        if fewest_writes(&changed) <= *unapplied_count {
+        if min_write_count(&changed_keys) <= *unapplied_count {
             Finding::passed(format!(
                 "all of {from}'s data was recovered: {} keys as of entry {index}",
                 survivor_data.len()
             ))
         } else {
-            let changed: Vec<&str> = changed.into_iter().map(String::as_str).collect();
+            let changed_keys: Vec<&str> = changed_keys.into_iter().map(String::as_str).collect();
             Finding::failed(
-                format!("{from} and the recovered cluster have different values for {}", changed.join(", ")),
+                format!(
+                    "{from} and the recovered cluster have different values for {}",
+                    changed_keys.join(", ")
+                ),
                 "",
             )
         }
@@ -214,7 +217,7 @@ impl Recovery {
 
 /// Returns how many log entries the clients need at least to change these keys. A transaction writes `txn-…/a` and
 /// `txn-…/b` together.
-fn fewest_writes(keys: &[&String]) -> u64 {
+fn min_write_count(keys: &[&String]) -> u64 {
     let writes = keys.iter().map(|key| match key.rsplit_once('/') {
         Some((pair, "a" | "b")) if key.starts_with("txn-") => pair,
         _ => key.as_str(),
@@ -283,12 +286,12 @@ fn try_rejoin(
 
 #[cfg(test)]
 mod tests {
-    use super::fewest_writes;
+    use super::min_write_count;
 
     #[test]
     fn only_the_keys_of_one_transaction_count_as_one_write() {
-        let writes = |keys: [&str; 4]| fewest_writes(&Vec::from_iter(&keys.map(str::to_owned)));
-        assert_eq!(writes(["txn-k/2/a", "txn-k/2/b", "txn-k/4/a", "txn-k/4/b"]), 2);
-        assert_eq!(writes(["k/a", "k/b", "txn-k/2/a", "txn-k/4/b"]), 4);
+        let count_writes = |keys: [&str; 4]| min_write_count(&Vec::from_iter(&keys.map(str::to_owned)));
+        assert_eq!(count_writes(["txn-k/2/a", "txn-k/2/b", "txn-k/4/a", "txn-k/4/b"]), 2);
+        assert_eq!(count_writes(["k/a", "k/b", "txn-k/2/a", "txn-k/4/b"]), 4);
     }
 }

@@ -121,21 +121,21 @@ pub(crate) fn cool_down(time: Duration) -> Duration {
 /// [`Kind::LostMajority`] happens once, at the end.
 pub fn schedule(seed: u64, time: Duration, servers: u8, kinds: &[Kind]) -> Vec<PlannedFault> {
     let mut random = Pcg64Mcg::seed_from_u64(seed);
-    let mut end = time.saturating_sub(cool_down(time)).as_millis() as u64;
+    let mut end_ms = time.saturating_sub(cool_down(time)).as_millis() as u64;
     let last_fault = kinds.contains(&Kind::LostMajority).then(|| {
         let duration_ms = Kind::LostMajority.random_duration_ms(servers, &mut random);
-        let at_ms = end.saturating_sub(duration_ms).max(WARM_UP_MS);
-        end = at_ms.saturating_sub(RECOVERY_MS);
+        let at_ms = end_ms.saturating_sub(duration_ms).max(WARM_UP_MS);
+        end_ms = at_ms.saturating_sub(RECOVERY_MS);
         let target = Target::Server(random.random_range(0..servers));
         PlannedFault { kind: Kind::LostMajority, target, at_ms, duration_ms, draw: random.random() }
     });
     let kinds: Vec<Kind> = kinds.iter().copied().filter(|kind| *kind != Kind::LostMajority).collect();
-    let mut planned = Vec::new();
+    let mut faults = Vec::new();
     let mut remaining_kinds = Vec::new();
     let mut at_ms = WARM_UP_MS;
     // Towards the end, kinds that would take too long are skipped, because a shorter one may fit.
     let mut skipped_kinds = 0;
-    while !kinds.is_empty() && at_ms < end && skipped_kinds < kinds.len() {
+    while !kinds.is_empty() && at_ms < end_ms && skipped_kinds < kinds.len() {
         if remaining_kinds.is_empty() {
             remaining_kinds.clone_from(&kinds);
         }
@@ -145,18 +145,18 @@ pub fn schedule(seed: u64, time: Duration, servers: u8, kinds: &[Kind]) -> Vec<P
         let target =
             if hits_leader { Target::Leader } else { Target::Server(random.random_range(0..servers)) };
         let draw = random.random();
-        if at_ms + duration_ms > end {
+        if at_ms + duration_ms > end_ms {
             skipped_kinds += 1;
             continue;
         }
         skipped_kinds = 0;
-        planned.push(PlannedFault { kind, target, at_ms, duration_ms, draw });
+        faults.push(PlannedFault { kind, target, at_ms, duration_ms, draw });
         // One fault in four overlaps the next.
         let overlaps = random.random_range(0..4) == 0;
         at_ms += if overlaps { duration_ms / 2 } else { duration_ms + random.random_range(300..2_000) };
     }
-    planned.extend(last_fault);
-    planned
+    faults.extend(last_fault);
+    faults
 }
 
 #[cfg(test)]

@@ -83,9 +83,9 @@ impl Hosts {
         let host = |number: usize| {
             let host = Host::new()?;
             let address = ip(number);
-            let network = format!("/proc/{}/fd/{}", process::id(), host.0.as_raw_fd());
+            let netns = format!("/proc/{}/fd/{}", process::id(), host.0.as_raw_fd());
             let link_commands = format!(
-                "link add h{number} type veth peer name wire netns {network}\n\
+                "link add h{number} type veth peer name wire netns {netns}\n\
                  link set h{number} master switch up\n"
             );
             switch.run_with_input("ip", "-batch", &link_commands)?;
@@ -126,7 +126,7 @@ fn rules(conditions: &NetworkConditions, hosts: usize) -> String {
                      add table bridge conditions\n\
                      add chain bridge conditions ways { type filter hook forward priority 0; }\n"
         .to_owned();
-    let mut add = |link: &str, lost: &str| {
+    let mut add_rule = |link: &str, lost: &str| {
         // Writing to a string cannot fail.
         let _ = writeln!(rules, "add rule bridge conditions ways {link} {lost} drop");
     };
@@ -134,13 +134,16 @@ fn rules(conditions: &NetworkConditions, hosts: usize) -> String {
         let Conditions { cut, lost, bytes_per_second, .. } = conditions.current(from, to);
         let link = format!("iifname h{from} oifname h{to}");
         if cut {
-            add(&link, "");
+            add_rule(&link, "");
         }
         if lost > 0 {
-            add(&link, &format!("numgen random mod 1000 < {lost}"));
+            add_rule(&link, &format!("numgen random mod 1000 < {lost}"));
         }
         if bytes_per_second > 0 {
-            add(&link, &format!("limit rate over {bytes_per_second} bytes/second burst {BURST_BYTES} bytes"));
+            add_rule(
+                &link,
+                &format!("limit rate over {bytes_per_second} bytes/second burst {BURST_BYTES} bytes"),
+            );
         }
     }
     rules

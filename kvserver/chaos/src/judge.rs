@@ -98,7 +98,7 @@ pub(crate) fn judge(plan: &Plan, data: RunData) -> Report {
         Some(disaster) => disaster.judge(&recorded, state),
     };
     match &final_state {
-        Ok(final_state) => findings.extend(check_final_state(final_state, data.unscheduled)),
+        Ok(final_state) => findings.extend(check_final_state(final_state, data.longest_stall)),
         Err(error) => findings.push(Finding::failed(format!("cannot recover the cluster: {error:#}"), "")),
     }
     if disaster.is_none() && plan.faults.contains(&Kind::LostMajority) {
@@ -174,20 +174,20 @@ fn measure_impact(
         let from = fault.from.as_nanos() as u64;
         let until = (fault.to + GRACE_PERIOD).min(next.max(fault.to)).as_nanos() as u64;
         let first = successes.partition_point(|at| *at <= from);
-        let mut last = from;
-        let mut longest = 0;
+        let mut last_success = from;
+        let mut longest_outage = 0;
         for at in &successes[first..] {
-            longest = longest.max(at - last);
-            last = *at;
+            longest_outage = longest_outage.max(at - last_success);
+            last_success = *at;
             // An outage that started in this period counts in full.
-            if last >= until {
+            if last_success >= until {
                 break;
             }
         }
         let impact =
             impact.entry(fault.kind.to_string()).or_insert(FaultImpact { times: 0, longest_outage_ms: 0 });
         impact.times += 1;
-        impact.longest_outage_ms = impact.longest_outage_ms.max(longest / 1_000_000);
+        impact.longest_outage_ms = impact.longest_outage_ms.max(longest_outage / 1_000_000);
     }
     impact
 }
@@ -223,14 +223,14 @@ mod tests {
             skipped: 0,
             failures: vec![],
             slow_shutdowns: vec![],
-            unscheduled: Duration::ZERO,
+            longest_stall: Duration::ZERO,
             memory: vec![],
             header: traces::header("test", 3, 3),
         }
     }
 
     #[test]
-    fn an_acknowledged_write_that_no_server_holds_is_reported_lost() {
+    fn lost_acknowledged_writes_are_reported() {
         let plan = Plan {
             seed: 0,
             time: Duration::ZERO,
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn an_interruption_belongs_to_the_fault_during_which_it_started() {
+    fn outages_are_attributed_to_the_active_fault() {
         let seconds = |at: f64| Duration::from_secs_f64(at);
         let fault = |kind, from, to| InjectedFault {
             kind,

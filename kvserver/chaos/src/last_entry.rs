@@ -22,11 +22,11 @@ mod tests {
 
     #[test]
     fn a_higher_term_beats_a_longer_log() {
-        let last = |index, term| {
+        let parse_entry = |index, term| {
             let output = format!("Its last log entry is at index {index}, term {term}. Writes that");
             LastEntry::find_in(&output).expect("the output has a position")
         };
-        assert!(last(90, 10) > last(700, 9));
-        assert!(last(100, 10) > last(90, 10));
+        assert!(parse_entry(90, 10) > parse_entry(700, 9));
+        assert!(parse_entry(100, 10) > parse_entry(90, 10));
     }
 }

@@ -77,12 +77,12 @@ pub fn run_lesson(
     let network = Network::open(5, false, 1).context("cannot set up the network")?;
     let mut lesson_cluster =
         LessonCluster { program, cluster, folder, network, running: BTreeMap::new(), on_step };
-    let kept = match lesson {
+    let write_survived = match lesson {
         Lesson::NoJoint => lesson_cluster.no_joint(),
         Lesson::EarlyVote => lesson_cluster.early_vote(),
     }?;
     let RuleResults { broken, held, .. } = lesson_cluster.judge()?;
-    Ok(Outcome { kept, broken, held })
+    Ok(Outcome { kept: write_survived, broken, held })
 }
 
 /// The lesson's servers, indexed by number.
@@ -161,9 +161,9 @@ impl LessonCluster<'_> {
             self.narrate("s4 and s5 elect s3, and receive its log");
             // From then on, they will not vote for a server that lacks s3's entries.
             self.wait("s4 and s5 to receive s3's log", |cluster| {
-                let last_index = |server| Some(cluster.status(server)?.last_index);
-                let target = last_index(3)?;
-                (last_index(4)? >= target && last_index(5)? >= target).then_some(())
+                let last_index_of = |server| Some(cluster.status(server)?.last_index);
+                let target = last_index_of(3)?;
+                (last_index_of(4)? >= target && last_index_of(5)? >= target).then_some(())
             })?;
         } else {
             self.narrate("No leader is elected, because s4 and s5 cannot vote yet");
@@ -272,13 +272,13 @@ impl LessonCluster<'_> {
         command.arg("--storage-data").arg(self.folder.join("data"));
         command.arg("--storage-trace").arg(self.folder.join(format!("s{server}")));
         command.args(extra_args);
-        let log = File::options().create(true).append(true).open(self.log(server));
+        let log = File::options().create(true).append(true).open(self.log_path(server));
         let process = log.and_then(|log| Process::start(&mut command, log));
         self.running.insert(server, process.with_context(|| format!("cannot start s{server}"))?);
         Ok(())
     }
 
-    fn log(&self, server: u8) -> PathBuf {
+    fn log_path(&self, server: u8) -> PathBuf {
         self.folder.join(format!("s{server}.log"))
     }
 

@@ -119,18 +119,23 @@ mod tests {
             [3, 4, 5, 9].into_iter().flat_map(|servers| (0..200).map(move |draw| (servers, draw)))
         {
             let names: Vec<String> = (1..=servers).map(|server| format!("s{server}")).collect();
-            let lost = |kind| DiskLoss::new(kind, draw, 1, &names).lost_servers().len();
+            let count_lost = |kind| DiskLoss::new(kind, draw, 1, &names).lost_servers().len();
             assert!(
-                (1..servers).contains(&lost(Kind::LostDisk))
-                    && (servers - lost(Kind::LostDisk)) * 2 > servers
+                (1..servers).contains(&count_lost(Kind::LostDisk))
+                    && (servers - count_lost(Kind::LostDisk)) * 2 > servers
             );
             assert!(
-                lost(Kind::LostMajority) < servers && (servers - lost(Kind::LostMajority)) * 2 <= servers
+                count_lost(Kind::LostMajority) < servers
+                    && (servers - count_lost(Kind::LostMajority)) * 2 <= servers
             );
             let DiskLoss { steps, text } = DiskLoss::new(Kind::LostMajority, draw, 1, &names);
             for slot in 0..servers {
-                let last = steps.iter().rfind(|(.., target)| *target == slot).map(|(_, action, _)| *action);
-                assert!(matches!(last, None | Some(Action::Start | Action::Resume)), "{text}: {steps:?}");
+                let last_action =
+                    steps.iter().rfind(|(.., target)| *target == slot).map(|(_, action, _)| *action);
+                assert!(
+                    matches!(last_action, None | Some(Action::Start | Action::Resume)),
+                    "{text}: {steps:?}"
+                );
             }
         }
     }

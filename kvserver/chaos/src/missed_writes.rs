@@ -100,7 +100,7 @@ mod tests {
         let put = |value: &str| KvCall::Put { key: "k".to_owned(), value: value.to_owned() };
         let get =
             |value: &str| (KvCall::Get { key: "k".to_owned() }, KvOutcome::Value { value: value.to_owned() });
-        let judge = |operations: &[(KvCall, KvOutcome)]| {
+        let check = |operations: &[(KvCall, KvOutcome)]| {
             let mut history = History::new();
             for (number, (call, outcome)) in (1..).zip(operations) {
                 history
@@ -111,18 +111,19 @@ mod tests {
             missed_writes(&history).map(|(count, _)| count)
         };
         let acknowledged = |call| (call, KvOutcome::Done {});
-        let written = [acknowledged(put("a,")), acknowledged(put("b,"))];
-        let after = |operations: &[(KvCall, KvOutcome)]| judge(&[&written[..], operations].concat());
-        assert_eq!(after(&[get("b,")]), None);
-        assert_eq!(after(&[get("a,"), get("")]), Some(2));
+        let writes = [acknowledged(put("a,")), acknowledged(put("b,"))];
+        let check_after_writes =
+            |operations: &[(KvCall, KvOutcome)]| check(&[&writes[..], operations].concat());
+        assert_eq!(check_after_writes(&[get("b,")]), None);
+        assert_eq!(check_after_writes(&[get("a,"), get("")]), Some(2));
         // Another client deleted the key and appended to it.
         let append = KvCall::Append { key: "k".to_owned(), value: "c,".to_owned() };
-        assert_eq!(after(&[acknowledged(append.clone()), get("b,c,")]), None);
-        assert_eq!(after(&[acknowledged(append), get("c,")]), Some(1));
+        assert_eq!(check_after_writes(&[acknowledged(append.clone()), get("b,c,")]), None);
+        assert_eq!(check_after_writes(&[acknowledged(append), get("c,")]), Some(1));
         let delete = KvCall::Delete { key: "k".to_owned() };
-        assert_eq!(after(&[acknowledged(delete.clone()), get("")]), None);
-        assert_eq!(after(&[(delete, KvOutcome::Unknown {}), get(""), get("b,")]), None);
+        assert_eq!(check_after_writes(&[acknowledged(delete.clone()), get("")]), None);
+        assert_eq!(check_after_writes(&[(delete, KvOutcome::Unknown {}), get(""), get("b,")]), None);
         // The outcome of this write is unknown.
-        assert_eq!(judge(&[acknowledged(put("a,")), (put("b,"), KvOutcome::Unknown {}), get("a,")]), None);
+        assert_eq!(check(&[acknowledged(put("a,")), (put("b,"), KvOutcome::Unknown {}), get("a,")]), None);
     }
 }

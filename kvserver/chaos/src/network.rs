@@ -24,10 +24,10 @@ enum Topology {
 
 impl Network {
     /// Creates a network for `count` servers.
-    pub fn open(count: usize, hosts: bool, seed: u64) -> io::Result<Network> {
+    pub fn open(count: usize, use_hosts: bool, seed: u64) -> io::Result<Network> {
         // The clients get an extra slot.
         let conditions = NetworkConditions::new(count + 1);
-        if hosts {
+        if use_hosts {
             let servers = (0..count).map(Hosts::address).collect();
             return Ok(Network { servers, conditions, topology: Topology::Hosts(Hosts::open(count + 1)?) });
         }

@@ -22,7 +22,7 @@ impl NetworkFault {
     /// Returns the conditions caused by a fault that affects the server `victim`. Empty for other kinds of faults.
     pub(crate) fn new(kind: Kind, draw: u64, victim: usize, names: &[String]) -> NetworkFault {
         let servers = names.len();
-        let name = |server: usize| &*names[server];
+        let name_of = |server: usize| &*names[server];
         let pick_other = |draw: u64| (victim + 1 + draw as usize % (servers - 1)) % servers;
         let others = || (0..servers).filter(move |other| *other != victim);
         let all_links =
@@ -34,12 +34,12 @@ impl NetworkFault {
             Kind::Vanish => {
                 let peers = others().chain([servers]);
                 let links = peers.flat_map(|other| [outgoing(other), incoming(other)]).collect();
-                (links, cut, format!("disconnect {}'s host", name(victim)))
+                (links, cut, format!("disconnect {}'s host", name_of(victim)))
             }
             // Both servers can still reach the rest of the cluster, so the servers may disagree about who is alive.
             Kind::Cut if draw % 4 == 1 => {
                 let other = pick_other(draw / 4);
-                let text = format!("cut the link between {} and {}", name(victim), name(other));
+                let text = format!("cut the link between {} and {}", name_of(victim), name_of(other));
                 (vec![outgoing(other), incoming(other)], cut, text)
             }
             Kind::Cut => {
@@ -50,14 +50,14 @@ impl NetworkFault {
                 }
                 let crosses_cut =
                     |(source, other): &(usize, usize)| group.contains(source) != group.contains(other);
-                let names: Vec<&str> = group.iter().copied().map(name).collect();
+                let names: Vec<&str> = group.iter().copied().map(name_of).collect();
                 (all_links().filter(crosses_cut).collect(), cut, format!("cut off {}", names.join(" and ")))
             }
             Kind::OneWay if draw.is_multiple_of(2) => {
-                (others().map(outgoing).collect(), cut, format!("drop all messages from {}", name(victim)))
+                (others().map(outgoing).collect(), cut, format!("drop all messages from {}", name_of(victim)))
             }
             Kind::OneWay => {
-                (others().map(incoming).collect(), cut, format!("drop all messages to {}", name(victim)))
+                (others().map(incoming).collect(), cut, format!("drop all messages to {}", name_of(victim)))
             }
             Kind::Delay => {
                 let delay = map_to_range(draw, 5, 150);
@@ -67,16 +67,16 @@ impl NetworkFault {
                 (all_links().collect(), conditions, format!("delay all messages by {delay} ms"))
             }
             Kind::Loss => {
-                let lost = map_to_range(draw, 20, 300);
-                let conditions = Conditions { lost: lost as u32, ..Conditions::default() };
-                (all_links().collect(), conditions, format!("drop {}% of all packets", lost / 10))
+                let loss_per_mille = map_to_range(draw, 20, 300);
+                let conditions = Conditions { lost: loss_per_mille as u32, ..Conditions::default() };
+                (all_links().collect(), conditions, format!("drop {}% of all packets", loss_per_mille / 10))
             }
             Kind::SlowLine => {
                 let kilobytes = map_to_range(draw, 2, 50);
                 let conditions =
                     Conditions { bytes_per_second: kilobytes as u32 * 1000, ..Conditions::default() };
                 let links = others().flat_map(|other| [outgoing(other), incoming(other)]).collect();
-                (links, conditions, format!("limit {} to {kilobytes} kB/s", name(victim)))
+                (links, conditions, format!("limit {} to {kilobytes} kB/s", name_of(victim)))
             }
             _ => (Vec::new(), Conditions::default(), String::new()),
         };

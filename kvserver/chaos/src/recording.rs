@@ -47,7 +47,7 @@ impl ClientLog {
 #[derive(Default)]
 struct State {
     records: u64,
-    recorded: ClientLog,
+    log: ClientLog,
     pending: BTreeMap<Op, u64>,
     /// Why the history rejected a record.
     error: Option<io::Error>,
@@ -87,7 +87,7 @@ impl Recording {
         let event = Event::RunEnd { records, completed: true };
         self.take(Record { at, t_ns: self.now_ns(), event, state: None, cause: None, clock: None });
         self.lines.finish()?;
-        let State { recorded, error, .. } = self.state.take();
+        let State { log: recorded, error, .. } = self.state.take();
         error.map_or(Ok(recorded), Err)
     }
 }
@@ -99,7 +99,7 @@ impl Sink for Recording {
 
     fn take(&self, record: Record) {
         let now = record.t_ns - self.epoch;
-        let State { records, recorded, pending, error } = &mut *self.state.borrow_mut();
+        let State { records, log: recorded, pending, error } = &mut *self.state.borrow_mut();
         let is_essential =
             matches!(record.event, Event::Invoke { .. } | Event::Return { .. } | Event::RunEnd { .. });
         if !is_essential && !self.traced {

@@ -124,7 +124,7 @@ async fn accept_loop(
 }
 
 async fn relay_connection(
-    from: TcpStream,
+    client: TcpStream,
     server: SocketAddr,
     mut outbound: ConditionsReceiver,
     mut inbound: ConditionsReceiver,
@@ -139,8 +139,8 @@ async fn relay_connection(
     // Nothing is listening. The peer learns this when its connection closes.
     let Ok(to) = TcpStream::connect(server).await else { return };
     // Disable Nagle's algorithm. If this fails, small messages are merely slower.
-    let _ = (from.set_nodelay(true), to.set_nodelay(true));
-    let (from_reader, from_writer) = from.into_split();
+    let _ = (client.set_nodelay(true), to.set_nodelay(true));
+    let (from_reader, from_writer) = client.into_split();
     let (to_reader, to_writer) = to.into_split();
     spawn_local(forward(from_reader, to_writer, outbound, random.clone()));
     forward(to_reader, from_writer, inbound, random).await;
@@ -206,13 +206,13 @@ async fn forward(
 fn chunk_delay(conditions: &Conditions, random: &Random) -> Duration {
     let mut random = random.borrow_mut();
     let jitter = conditions.jitter.as_micros() as u64;
-    let mut time = conditions.delay + Duration::from_micros(random.random_range(0..=jitter));
+    let mut delay = conditions.delay + Duration::from_micros(random.random_range(0..=jitter));
     let mut backoff = RETRANSMISSION_TIMEOUT;
     while random.random_range(0..1000) < conditions.lost && backoff < 8 * RETRANSMISSION_TIMEOUT {
-        time += backoff;
+        delay += backoff;
         backoff *= 2;
     }
-    time
+    delay
 }
 
 /// Returns the transmission time for this many bytes.

@@ -81,7 +81,7 @@ pub(crate) struct RunData {
     /// Servers that did not stop in time, one sentence each.
     pub(crate) slow_shutdowns: Vec<String>,
     /// The longest this process went without being scheduled. A machine that busy delays the servers as well.
-    pub(crate) unscheduled: Duration,
+    pub(crate) longest_stall: Duration,
     /// For each slot: the name of the last server to occupy it, its initial memory usage, and its lowest memory usage
     /// near the end of the run, in bytes.
     pub(crate) memory: Vec<(String, u64, u64)>,
@@ -189,9 +189,9 @@ pub(crate) fn run(
     let mut min_memory = initial_memory.clone();
     let (mut recorded, final_state, mut disaster) = match testbed.majority_lost_at {
         None => {
-            let until = schedule_start + plan.time;
+            let deadline = schedule_start + plan.time;
             let (recorded, final_state) =
-                wait_for_recovery(clients, &mut testbed, &mut ticker, until, &mut min_memory)?;
+                wait_for_recovery(clients, &mut testbed, &mut ticker, deadline, &mut min_memory)?;
             (recorded, Ok(final_state), None)
         }
         Some(lost_at) => {
@@ -211,9 +211,9 @@ pub(crate) fn run(
                     };
                     let clients = Clients::start(workload, &testbed)?;
                     clients.phase.send_replace(Phase::Work);
-                    let until = Instant::now() + cool_down(plan.time);
+                    let deadline = Instant::now() + cool_down(plan.time);
                     let (log_after, final_state) =
-                        wait_for_recovery(clients, &mut testbed, &mut ticker, until, &mut min_memory)?;
+                        wait_for_recovery(clients, &mut testbed, &mut ticker, deadline, &mut min_memory)?;
                     disaster.log_after = Some(log_after);
                     Ok(final_state)
                 }
@@ -236,7 +236,7 @@ pub(crate) fn run(
         skipped,
         failures: testbed.failures,
         slow_shutdowns,
-        unscheduled: ticker.unscheduled,
+        longest_stall: ticker.longest_stall,
         memory,
         header,
     })
@@ -292,7 +292,7 @@ fn wait_until_ready(
     while !lock(&testbed.cluster_status).all_ready(started_at) {
         ticker.next()?;
         let exited = testbed.servers.iter_mut().find_map(|server| {
-            server.exit_status().map(|status| (server.name(), server.log(&testbed.settings), status))
+            server.exit_status().map(|status| (server.name(), server.log_path(&testbed.settings), status))
         });
         if let Some((name, log, status)) = exited {
             return Err(RunError::Failed(format!(
@@ -316,13 +316,13 @@ fn wait_for_recovery(
     clients: Clients,
     testbed: &mut Testbed,
     ticker: &mut Ticker<'_>,
-    until: Instant,
+    deadline: Instant,
     min_memory: &mut [u64],
 ) -> Result<(ClientLog, FinalState), RunError> {
     let healed_at = Instant::now();
     let mut recovery_time = None;
     min_memory.fill(u64::MAX);
-    while Instant::now() < until || (recovery_time.is_none() && healed_at.elapsed() < RECOVERY_TIMEOUT) {
+    while Instant::now() < deadline || (recovery_time.is_none() && healed_at.elapsed() < RECOVERY_TIMEOUT) {
         ticker.next()?;
         testbed.supervise(u64::MAX)?;
         if recovery_time.is_none()

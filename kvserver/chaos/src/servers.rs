@@ -55,7 +55,7 @@ pub(crate) struct Server {
     /// Whether it has lost its disk, and therefore all its state, but still runs under its old ID.
     pub(crate) lost_data: bool,
     /// When its full disk was last cleared.
-    pub(crate) disk_cleared: Option<Instant>,
+    pub(crate) disk_cleared_at: Option<Instant>,
     /// Whether it replaced another server and has not been seen as a voter yet.
     pub(crate) is_joining: bool,
     /// Its host, if it does not run directly on this machine.
@@ -110,7 +110,7 @@ impl Server {
             join_mode: JoinMode::Initial,
             is_copy: false,
             lost_data: false,
-            disk_cleared: None,
+            disk_cleared_at: None,
             is_joining: false,
             host,
             process: None,
@@ -261,7 +261,7 @@ impl Server {
         self.process.as_ref().map(Process::id)
     }
 
-    pub(crate) fn log(&self, settings: &SharedSettings) -> PathBuf {
+    pub(crate) fn log_path(&self, settings: &SharedSettings) -> PathBuf {
         settings.folder.join(format!("{}{}.log", self.name(), if self.is_copy { "-copy" } else { "" }))
     }
 
@@ -280,7 +280,7 @@ impl Server {
             self.trace = Some(NextTrace::new(&settings.folder, &self.name()));
             command.arg("--storage-trace").arg(settings.folder.join(self.name()));
         }
-        let log = File::options().create(true).append(true).open(self.log(settings))?;
+        let log = File::options().create(true).append(true).open(self.log_path(settings))?;
         // Ctrl-C in the terminal is meant for this process, which stops the servers.
         command.process_group(0);
         self.process = Some(match &self.host {
@@ -435,11 +435,14 @@ mod tests {
 
     #[test]
     fn only_a_prompt_exit_for_lack_of_space_is_excused() {
-        let full = format!("error: s1 cannot start: {}", io::Error::from(Errno::ENOSPC));
+        let disk_full_error = format!("error: s1 cannot start: {}", io::Error::from(Errno::ENOSPC));
         let short_delay = Duration::from_millis(30);
-        let late = Duration::from_secs(5);
-        assert!(is_late_exit_after_full_disk(&full, short_delay));
-        assert!(!is_late_exit_after_full_disk(&full, late));
-        assert!(!is_late_exit_after_full_disk(&format!("{full}; thread 's1' panicked"), short_delay));
+        let long_delay = Duration::from_secs(5);
+        assert!(is_late_exit_after_full_disk(&disk_full_error, short_delay));
+        assert!(!is_late_exit_after_full_disk(&disk_full_error, long_delay));
+        assert!(!is_late_exit_after_full_disk(
+            &format!("{disk_full_error}; thread 's1' panicked"),
+            short_delay
+        ));
     }
 }

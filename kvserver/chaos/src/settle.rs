@@ -128,10 +128,10 @@ mod tests {
         let state = |pairs: &[(&str, &str)]| {
             pairs.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect()
         };
-        let full = state(&[("a", "1"), ("b", "2")]);
+        let full_state = state(&[("a", "1"), ("b", "2")]);
         let partial_state = state(&[("a", "1")]);
-        assert_eq!(difference((Server(1), &full), (Server(2), &full)), None);
-        let description = difference((Server(1), &full), (Server(3), &partial_state));
+        assert_eq!(difference((Server(1), &full_state), (Server(2), &full_state)), None);
+        let description = difference((Server(1), &full_state), (Server(3), &partial_state));
         assert_eq!(description.as_deref(), Some("b holds \"2\" on s1, but nothing on s3"));
     }
 }

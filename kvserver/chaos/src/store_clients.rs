@@ -169,8 +169,12 @@ async fn run_watcher(
             observations.next_revision[watcher] = next;
             for event in events {
                 let Event::Put(pair, _) = event else { continue };
-                let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-                observations.received[watcher].push((pair.modified, text(&pair.key), text(&pair.value)));
+                let to_text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+                observations.received[watcher].push((
+                    pair.modified,
+                    to_text(&pair.key),
+                    to_text(&pair.value),
+                ));
             }
         }
     };
@@ -321,12 +325,12 @@ mod tests {
     use super::*;
 
     fn sample_observations() -> Observations {
-        let events = |revision: Revision, value: &str| {
+        let events_of = |revision: Revision, value: &str| {
             ["a", "b"].map(|half| (revision, format!("txn/{half}"), value.to_owned()))
         };
         Observations {
             written: vec![(2, "x".to_owned()), (4, "y".to_owned())],
-            received: vec![[events(2, "x"), events(4, "y")].concat()],
+            received: vec![[events_of(2, "x"), events_of(4, "y")].concat()],
             next_revision: vec![5],
             ..Observations::default()
         }
@@ -344,21 +348,24 @@ mod tests {
     #[test]
     fn lost_duplicate_and_partial_events_are_found() {
         assert!(matches!(sample_observations().judge()[..], [Finding::Passed { .. }]));
-        let modified = |change: fn(&mut Observations)| {
+        let observations_with = |change: fn(&mut Observations)| {
             let mut observations = sample_observations();
             change(&mut observations);
             observations
         };
         assert_fails_with(
-            &modified(|observations| drop(observations.received[0].drain(2..))),
+            &observations_with(|observations| drop(observations.received[0].drain(2..))),
             "did not receive y",
         );
-        assert_fails_with(&modified(|observations| observations.received[0].extend_from_within(..)), "after");
         assert_fails_with(
-            &modified(|observations| drop(observations.received[0].pop())),
+            &observations_with(|observations| observations.received[0].extend_from_within(..)),
+            "after",
+        );
+        assert_fails_with(
+            &observations_with(|observations| drop(observations.received[0].pop())),
             "a partial transaction",
         );
-        assert_fails_with(&modified(|observations| observations.written[1].0 = 2), "assigned twice");
+        assert_fails_with(&observations_with(|observations| observations.written[1].0 = 2), "assigned twice");
         let now = Instant::now();
         let ms = Duration::from_millis;
         let mut overlapping = sample_observations();

@@ -28,10 +28,10 @@ pub fn check_hosts_supported() -> Result<()> {
 ///
 /// # Errors
 /// Returns an error that says what is missing.
-pub fn check_fault_supported(kind: Kind, folder: &Path, hosts: bool) -> Result<()> {
+pub fn check_fault_supported(kind: Kind, folder: &Path, use_hosts: bool) -> Result<()> {
     match kind {
-        Kind::Vanish if !hosts => bail!("requires separate hosts (`--network hosts`)"),
-        Kind::Delay if hosts => bail!("requires proxies (`--network proxies`)"),
+        Kind::Vanish if !use_hosts => bail!("requires separate hosts (`--network hosts`)"),
+        Kind::Delay if use_hosts => bail!("requires proxies (`--network proxies`)"),
         Kind::Clock => {
             let status = Command::new("unshare")
                 .args(["--time", "--monotonic", "1", "--boottime", "1", "true"])

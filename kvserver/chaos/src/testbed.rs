@@ -224,12 +224,12 @@ impl Testbed {
             }
             Kind::FullDisk => self.fill_disk(victim, draw.is_multiple_of(2)),
             Kind::Members => {
-                let clients = self.servers.len();
+                let client_host = self.servers.len();
                 let settings = &self.settings;
                 let network = &self.network;
                 let id = self.servers[victim].id;
-                let removal =
-                    TemporaryRemoval::begin(&settings.cluster, &network.servers, id, network.host(clients))?;
+                let host = network.host(client_host);
+                let removal = TemporaryRemoval::begin(&settings.cluster, &network.servers, id, host)?;
                 self.removals.insert(number, removal);
                 Ok(format!("remove {name}"))
             }
@@ -293,7 +293,7 @@ impl Testbed {
             Kind::SlowDisk => self.throttle.as_ref().map_or(Ok(()), DiskThrottle::release),
             Kind::FullDisk => {
                 self.small_disks.get(&victim).map_or(Ok(()), SmallDisk::clear)?;
-                self.servers[victim].disk_cleared = Some(Instant::now());
+                self.servers[victim].disk_cleared_at = Some(Instant::now());
                 // It may have stopped because of the full disk.
                 self.servers[victim].start(&self.settings, Clock::Normal)
             }
@@ -351,9 +351,9 @@ impl Testbed {
             if !stop_requested || !status.success() {
                 let failure =
                     if stop_requested { "failed to shut down cleanly" } else { "stopped unexpectedly" };
-                let errors = last_errors(&server.log(&self.settings));
+                let errors = last_errors(&server.log_path(&self.settings));
                 if !server
-                    .disk_cleared
+                    .disk_cleared_at
                     .take()
                     .is_some_and(|at| is_late_exit_after_full_disk(&errors, at.elapsed()))
                 {
@@ -434,7 +434,7 @@ impl Testbed {
                 // The cluster refused to admit this server.
                 Shutdown::Failed(_) if server.lost_data => {}
                 Shutdown::Failed(status) => {
-                    let errors = last_errors(&server.log(&self.settings));
+                    let errors = last_errors(&server.log_path(&self.settings));
                     self.failures.push(format!("{name} failed to shut down cleanly ({status}): {errors}"));
                 }
                 Shutdown::Killed(timeout) => slow_shutdowns.push(format!(

@@ -29,17 +29,17 @@ impl From<io::Error> for RunError {
 pub(crate) struct Ticker<'a> {
     interrupted: &'a AtomicBool,
     last_tick: Instant,
-    pub(crate) unscheduled: Duration,
+    pub(crate) longest_stall: Duration,
 }
 
 impl Ticker<'_> {
     pub(crate) fn new(interrupted: &AtomicBool) -> Ticker<'_> {
-        Ticker { interrupted, last_tick: Instant::now(), unscheduled: Duration::ZERO }
+        Ticker { interrupted, last_tick: Instant::now(), longest_stall: Duration::ZERO }
     }
 
     pub(crate) fn next(&mut self) -> Result<(), RunError> {
         thread::sleep(TICK_INTERVAL);
-        self.unscheduled = self.unscheduled.max(self.last_tick.elapsed().saturating_sub(TICK_INTERVAL));
+        self.longest_stall = self.longest_stall.max(self.last_tick.elapsed().saturating_sub(TICK_INTERVAL));
         self.last_tick = Instant::now();
         if self.interrupted.load(Ordering::Relaxed) { Err(RunError::Interrupted) } else { Ok(()) }
     }

@@ -92,19 +92,19 @@ fn files(folder: &Path) -> Result<Vec<PathBuf>> {
 pub(crate) struct NextTrace {
     folder: PathBuf,
     prefix: String,
-    existing: Vec<PathBuf>,
+    existing_files: Vec<PathBuf>,
 }
 
 impl NextTrace {
     pub(crate) fn new(folder: &Path, server: &str) -> NextTrace {
         let existing = files(folder).unwrap_or_default();
-        NextTrace { folder: folder.to_owned(), prefix: format!("{server}-"), existing }
+        NextTrace { folder: folder.to_owned(), prefix: format!("{server}-"), existing_files: existing }
     }
 
     /// Returns whether the trace exists, and has a complete record after its header.
     pub(crate) fn has_records(&self) -> bool {
         files(&self.folder).unwrap_or_default().iter().any(|path| {
-            !self.existing.contains(path)
+            !self.existing_files.contains(path)
                 && path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(&self.prefix))
                 && File::open(path).is_ok_and(|file| BufReader::new(file).lines().nth(2).is_some())
         })

@@ -63,7 +63,7 @@ pub(crate) async fn token(app: App) -> Result<Response, ApiError> {
 }
 
 /// Reads a new password from the body; `None` if it is `null`.
-async fn password(app: &App, request: Request) -> Result<Option<Secret<String>>, ApiError> {
+async fn read_password(app: &App, request: Request) -> Result<Option<Secret<String>>, ApiError> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct Body {
@@ -85,7 +85,7 @@ pub(crate) async fn add_user(
     Path(user): Path<String>,
     request: Request,
 ) -> Result<Response, ApiError> {
-    send(&app, AuthRequest::AddUser(user, password(&app, request).await?)).await
+    send(&app, AuthRequest::AddUser(user, read_password(&app, request).await?)).await
 }
 
 pub(crate) async fn set_password(
@@ -94,7 +94,7 @@ pub(crate) async fn set_password(
     request: Request,
 ) -> Result<Response, ApiError> {
     let password =
-        password(&app, request).await?.ok_or(ApiError::bad_request("the password must not be null"))?;
+        read_password(&app, request).await?.ok_or(ApiError::bad_request("the password must not be null"))?;
     send(&app, AuthRequest::SetPassword(user, password)).await
 }
 
@@ -124,7 +124,7 @@ pub(crate) async fn delete_role(app: App, Path(role): Path<String>) -> Result<Re
     change(&app, AuthChange::DeleteRole { role }).await
 }
 
-async fn permission(app: &App, request: Request) -> Result<(Option<Access>, Keys), ApiError> {
+async fn read_permission(app: &App, request: Request) -> Result<(Option<Access>, Keys), ApiError> {
     let (parts, body) = request.into_parts();
     parse_permission(&collect(app, &parts.headers, body).await?).map_err(ApiError::invalid)
 }
@@ -134,7 +134,7 @@ pub(crate) async fn grant(
     Path(role): Path<String>,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let (access, keys) = permission(&app, request).await?;
+    let (access, keys) = read_permission(&app, request).await?;
     let access =
         access.ok_or(ApiError::bad_request("`access` is missing; expected read, write or readwrite"))?;
     change(&app, AuthChange::GrantPermission { role, permission: Permission { access, keys } }).await
@@ -145,6 +145,6 @@ pub(crate) async fn revoke(
     Path(role): Path<String>,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let (_, keys) = permission(&app, request).await?;
+    let (_, keys) = read_permission(&app, request).await?;
     change(&app, AuthChange::RevokePermission { role, keys }).await
 }

@@ -22,11 +22,11 @@ thread_local! {
 
 /// Starts the task for this thread. It ends with the thread's runtime.
 pub(crate) fn start() {
-    let (calls, mut queued) = mpsc::unbounded_channel::<Call>();
+    let (calls, mut receiver) = mpsc::unbounded_channel::<Call>();
     CALLS.with(|cell| _ = cell.set(calls));
     let mut running = FuturesUnordered::new();
     tokio::spawn(poll_fn(move |cx| {
-        while let Poll::Ready(Some((call, caller))) = queued.poll_recv(cx) {
+        while let Poll::Ready(Some((call, caller))) = receiver.poll_recv(cx) {
             // Sending fails if the client has disconnected.
             running.push(async move { _ = caller.send(call.await) });
         }

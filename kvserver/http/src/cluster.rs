@@ -70,7 +70,7 @@ pub(crate) async fn peers(app: App, uri: Uri) -> Result<Response, ApiError> {
     let leader = status.leader;
     let last_index = status.last_index;
     let index = status.applied_index;
-    let peer = |member: Member| Peer {
+    let to_peer = |member: Member| Peer {
         role: match member.server {
             server if server == status.server => status.role,
             server if Some(server) == leader => Role::Leader,
@@ -79,7 +79,7 @@ pub(crate) async fn peers(app: App, uri: Uri) -> Result<Response, ApiError> {
         lag: member.matched.map(|matched| last_index.saturating_sub(matched)),
         member,
     };
-    let peers = status.members.into_iter().map(peer).collect();
+    let peers = status.members.into_iter().map(to_peer).collect();
     Ok(json_with_index(StatusCode::OK, index, &Peers { peers, index }))
 }
 

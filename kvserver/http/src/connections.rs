@@ -107,7 +107,7 @@ pub(crate) struct Connections {
 #[derive(Default)]
 struct ConnectionTable {
     open: BTreeMap<u64, Arc<Connection>>,
-    next: u64,
+    next_id: u64,
     /// Whether a warning about the limit has been logged.
     warned: bool,
 }
@@ -156,9 +156,9 @@ impl Connections {
         }
         let state = Mutex::new(State { activity: Activity::Accepted, since: Instant::now(), permit: None });
         let connection = Connection { state, close: Notify::new(), refused: Notify::new() };
-        let id = table.next;
+        let id = table.next_id;
         let connection = Arc::new(connection);
-        table.next += 1;
+        table.next_id += 1;
         table.open.insert(id, connection.clone());
         Some(Slot { id, connection, connections: self.clone() })
     }

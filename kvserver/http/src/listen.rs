@@ -71,10 +71,11 @@ impl ListenAddress {
         Ok(())
     }
 
-    fn poll_dns(&self, mut known: Vec<SocketAddr>, sender: &mpsc::UnboundedSender<TcpListener>) {
+    fn poll_dns(&self, mut known_addresses: Vec<SocketAddr>, sender: &mpsc::UnboundedSender<TcpListener>) {
         let mut last_problem = None;
         while !sender.is_closed() {
-            let problem = self.open_new_sockets(&mut known, sender).err().map(|error| error.to_string());
+            let problem =
+                self.open_new_sockets(&mut known_addresses, sender).err().map(|error| error.to_string());
             if let Some(reason) = problem.as_ref().filter(|_| problem != last_problem) {
                 tracing::warn!("cannot listen on a new address for {}: {reason}", self.address);
             }
@@ -86,7 +87,7 @@ impl ListenAddress {
     /// Opens a socket on each new address.
     fn open_new_sockets(
         &self,
-        known: &mut Vec<SocketAddr>,
+        known_addresses: &mut Vec<SocketAddr>,
         sender: &mpsc::UnboundedSender<TcpListener>,
     ) -> io::Result<()> {
         let addresses = match self.resolve() {
@@ -97,13 +98,13 @@ impl ListenAddress {
         };
         let mut result = Ok(());
         for address in addresses {
-            if known.contains(&address) {
+            if known_addresses.contains(&address) {
                 continue;
             }
             match TcpListener::bind(address) {
                 Ok(socket) => {
                     tracing::info!("{} now also resolves to {address}; listening there", self.address);
-                    known.push(address);
+                    known_addresses.push(address);
                     // The receiver may have been dropped.
                     let _ = sender.send(socket);
                 }

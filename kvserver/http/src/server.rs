@@ -230,7 +230,7 @@ async fn serve(
             slot: slot.clone(),
             routes: routes.clone(),
             guard: Guard::for_socket(local_address, hosts.clone(), only_health),
-            header,
+            header_timeout: header,
         };
         let tls = tls.clone();
         let watcher = graceful.watcher();
@@ -272,7 +272,7 @@ struct ConnectionContext {
     routes: Routes,
     client: Client,
     guard: Guard,
-    header: Duration,
+    header_timeout: Duration,
 }
 
 impl ConnectionContext {
@@ -320,7 +320,7 @@ async fn serve_connection(
     watcher: Watcher,
 ) {
     let stream = context.slot.watch(stream);
-    let header = context.header;
+    let header = context.header_timeout;
     let context = Arc::new(context);
     let service = hyper::service::service_fn(move |request: hyper::Request<Incoming>| {
         let context = context.clone();

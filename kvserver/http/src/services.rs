@@ -34,7 +34,7 @@ async fn read_registrations(app: &App, keys: Keys) -> Result<(Revision, Vec<Pair
 }
 
 /// Returns the lease attached to a registered address.
-async fn lease(app: &App, name: &str, address: &str) -> Result<LeaseId, ApiError> {
+async fn find_lease(app: &App, name: &str, address: &str) -> Result<LeaseId, ApiError> {
     let (_, pairs) = read_registrations(app, Keys::One(services::key(name, address).as_str().into())).await?;
     pairs.first().map(|pair| pair.lease).ok_or_else(|| not_registered_error(name, address))
 }
@@ -94,7 +94,7 @@ pub(crate) async fn renew(
     uri: Uri,
 ) -> Result<Response, ApiError> {
     Query::parse_for_write(&uri)?;
-    let lease = lease(&app, &name, &address).await?;
+    let lease = find_lease(&app, &name, &address).await?;
     let seconds = app.await_response(app.node.renew(context(), vec![lease])).await??;
     let seconds = seconds.first().copied().filter(|seconds| *seconds > 0);
     let mut response = service_json(&name, &address);
@@ -109,7 +109,7 @@ pub(crate) async fn health(
     uri: Uri,
 ) -> Result<Response, ApiError> {
     Query::parse(&uri, &[])?;
-    let lease = lease(&app, &name, &address).await?;
+    let lease = find_lease(&app, &name, &address).await?;
     let remaining = app.await_response(app.node.remaining(context(), lease)).await??;
     let (remaining, seconds) = remaining.ok_or_else(|| not_registered_error(&name, &address))?;
     let mut response = service_json(&name, &address);

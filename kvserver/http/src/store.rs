@@ -77,8 +77,8 @@ pub(crate) async fn watch(app: App, uri: Uri) -> Result<Response, ApiError> {
     let query = Query::parse(&uri, &["key", "prefix", "revision"])?;
     let keys = keys(&query);
     // Errors must be detected before the header is sent.
-    let first = events(&app, &keys, query.revision, 0).await?;
-    let lines = futures::stream::try_unfold((first, true), move |(batch, is_first)| {
+    let first_batch = events(&app, &keys, query.revision, 0).await?;
+    let lines = futures::stream::try_unfold((first_batch, true), move |(batch, is_first)| {
         let app = app.clone();
         let keys = keys.clone();
         async move {
@@ -88,8 +88,8 @@ pub(crate) async fn watch(app: App, uri: Uri) -> Result<Response, ApiError> {
                 let next = events(&app, &keys, Some(batch.next), WATCH_TIMEOUT_MS).await;
                 next.map_err(|error| io::Error::other(format!("{error:?}")))?
             };
-            let line = |event| serde_json::to_string(&json::event(event)).unwrap_or_default() + "\n";
-            let mut text: String = batch.events.iter().map(line).collect();
+            let to_line = |event| serde_json::to_string(&json::event(event)).unwrap_or_default() + "\n";
+            let mut text: String = batch.events.iter().map(to_line).collect();
             if text.is_empty() && !is_first {
                 text.push('\n');
             }

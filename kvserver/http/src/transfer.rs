@@ -37,9 +37,9 @@ pub(crate) async fn export(app: App, uri: Uri) -> Result<Response, ApiError> {
     let prefix = query.prefix;
     let consistency = query.consistency;
     // Read the first page before sending the header, so that a missing leader can be reported.
-    let first = page(&app, &prefix, None, consistency).await?;
-    let read_info = first.how;
-    let start_revision = first.revision;
+    let first_page = fetch_page(&app, &prefix, None, consistency).await?;
+    let read_info = first_page.how;
+    let start_revision = first_page.revision;
     if read_info.may_miss_writes() {
         return Err(ApiError::new(
             StatusCode::SERVICE_UNAVAILABLE,
@@ -49,7 +49,7 @@ pub(crate) async fn export(app: App, uri: Uri) -> Result<Response, ApiError> {
     }
     let mut prologue = Vec::new();
     let export = Export::begin(read_info.index, &mut prologue);
-    let state = Some((export, first, prologue, Stage { needs_binary_pass: false, is_text_pass: true }));
+    let state = Some((export, first_page, prologue, Stage { needs_binary_pass: false, is_text_pass: true }));
     let pages = futures::stream::try_unfold(state, move |state| {
         let app = app.clone();
         let prefix = prefix.clone();
@@ -62,7 +62,7 @@ pub(crate) async fn export(app: App, uri: Uri) -> Result<Response, ApiError> {
                 return Ok(Some((Bytes::from(json), None)));
             }
             stage.is_text_pass &= after.is_some();
-            let next = page(&app, &prefix, after, consistency).await;
+            let next = fetch_page(&app, &prefix, after, consistency).await;
             let next = next.map_err(|error| io::Error::other(format!("{error:?}")))?;
             Ok::<_, io::Error>(Some((Bytes::from(json), Some((export, next, Vec::new(), stage)))))
         }
@@ -94,7 +94,7 @@ impl Stage {
     }
 }
 
-async fn page(
+async fn fetch_page(
     app: &App,
     prefix: &kv_store::Bytes,
     after: Option<kv_store::Bytes>,
@@ -163,9 +163,9 @@ async fn write_all(
         while let Some(batch) = batches.recv().await {
             let (batch, mut binary) =
                 batch.map_err(|error| ApiError::bad_request(format!("cannot import the data: {error}")))?;
-            let call = |key: &str, value: &str| Write::Put(value.into()).to_legacy_call(key.as_bytes());
+            let to_call = |key: &str, value: &str| Write::Put(value.into()).to_legacy_call(key.as_bytes());
             let (batch, rest): (Batch, Batch) =
-                batch.into_iter().partition(|(key, value)| call(key, value).is_some());
+                batch.into_iter().partition(|(key, value)| to_call(key, value).is_some());
             binary.extend(rest.into_iter().map(|(key, value)| (key.into_bytes(), value.into_bytes())));
             write_binary(app, binary, progress).await?;
             let writes = batch.into_iter().map(|(key, value)| async {

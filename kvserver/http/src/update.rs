@@ -2,7 +2,7 @@
 
 use crate::App;
 use crate::answer::ApiError;
-use crate::body::too_large;
+use crate::body::too_large_error;
 use crate::store::{execute, find};
 use crate::write::Write;
 use kv_cluster::protocol::{Consistency, MAX_REQUEST_BYTES, NodeError, OperationResult, TEXT_ONLY_MESSAGE};
@@ -18,7 +18,7 @@ pub(crate) async fn update(app: &App, key: Bytes, write: Write) -> Result<(bool,
         return Err(ApiError::bad_request("the key must not be empty"));
     }
     if key.len() + write.len() > MAX_REQUEST_BYTES {
-        return Err(too_large());
+        return Err(too_large_error());
     }
     // Only the store distinguishes an empty value from a missing key.
     let call = write.to_legacy_call(&key).filter(|_| !matches!(write, Write::Swap(None, _)));
@@ -62,7 +62,7 @@ async fn update_store(app: &App, key: &Bytes, write: &Write) -> Result<Option<bo
         let current = read_result.pairs.first();
         let Some(value) = write.new_value(current.map(|pair| &pair.value)) else { return Ok(Some(false)) };
         if key.len() + value.as_ref().map_or(0, |value| value.len()) > MAX_REQUEST_BYTES {
-            return Err(too_large());
+            return Err(too_large_error());
         }
         let change = match value {
             Some(value) => put(key.clone(), value),

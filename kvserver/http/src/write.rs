@@ -35,12 +35,14 @@ struct Body {
     append: Option<String>,
     append_base64: Option<String>,
     /// `Some(None)`: the key must not exist.
-    #[serde(default, rename = "if", deserialize_with = "present")]
+    #[serde(default, rename = "if", deserialize_with = "deserialize_present")]
     only_if: Option<Option<String>>,
     if_base64: Option<String>,
 }
 
-fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Option<String>>, D::Error> {
+fn deserialize_present<'de, D: serde::Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<Option<String>>, D::Error> {
     Option::deserialize(deserializer).map(Some)
 }
 
@@ -71,10 +73,10 @@ fn condition(
 /// Parses the body of a write.
 pub(crate) fn parse_write(body: &[u8], content_type: Option<&str>) -> Result<Write, ApiError> {
     let content_type = content_type.unwrap_or_default();
-    let kind = content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
-    let is_declared_json = kind == "application/json" || kind.ends_with("+json");
+    let media_type = content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
+    let is_declared_json = media_type == "application/json" || media_type.ends_with("+json");
     let is_type_undeclared =
-        !is_declared_json && !kind.starts_with("text/") && kind != "application/octet-stream";
+        !is_declared_json && !media_type.starts_with("text/") && media_type != "application/octet-stream";
     let json = strip_bom(body);
     let starts_like_json = json.trim_ascii_start().first() == Some(&b'{');
     if is_declared_json || (is_type_undeclared && starts_like_json) {
@@ -113,21 +115,21 @@ pub(crate) fn parse_deletion(body: &[u8]) -> Result<Write, ApiError> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields, rename_all = "camelCase")]
     struct Body {
-        #[serde(default, rename = "if", deserialize_with = "present")]
+        #[serde(default, rename = "if", deserialize_with = "deserialize_present")]
         only_if: Option<Option<String>>,
         if_base64: Option<String>,
     }
     if body.is_empty() {
         return Ok(Write::Delete);
     }
-    let invalid = |error: &dyn std::fmt::Display| {
+    let invalid_body_error = |error: &dyn std::fmt::Display| {
         ApiError::bad_request(format!(
             r#"expected an empty body, or {{"if":"old"}} to delete the key only if it has that value: {error}"#
         ))
     };
-    let body: Body = serde_json::from_slice(strip_bom(body)).map_err(|error| invalid(&error))?;
+    let body: Body = serde_json::from_slice(strip_bom(body)).map_err(|error| invalid_body_error(&error))?;
     let from = condition(body.only_if, body.if_base64)?;
-    from.map(|from| Write::Swap(from, None)).ok_or_else(|| invalid(&"`if` is missing"))
+    from.map(|from| Write::Swap(from, None)).ok_or_else(|| invalid_body_error(&"`if` is missing"))
 }
 
 impl Write {
@@ -155,14 +157,14 @@ impl Write {
     /// missing key. `None` if there is no equivalent.
     pub(crate) fn to_legacy_call(&self, key: &[u8]) -> Option<KvCall> {
         let text = |bytes: &[u8]| std::str::from_utf8(bytes).ok().map(str::to_owned);
-        let non_empty = |bytes: &[u8]| text(bytes).filter(|text| !text.is_empty());
+        let to_non_empty_text = |bytes: &[u8]| text(bytes).filter(|text| !text.is_empty());
         let from = |from: &Option<Bytes>| from.as_ref().map_or(Some(String::new()), |from| text(from));
         let key = text(key)?;
         let call = match self {
-            Write::Put(value) => KvCall::Put { key, value: non_empty(value)? },
-            Write::Append(value) => KvCall::Append { key, value: non_empty(value)? },
+            Write::Put(value) => KvCall::Put { key, value: to_non_empty_text(value)? },
+            Write::Append(value) => KvCall::Append { key, value: to_non_empty_text(value)? },
             Write::Swap(old, None) => KvCall::Cas { key, from: from(old)?, to: String::new() },
-            Write::Swap(old, Some(to)) => KvCall::Cas { key, from: from(old)?, to: non_empty(to)? },
+            Write::Swap(old, Some(to)) => KvCall::Cas { key, from: from(old)?, to: to_non_empty_text(to)? },
             Write::Delete => KvCall::Delete { key },
         };
         let compared_bytes = if let Write::Swap(Some(from), _) = self { from.len() } else { 0 };

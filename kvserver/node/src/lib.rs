@@ -41,8 +41,8 @@ mod settings;
 mod storage;
 
 pub use error::StartError;
-pub use lifecycle::open::Opened;
-pub use lifecycle::process::{Exit, Process, Running};
+pub use lifecycle::open::OpenedState;
+pub use lifecycle::process::{Exit, Process, RunningServer};
 pub use lifecycle::recover::RecoveryReport;
 pub use node::{Handle, NodeClient, ServerThread};
 pub use offline::{adopt, last_entry, recover, restore};

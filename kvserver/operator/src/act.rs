@@ -19,9 +19,10 @@ pub(crate) async fn execute_step(
 ) -> Result<(), StepError> {
     let voters = observation.observed.cluster.iter().flat_map(|cluster| cluster.voters.iter().copied());
     let voters: Vec<Server> = voters.collect();
-    let template = |server: &Server| {
-        let recorded = observation.observed.record.as_ref().and_then(|record| record.templates.get(server));
-        recorded.cloned().unwrap_or_else(|| objects.template())
+    let template_for = |server: &Server| {
+        let recorded_template =
+            observation.observed.record.as_ref().and_then(|record| record.templates.get(server));
+        recorded_template.cloned().unwrap_or_else(|| objects.template())
     };
     keep_recorded_volumes(api, observation).await?;
     if let Step::CreatePod(server, _)
@@ -39,7 +40,7 @@ pub(crate) async fn execute_step(
             api.create(&objects.volume(*server)).await
         }
         Step::CreatePod(server, start) if is_record_unchanged(api, objects, observation).await? => {
-            api.create(&objects.server_pod(*server, *start, &voters, &template(server))).await
+            api.create(&objects.server_pod(*server, *start, &voters, &template_for(server))).await
         }
         Step::DeletePod(server) => {
             observation.servers.request_stop_permit(*server).await?;
@@ -66,7 +67,7 @@ pub(crate) async fn execute_step(
         }
         Step::Recover(server) => {
             let last_id = observation.observed.record.as_ref().map_or(*server, |record| record.last_id);
-            api.create(&objects.recovery_pod(*server, last_id, &template(server))).await
+            api.create(&objects.recovery_pod(*server, last_id, &template_for(server))).await
         }
         Step::CreateVolume(_)
         | Step::DeleteVolume(_)
@@ -90,7 +91,7 @@ async fn provide_token_if_new(
         && !observation.servers.statuses.contains_key(&server);
     // Only a cluster with a leader can create a token, and it may need this server to elect one.
     let has_leader = observation.observed.cluster.as_ref().is_some_and(|cluster| cluster.leader.is_some());
-    if is_new && has_leader && objects.enrolled.contains(&server) {
+    if is_new && has_leader && objects.enrolled_servers.contains(&server) {
         provide_token(api, objects, &observation.servers, server).await?;
     }
     Ok(())
@@ -127,8 +128,9 @@ async fn check_new_templates(
     new_record: &Record,
 ) -> Result<(), StepError> {
     for (server, template) in &new_record.templates {
-        let recorded = observation.observed.record.as_ref().and_then(|record| record.templates.get(server));
-        if recorded.is_some_and(|recorded| recorded != template) {
+        let recorded_template =
+            observation.observed.record.as_ref().and_then(|record| record.templates.get(server));
+        if recorded_template.is_some_and(|recorded_template| recorded_template != template) {
             match api.dry_run(&objects.server_pod(*server, StartMode::Join(None), &[], template)).await {
                 // The quota still counts the pod that the new one will replace.
                 Err(StepError::Refused(refusal)) if refusal.reason == QUOTA_EXCEEDED => {}

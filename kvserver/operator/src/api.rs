@@ -69,7 +69,7 @@ pub(crate) fn check_owner<K: Object>(object: &K, cluster: &str, is_legacy: bool)
 }
 
 /// Converts an error, and adds the remedy if retrying will not help.
-fn explain<K: Object>(verb: &str, name: &str, error: kube::Error) -> StepError {
+fn to_step_error<K: Object>(verb: &str, name: &str, error: kube::Error) -> StepError {
     let action = format!("{verb} {} {name}", K::kind(&()));
     match &error {
         kube::Error::Api(status) => StepRefusal::from_api(action.trim_end(), status.code, &status.message),
@@ -89,7 +89,7 @@ impl Api {
     }
 
     pub(crate) async fn get<K: Object>(&self, name: &str) -> Result<Option<K>, StepError> {
-        self.typed_api().get_opt(name).await.map_err(|error| explain::<K>("read", name, error))
+        self.typed_api().get_opt(name).await.map_err(|error| to_step_error::<K>("read", name, error))
     }
 
     pub(crate) async fn list<K: Object>(&self, selector: &str) -> Result<Vec<K>, StepError> {
@@ -102,7 +102,12 @@ impl Api {
     }
 
     async fn list_with<K: Object>(&self, params: &ListParams) -> Result<Vec<K>, StepError> {
-        Ok(self.typed_api().list(params).await.map_err(|error| explain::<K>("list", "objects", error))?.items)
+        Ok(self
+            .typed_api()
+            .list(params)
+            .await
+            .map_err(|error| to_step_error::<K>("list", "objects", error))?
+            .items)
     }
 
     /// Creates an object, unless its cluster already has one with that name.
@@ -114,7 +119,7 @@ impl Api {
             (Ok(Some(existing)), Some(cluster)) => check_owner(&existing, cluster, false),
             (Ok(_), _) if has_status(&error, 409) => Ok(()),
             (Err(read_error), _) if has_status(&error, 409) => Err(read_error),
-            _ => Err(explain::<K>("create", &name, error)),
+            _ => Err(to_step_error::<K>("create", &name, error)),
         }
     }
 
@@ -122,7 +127,7 @@ impl Api {
     pub(crate) async fn dry_run<K: Object>(&self, object: &K) -> Result<(), StepError> {
         match self.typed_api().create(&PostParams { dry_run: true, ..PostParams::default() }, object).await {
             Err(error) if !has_status(&error, 409) => {
-                Err(explain::<K>("recreate", &object.name_any(), error))
+                Err(to_step_error::<K>("recreate", &object.name_any(), error))
             }
             _ => Ok(()),
         }
@@ -134,7 +139,7 @@ impl Api {
             Err(error) if has_status(&error, 409) => {
                 Err(StepError::Transient("the object was modified concurrently".to_owned()))
             }
-            result => result.map_err(|error| explain::<K>("update", &object.name_any(), error)),
+            result => result.map_err(|error| to_step_error::<K>("update", &object.name_any(), error)),
         }
     }
 
@@ -143,7 +148,7 @@ impl Api {
         let patch =
             Patch::Merge(serde_json::json!({ "metadata": { "uid": object.uid(), "ownerReferences": null } }));
         let result = self.typed_api::<K>().patch(&object.name_any(), &PatchParams::default(), &patch).await;
-        result.map(drop).map_err(|error| explain::<K>("update", &object.name_any(), error))
+        result.map(drop).map_err(|error| to_step_error::<K>("update", &object.name_any(), error))
     }
 
     /// Deletes exactly this object. If `only_if_unchanged` is set, the object is deleted only if it is unchanged.
@@ -160,7 +165,7 @@ impl Api {
         match self.typed_api::<K>().delete(&object.name_any(), &params).await {
             // The object is gone or has changed, which the next round will detect.
             Err(error) if !has_status(&error, 404) && !has_status(&error, 409) => {
-                Err(explain::<K>("delete", &object.name_any(), error))
+                Err(to_step_error::<K>("delete", &object.name_any(), error))
             }
             _ => Ok(()),
         }

@@ -32,7 +32,7 @@ const NAMES_VERSION: &str = "2";
 
 /// How long a join token is valid. It is replaced much earlier, in case a pod has used it and then lost its identity.
 const TOKEN_LIFETIME: Duration = Duration::from_secs(900);
-const TOKEN_RENEWAL: Duration = Duration::from_secs(120);
+const TOKEN_RENEWAL_INTERVAL: Duration = Duration::from_secs(120);
 
 /// The operator's own certificate files.
 pub(crate) struct Certificates {
@@ -61,7 +61,7 @@ pub(crate) async fn prepare(
     };
     let servers = record.iter().flat_map(|record| record.volumes.keys().copied());
     let (enrolled, servers): (BTreeSet<_>, _) = servers.partition(can_enroll);
-    objects.enrolled = enrolled;
+    objects.enrolled_servers = enrolled;
     let holder =
         |server: Server| Holder { name: server.to_string(), server: true, hosts: objects.hosts(server) };
     // `kv` is for applications. The operator is `root`, so that it keeps working when authentication is enabled.
@@ -70,11 +70,11 @@ pub(crate) async fn prepare(
     let holders: Vec<_> = clients.into_iter().chain(servers.into_iter().map(holder)).collect();
     let has_certificate = |holder: &&Holder| contents.contains_key(&format!("{}.pem", holder.name));
     let (existing, missing): (Vec<_>, Vec<_>) = holders.iter().partition(|holder| has_certificate(holder));
-    let current =
+    let expected_annotations =
         [(format!("{GROUP}/year"), year.to_string()), (format!("{GROUP}/names"), NAMES_VERSION.to_owned())];
     let annotations = secret.metadata.annotations.get_or_insert_default();
-    let needs_renewal =
-        !existing.is_empty() && current.iter().any(|(key, value)| annotations.get(key) != Some(value));
+    let needs_renewal = !existing.is_empty()
+        && expected_annotations.iter().any(|(key, value)| annotations.get(key) != Some(value));
     if missing.is_empty() && !needs_renewal {
         return open(cached, &secret);
     }
@@ -86,14 +86,14 @@ pub(crate) async fn prepare(
     let authority = authority.data.unwrap_or_default();
     write(path, &authority)?;
     write(path, contents)?;
-    let cloned = |holders: Vec<&Holder>| holders.into_iter().cloned().collect::<Vec<_>>();
+    let clone_all = |holders: Vec<&Holder>| holders.into_iter().cloned().collect::<Vec<_>>();
     if needs_renewal {
-        renew(path, &cloned(existing), year).map_err(StepError::from_certificate_io)?;
+        renew(path, &clone_all(existing), year).map_err(StepError::from_certificate_io)?;
     }
-    make(path, &cloned(missing), year).map_err(StepError::from_certificate_io)?;
+    make(path, &clone_all(missing), year).map_err(StepError::from_certificate_io)?;
     *contents = read(path).map_err(StepError::from_certificate_io)?;
     contents.remove("ca-key.pem");
-    annotations.extend(current);
+    annotations.extend(expected_annotations);
     // If another operator has changed the secret, this fails and is retried.
     let secret = api.replace(&secret).await?;
     open(None, &secret)
@@ -109,10 +109,11 @@ pub(crate) async fn provide_token(
     let mut secret = get_or_create(api, objects, "certificates", || Ok(SecretData::new())).await?;
     let key = format!("{GROUP}/token-created");
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let created = secret.annotations().get(&key).and_then(|text| text.parse().ok()).map(Duration::from_secs);
+    let created_at =
+        secret.annotations().get(&key).and_then(|text| text.parse().ok()).map(Duration::from_secs);
     let contents = secret.data.get_or_insert_default();
     if contents.contains_key(&token_key(server))
-        && created.is_some_and(|created| now.abs_diff(created) < TOKEN_RENEWAL)
+        && created_at.is_some_and(|created_at| now.abs_diff(created_at) < TOKEN_RENEWAL_INTERVAL)
     {
         return Ok(());
     }
@@ -160,9 +161,9 @@ fn open(cached: Option<Certificates>, secret: &Secret) -> Result<Certificates, S
         return Ok(cached);
     }
     let folder = temp_dir()?;
-    let mut own_files = secret.data.clone().unwrap_or_default();
-    own_files.retain(|file, _| ["ca.pem", "root.pem", "root-key.pem"].contains(&file.as_str()));
-    write(folder.path(), &own_files)?;
+    let mut operator_files = secret.data.clone().unwrap_or_default();
+    operator_files.retain(|file, _| ["ca.pem", "root.pem", "root-key.pem"].contains(&file.as_str()));
+    write(folder.path(), &operator_files)?;
     let file = |name: &str| folder.path().join(name);
     let files = Files { authority: file("ca.pem"), certificate: file("root.pem"), key: file("root-key.pem") };
     let tls = Tls::open(files).map_err(|error| StepError::Transient(error.to_string()))?;

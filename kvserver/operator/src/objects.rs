@@ -57,7 +57,7 @@ pub(crate) struct Objects<'a> {
     /// The name of the service that gives each server a host name.
     pub(crate) subdomain: String,
     /// The servers that join with a token, and keep their certificates on their volumes.
-    pub(crate) enrolled: BTreeSet<Server>,
+    pub(crate) enrolled_servers: BTreeSet<Server>,
 }
 
 /// Returns the template from which a server's pod was created.
@@ -110,7 +110,7 @@ impl<'a> Objects<'a> {
         let name = resource.name_any();
         let is_reserved = ["-http", "-etcd", "-peers"].iter().any(|suffix| name.ends_with(suffix));
         let subdomain = if is_reserved { format!("{name}-peers") } else { name };
-        Objects { resource, subdomain, enrolled: BTreeSet::new() }
+        Objects { resource, subdomain, enrolled_servers: BTreeSet::new() }
     }
 
     pub(crate) fn name(&self) -> String {

@@ -3,7 +3,7 @@
 use crate::api::{Api, StepError, check_owner};
 use crate::certificates::{self, Certificates};
 use crate::objects::{Objects, PORT, claim_phase, is_unused, role_key, server_key, template_of};
-use crate::plan::{Failure, Observed, Record, Task, Volume};
+use crate::plan::{Failure, ObservedState, Record, Task, Volume};
 use crate::refusal::{StepRefusal, failure};
 use crate::servers::Servers;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 pub(crate) struct Observation {
     /// The name of the cluster.
     pub(crate) name: String,
-    pub(crate) observed: Observed,
+    pub(crate) observed: ObservedState,
     pub(crate) record: Option<ConfigMap>,
     pub(crate) volumes: BTreeMap<Server, PersistentVolumeClaim>,
     pub(crate) pods: BTreeMap<Server, Pod>,
@@ -46,9 +46,9 @@ pub(crate) async fn read_record(
     objects: &mut Objects<'_>,
 ) -> Result<Option<ConfigMap>, StepError> {
     let Some(map) = api.get::<ConfigMap>(&objects.record_name()).await? else { return Ok(None) };
-    let entry = |key| map.data.as_ref()?.get(key);
-    check_owner(&map, &objects.name(), entry(RECORD_KEY).is_some())?;
-    objects.subdomain = entry(SUBDOMAIN_KEY).cloned().unwrap_or_else(|| objects.name());
+    let get_entry = |key| map.data.as_ref()?.get(key);
+    check_owner(&map, &objects.name(), get_entry(RECORD_KEY).is_some())?;
+    objects.subdomain = get_entry(SUBDOMAIN_KEY).cloned().unwrap_or_else(|| objects.name());
     Ok(Some(map))
 }
 
@@ -104,7 +104,7 @@ impl Observation {
             let is_server_ready = servers.statuses.get(server).is_some_and(|status| status.ready);
             (*server, observe_pod(pod, is_server_ready, objects))
         };
-        let observed = Observed {
+        let observed = ObservedState {
             record,
             volumes: volumes
                 .iter()
@@ -112,7 +112,7 @@ impl Observation {
                 .collect(),
             pods: pods.iter().map(pod).collect(),
             cluster: servers.cluster_state(),
-            refused: Default::default(),
+            refused_pods: Default::default(),
             image_check: match &image_check {
                 Some(pod) if failure(pod) == Some(Failure::Image) => Task::Failed,
                 _ => task_state(std::slice::from_ref(&image_check)),
@@ -185,8 +185,8 @@ fn address(pod: &Pod) -> Option<String> {
 
 /// Groups objects by their server label.
 fn by_server<K: Resource>(objects: Vec<K>) -> BTreeMap<Server, K> {
-    let server = |object: K| Some((object.labels().get(&server_key())?.parse().ok()?, object));
-    objects.into_iter().filter_map(server).collect()
+    let with_server = |object: K| Some((object.labels().get(&server_key())?.parse().ok()?, object));
+    objects.into_iter().filter_map(with_server).collect()
 }
 
 fn phase(pod: &Pod) -> &str {

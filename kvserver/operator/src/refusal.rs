@@ -37,7 +37,7 @@ impl StepRefusal {
 
     /// Explains an error from the API server, unless it is temporary. `action` is, for example, "create Pod kv-s1".
     pub(crate) fn from_api(action: &str, code: u16, text: &str) -> Option<StepRefusal> {
-        let contains = |phrase: &str| text.contains(phrase);
+        let contains = |substring: &str| text.contains(substring);
         let is_volume = action.contains("PersistentVolumeClaim");
         let (reason, remedy) = match code {
             // Both end by themselves: the first while a quota or a namespace is new, the second with the namespace.
@@ -151,9 +151,9 @@ fn container_states(pod: &Pod) -> impl Iterator<Item = (&str, &ContainerState)> 
         .status
         .iter()
         .flat_map(|status| status.init_container_statuses.iter().chain(&status.container_statuses).flatten());
-    let stopped =
+    let stopped_containers =
         containers.filter(|container| container.state.as_ref().is_none_or(|state| state.running.is_none()));
-    stopped.flat_map(|container| {
+    stopped_containers.flat_map(|container| {
         container.state.iter().chain(&container.last_state).map(|state| (container.name.as_str(), state))
     })
 }

@@ -13,7 +13,7 @@ pub(crate) type StepMessage = (&'static str, String);
 /// Shown as the step if no change is in progress.
 pub(crate) const NO_STEP: &str = "-";
 
-fn names(servers: &[Server]) -> String {
+fn format_servers(servers: &[Server]) -> String {
     servers.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
@@ -64,7 +64,10 @@ pub(crate) fn messages_before(step: &Step, observation: &Observation) -> Vec<Ste
         ),
         Step::Bootstrap(lost) => single_message(
             NO_STEP,
-            format!("Creating the cluster without {}, whose volumes were lost before bootstrap", names(lost)),
+            format!(
+                "Creating the cluster without {}, whose volumes were lost before bootstrap",
+                format_servers(lost)
+            ),
         ),
         Step::CheckImage => single_message("CheckImage", "Checking the new image".to_owned()),
         Step::Backup => {
@@ -105,13 +108,13 @@ pub(crate) fn messages_after(step: &Step) -> Vec<StepMessage> {
 
 fn record_change_messages(
     old_record: Option<&Record>,
-    next: &Record,
+    new_record: &Record,
     observation: &Observation,
 ) -> Vec<StepMessage> {
     let Some(old_record) = old_record else {
-        return vec![(NO_STEP, format!("Creating a cluster of {} servers", next.founders.0))];
+        return vec![(NO_STEP, format!("Creating a cluster of {} servers", new_record.founders.0))];
     };
-    match (old_record.newcomer, next.newcomer) {
+    match (old_record.newcomer, new_record.newcomer) {
         (None, Some(newcomer)) => {
             let server = newcomer.server;
             let text = match newcomer.replaces {
@@ -141,15 +144,15 @@ fn record_change_messages(
                 ("LeaveJoint", format!("{server} is now a voter")),
             ]
         }
-        _ if old_record.stage == Stage::Servers && next.stage == Stage::Founded => {
+        _ if old_record.stage == Stage::Servers && new_record.stage == Stage::Founded => {
             vec![(NO_STEP, "The cluster has elected its first leader".to_owned())]
         }
         _ => {
-            let changed = next
+            let changed_templates = new_record
                 .templates
                 .iter()
                 .filter(|(server, new)| old_record.templates.get(server).is_some_and(|old| old != *new));
-            changed
+            changed_templates
                 .map(|(server, new)| {
                     ("Restart", format!("Updating {server} to image {} and the current settings", new.image))
                 })
@@ -188,8 +191,8 @@ pub(crate) fn explain_problem(problem: &Problem, observation: &Observation) -> S
             let pod = observation.image_check.as_ref();
             let refusal = pod.and_then(StepRefusal::from_pod);
 let reason = refusal.map_or("The new image does not start".to_owned(), |refusal| refusal.message);
-            let retry = pod.map(|pod| format!(". To check it again: kubectl delete pod {}", pod.name_any()));
-            let message = format!("{reason}. No server was restarted{}", retry.unwrap_or_default());
+            let retry_hint = pod.map(|pod| format!(". To check it again: kubectl delete pod {}", pod.name_any()));
+            let message = format!("{reason}. No server was restarted{}", retry_hint.unwrap_or_default());
             return StepRefusal { reason: "ImageUnusable", message };
         }
         Problem::NoServers => "spec.replicas must be at least 1. Nothing was changed".to_owned(),
@@ -211,7 +214,7 @@ let reason = refusal.map_or("The new image does not start".to_owned(), |refusal|
              remain. To create a new cluster from one of them, run the following command; writes that only \
              the lost servers confirmed cannot be recovered: kubectl patch {} {} --type merge --patch \
              '{{\"spec\":{{\"recoverFrom\":\"{}\"}}}}'",
-            names(survivors),
+            format_servers(survivors),
             RaftCluster::kind(&()).to_lowercase(),
             observation.name,
             survivors[0]

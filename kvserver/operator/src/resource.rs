@@ -67,7 +67,7 @@ impl Default for Spec {
             replicas: 3,
             image: "kvserver".to_owned(),
             image_pull_policy: None,
-            mode: SAFE.to_owned(),
+            mode: SAFE_MODE.to_owned(),
             storage: Storage::default(),
             resources: None,
             backup: true,
@@ -79,7 +79,7 @@ impl Default for Spec {
 }
 
 /// The mode that does not lose data.
-pub const SAFE: &str = "safe";
+pub const SAFE_MODE: &str = "safe";
 /// The modes for lessons.
 const UNSAFE_MODES: [&str; 2] = ["unsafe-early-vote", "unsafe-no-joint"];
 
@@ -100,8 +100,8 @@ impl Spec {
     pub(crate) fn mode_error(&self) -> Option<String> {
         let mode = &self.mode;
         match is_lesson_mode() {
-            false if mode != SAFE => Some(format!(
-                "mode `{mode}` loses data, and this operator supports only `{SAFE}`. For a lesson, create a \
+            false if mode != SAFE_MODE => Some(format!(
+                "mode `{mode}` loses data, and this operator supports only `{SAFE_MODE}`. For a lesson, create a \
                  RaftLesson"
             )),
             true if !UNSAFE_MODES.contains(&&**mode) => Some(format!(

@@ -5,7 +5,7 @@ use crate::api::{Api, StepError, has_status};
 use crate::certificates::Certificates;
 use crate::objects::Objects;
 use crate::observation::{Observation, read_record};
-use crate::plan::{Desired, Step, plan};
+use crate::plan::{DesiredState, Step, plan};
 use crate::refusal::StepRefusal;
 use crate::report::{NO_STEP, explain_problem, messages_after, messages_before};
 use crate::resource::RaftCluster;
@@ -20,7 +20,7 @@ use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::sleep;
 
 /// Interval between rounds while the cluster is changing.
-const CHANGING_INTERVAL: Duration = Duration::from_millis(200);
+const ACTIVE_INTERVAL: Duration = Duration::from_millis(200);
 /// Interval between rounds while the cluster is stable.
 const STABLE_INTERVAL: Duration = Duration::from_secs(2);
 /// How long the plan continues without a pod that Kubernetes has refused. Longer than any interval between rounds.
@@ -72,7 +72,7 @@ async fn manage(api: Api, name: String, uid: String) {
     let mut round_state = RoundState::default();
     let mut last_error = String::new();
     loop {
-        let pause = match api.get::<RaftCluster>(&name).await {
+        let delay = match api.get::<RaftCluster>(&name).await {
             Ok(Some(mut cluster)) if cluster.uid().as_ref() == Some(&uid) => {
                 match run_round(&api, &mut cluster, &mut round_state).await {
                     Err(StepError::Refused(error)) => {
@@ -87,16 +87,16 @@ async fn manage(api: Api, name: String, uid: String) {
             Ok(_) => return,
             Err(error) => Err(error),
         };
-        let error = pause.as_ref().err().map(ToString::to_string).unwrap_or_default();
+        let error = delay.as_ref().err().map(ToString::to_string).unwrap_or_default();
         if error != last_error && !error.is_empty() {
             tracing::warn!("{name}: {error}");
         }
         last_error = error;
-        sleep(pause.unwrap_or(STABLE_INTERVAL)).await;
+        sleep(delay.unwrap_or(STABLE_INTERVAL)).await;
     }
 }
 
-fn desired(cluster: &RaftCluster, objects: &Objects<'_>) -> Result<Desired, StepError> {
+fn desired_state(cluster: &RaftCluster, objects: &Objects<'_>) -> Result<DesiredState, StepError> {
     let spec = &cluster.spec;
     let refuse = |reason| StepError::Refused(StepRefusal::general(reason));
     let recover = spec.recover_from.as_ref().map(|server| server.parse()).transpose();
@@ -104,9 +104,12 @@ fn desired(cluster: &RaftCluster, objects: &Objects<'_>) -> Result<Desired, Step
         recover.map_err(|_| refuse("spec.recoverFrom must be a server ID, for example s1".to_owned()))?;
     match spec.mode_error() {
         Some(error) => Err(refuse(error)),
-        None => {
-            Ok(Desired { size: spec.replicas, template: objects.template(), backup: spec.backup, recover })
-        }
+        None => Ok(DesiredState {
+            size: spec.replicas,
+            template: objects.template(),
+            backup: spec.backup,
+            recover,
+        }),
     }
 }
 
@@ -168,13 +171,13 @@ async fn run_round(
 ) -> Result<Duration, StepError> {
     let resource = cluster.clone();
     let mut objects = Objects::new(&resource);
-    let desired_state = desired(cluster, &objects)?;
+    let desired_state = desired_state(cluster, &objects)?;
     if round_state.generation != cluster.metadata.generation {
         (round_state.generation, round_state.failed_step) = (cluster.metadata.generation, None);
         round_state.refused_pods.clear();
     }
     let record = read_record(api, &mut objects).await?;
-    let refused_service = create_services(api, &objects, record.is_none()).await?;
+    let service_refusal = create_services(api, &objects, record.is_none()).await?;
     let mut observation =
         Observation::collect(api, &mut objects, record, &mut round_state.certificates).await?;
     clean_up_tasks(api, &objects, &observation).await?;
@@ -185,12 +188,12 @@ async fn run_round(
     });
     let recent_refusals =
         round_state.refused_pods.iter().filter(|(_, (_, refused_at))| refused_at.elapsed() < RETRY_INTERVAL);
-    observation.observed.refused = recent_refusals.map(|(server, _)| *server).collect();
+    observation.observed.refused_pods = recent_refusals.map(|(server, _)| *server).collect();
     let step = plan(&observation.observed, &desired_state);
     let refusal = match (&step, round_state.refused_pods.values().next()) {
         (Step::Stop(problem), _) => Some(explain_problem(problem, &observation)),
         (_, Some((refusal, _))) => Some(refusal.clone()),
-        _ => observation.find_refusal(api).await?.or(refused_service),
+        _ => observation.find_refusal(api).await?.or(service_refusal),
     };
     execute_and_report(api, cluster, &objects, (&observation, &step), refusal, round_state).await
 }
@@ -228,16 +231,16 @@ async fn execute_and_report(
                 round_state.refused_pods.clear();
             }
             let is_stable = *step == Step::Done || is_idle && refusal.is_some();
-            return Ok(if is_stable { STABLE_INTERVAL } else { CHANGING_INTERVAL });
+            return Ok(if is_stable { STABLE_INTERVAL } else { ACTIVE_INTERVAL });
         }
         // These errors are expected while a new server is joining, so do not report them.
         Err(StepError::Transient(_)) if matches!(step, Step::Join(..) | Step::Write(_)) => {
-            return Ok(CHANGING_INTERVAL);
+            return Ok(ACTIVE_INTERVAL);
         }
         Err(StepError::Refused(error)) => {
             if let Step::CreatePod(server, _) = step {
                 round_state.refused_pods.insert(*server, (error, Instant::now()));
-                return Ok(CHANGING_INTERVAL);
+                return Ok(ACTIVE_INTERVAL);
             }
             (error.message.clone(), Some(error))
         }

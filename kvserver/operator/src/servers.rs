@@ -47,24 +47,26 @@ impl Servers {
     /// otherwise it could be a partitioned former leader that is unaware of later membership changes.
     pub(crate) fn cluster_state(&self) -> Option<ClusterState> {
         let participants = self.statuses.values().filter(|status| !status.removed);
-        let latest = participants
+        let latest_status = participants
             .max_by_key(|status| (status.role == Role::Leader, status.term, status.commit_index))?;
         let members = |votes: bool| -> BTreeSet<Server> {
-            let members = latest.members.iter().filter(|member| member.votes == votes);
+            let members = latest_status.members.iter().filter(|member| member.votes == votes);
             members.map(|member| member.server).collect()
         };
         let voters = members(true);
         let is_following = |voter: &&Server| {
             let status = self.statuses.get(voter);
-            status.is_some_and(|status| status.leader == Some(latest.server) && status.term == latest.term)
+            status.is_some_and(|status| {
+                status.leader == Some(latest_status.server) && status.term == latest_status.term
+            })
         };
-        let has_majority =
-            latest.role == Role::Leader && voters.iter().filter(is_following).count() * 2 > voters.len();
+        let has_majority = latest_status.role == Role::Leader
+            && voters.iter().filter(is_following).count() * 2 > voters.len();
         Some(ClusterState {
-            leader: has_majority.then_some(latest.server),
+            leader: has_majority.then_some(latest_status.server),
             learners: members(false),
             voters,
-            changing: latest.changing,
+            changing: latest_status.changing,
         })
     }
 

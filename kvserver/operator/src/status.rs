@@ -6,7 +6,7 @@ use crate::observation::Observation;
 use crate::plan::{Stage, Step};
 use crate::refusal::StepRefusal;
 use crate::report::{NO_STEP, StepMessage};
-use crate::resource::{Condition, RaftCluster, SAFE, Status, is_lesson_mode};
+use crate::resource::{Condition, RaftCluster, SAFE_MODE, Status, is_lesson_mode};
 use k8s_openapi::api::core::v1::Event;
 use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt};
@@ -24,7 +24,7 @@ pub(crate) async fn publish(
     let old = resource.status.clone().unwrap_or_default();
     let mut status = Status {
         phase: "Stopped".to_owned(),
-        mode: if is_lesson_mode() { &resource.spec.mode } else { SAFE }.to_owned(),
+        mode: if is_lesson_mode() { &resource.spec.mode } else { SAFE_MODE }.to_owned(),
         step: step.to_owned(),
         observed_generation: resource.metadata.generation.unwrap_or_default(),
         message,
@@ -50,21 +50,21 @@ pub(crate) async fn publish(
         status.leader = NO_STEP.to_owned();
     }
     let has_leader = status.leader != NO_STEP;
-    let (reason, refused) =
+    let (reason, refusal_message) =
         refusal.map_or(("CannotBeDone", ""), |refusal| (refusal.reason, &refusal.message));
     let warning = size_warning(resource.spec.replicas).unwrap_or_default();
     let availability = if has_leader { "The cluster accepts writes" } else { "There is no leader" };
     status.conditions = vec![
         condition(&old, "Ready", has_leader, "Leader", availability),
-        condition(&old, "Refused", refusal.is_some(), reason, refused),
+        condition(&old, "Refused", refusal.is_some(), reason, refusal_message),
         condition(&old, "Warning", !warning.is_empty(), "EvenSize", &warning),
     ];
-    status.problem = if refusal.is_some() { refused } else { &warning }.to_owned();
+    status.problem = if refusal.is_some() { refusal_message } else { &warning }.to_owned();
     if status == old {
         return Ok(());
     }
     api.patch_status::<RaftCluster>(&resource.name_any(), &status).await?;
-    if status.message != old.message && status.message != refused {
+    if status.message != old.message && status.message != refusal_message {
         let reason = if status.step == NO_STEP { &status.phase } else { &status.step };
         emit(api, resource, "Normal", reason, &status.message).await;
     }
@@ -90,9 +90,9 @@ fn size_warning(size: u8) -> Option<String> {
 
 /// Lists the objects that would remain if the resource were deleted now.
 fn retained_objects(observation: &Observation) -> Vec<String> {
-    let recorded = |server| observation.observed.record.as_ref()?.volumes.get(server);
+    let recorded_uid = |server| observation.observed.record.as_ref()?.volumes.get(server);
     let volumes = observation.volumes.iter().map(|(server, claim)| {
-        let purpose = if recorded(server) == claim.uid().as_ref() {
+        let purpose = if recorded_uid(server) == claim.uid().as_ref() {
             format!("the data of {server}")
         } else {
             "no longer used, but may hold data. Delete it when you do not need it".to_owned()

@@ -22,7 +22,7 @@ pub(crate) fn main(settings: &Settings) -> Result<(), Failure> {
         // The reader may have closed standard output.
         let _ = writeln!(out, "{name:24}  {text:width$}  {origin}");
     }
-    let plan = settings.plan().map_err(Failure::usage_all)?;
+    let plan = settings.plan().map_err(Failure::usage_errors)?;
     let address_or_off = |socket: &Option<Socket>| {
         socket.as_ref().map_or("off".to_owned(), |socket| socket.listen_address.address.clone())
     };

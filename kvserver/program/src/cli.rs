@@ -1,6 +1,6 @@
 //! The commands and their options. The options of `run` correspond to the settings.
 
-use crate::settings::environment::{self, CONFIG};
+use crate::settings::environment::{self, CONFIG_VARIABLE};
 use crate::settings::{Kind, SETTINGS, Setting, Settings, values};
 use crate::{Failure, adopt, check, dev, health, recover, restore, run};
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
@@ -56,7 +56,7 @@ pub(crate) fn run() -> Result<(), Failure> {
 fn command() -> Command {
     let add_settings = |command: Command| {
         let file = Arg::new("config").long("config").value_name("FILE").value_parser(value_parser!(PathBuf));
-        let file = file.help(format!("YAML settings file; can also be set with {CONFIG}"));
+        let file = file.help(format!("YAML settings file; can also be set with {CONFIG_VARIABLE}"));
         command.arg(file).args(SETTINGS.iter().map(option)).after_help(SETTINGS_HELP)
     };
     let ready = Arg::new("ready").long("ready").action(ArgAction::SetTrue);
@@ -126,26 +126,26 @@ fn command() -> Command {
 }
 
 fn dev_command() -> Command {
-    let option = |name: &'static str, value: &'static str, default: &'static str, help: &'static str| {
+    let make_option = |name: &'static str, value: &'static str, default: &'static str, help: &'static str| {
         Arg::new(name).long(name).value_name(value).default_value(default).help(help)
     };
     Command::new("dev")
         .about("Run a whole cluster in this terminal for development")
         .arg(
-            option("data", "DIR", "kv-data", "Data directory for the servers")
+            make_option("data", "DIR", "kv-data", "Data directory for the servers")
                 .value_parser(value_parser!(PathBuf)),
         )
         .arg(
-            option("servers", "COUNT", "3", "Number of servers: 3 servers tolerate one failure, 5 tolerate two")
+            make_option("servers", "COUNT", "3", "Number of servers: 3 servers tolerate one failure, 5 tolerate two")
                 .value_parser(value_parser!(u8).range(1..=9)),
         )
-        .arg(option("http", "PORT", "8080", "First HTTP port").value_parser(value_parser!(u16).range(1..)))
+        .arg(make_option("http", "PORT", "8080", "First HTTP port").value_parser(value_parser!(u16).range(1..)))
         .arg(
-            option("peers", "PORT", "7001", "First port for server-to-server and `kv` traffic")
+            make_option("peers", "PORT", "7001", "First port for server-to-server and `kv` traffic")
                 .value_parser(value_parser!(u16).range(1..)),
         )
         .arg(
-            option("etcd", "PORT", "2379", "First port for etcd clients")
+            make_option("etcd", "PORT", "2379", "First port for etcd clients")
                 .value_parser(value_parser!(u16).range(1..)),
         )
         .arg(
@@ -200,11 +200,11 @@ fn option(setting: &Setting) -> Arg {
 
 /// Returns the settings from the options, the environment and the file.
 fn settings(options: &ArgMatches) -> Result<Settings, Failure> {
-    let variable = env::var_os(CONFIG).filter(|file| !file.is_empty()).map(PathBuf::from);
-    let file = options.get_one::<PathBuf>("config").cloned().or(variable).map(expand_path).transpose()?;
-    let option = |setting: &Setting| options.get_one::<String>(setting.name).cloned();
-    let environment = environment::read(env::vars_os()).map_err(Failure::usage_all)?;
-    Settings::load(option, &environment, file.as_deref()).map_err(Failure::usage_all)
+    let env_path = env::var_os(CONFIG_VARIABLE).filter(|file| !file.is_empty()).map(PathBuf::from);
+    let file = options.get_one::<PathBuf>("config").cloned().or(env_path).map(expand_path).transpose()?;
+    let option_value = |setting: &Setting| options.get_one::<String>(setting.name).cloned();
+    let environment = environment::read(env::vars_os()).map_err(Failure::usage_errors)?;
+    Settings::load(option_value, &environment, file.as_deref()).map_err(Failure::usage_errors)
 }
 
 /// Expands a path as a shell would.

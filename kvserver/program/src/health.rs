@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) fn main(settings: &Settings, ready: bool) -> Result<(), Failure> {
-    let plan = settings.plan().map_err(Failure::usage_all)?;
+    let plan = settings.plan().map_err(Failure::usage_errors)?;
     let (address, tls) = match (plan.sockets.health, plan.sockets.http) {
         (Some(socket), _) => (socket.listen_address.address, None),
         (None, Some(socket)) => (socket.listen_address.address, plan.tls.map(|tls| (tls, plan.server.me))),

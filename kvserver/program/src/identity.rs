@@ -32,24 +32,24 @@ pub(crate) fn create(settings: &Settings) -> Result<(), Failure> {
     let to_failure = |error: io::Error| {
         Failure::failed(format!("cannot store the certificates in {}: {error}", folder.display()))
     };
-    let staging = folder.with_extension("part");
+    let staging_dir = folder.with_extension("part");
     // This comes first, so that an unusable directory does not use up the token.
-    create_private_folder(&staging).map_err(to_failure)?;
+    create_private_folder(&staging_dir).map_err(to_failure)?;
     let mut id = settings.text("id").to_owned();
     let mut name = settings.text("cluster.name").to_owned();
     let mut address = settings.text("cluster.address").to_owned();
     if let Ok(token) = settings.text("cluster.token").parse() {
         let requested_id = values::find(&id, &Default::default());
         let result = enroll(&token, requested_id, &values::split_list(settings.text("cluster.join")));
-        let (enrollment, local_ip) = result.inspect_err(|_| drop(fs::remove_dir(&staging)))?;
-        write_new(&staging.join("ca-key.pem"), &enrollment.authority_key.0, true).map_err(to_failure)?;
-        write_new(&staging.join("ca.pem"), &enrollment.authority, false).map_err(to_failure)?;
+        let (enrollment, local_ip) = result.inspect_err(|_| drop(fs::remove_dir(&staging_dir)))?;
+        write_new(&staging_dir.join("ca-key.pem"), &enrollment.authority_key.0, true).map_err(to_failure)?;
+        write_new(&staging_dir.join("ca.pem"), &enrollment.authority, false).map_err(to_failure)?;
         (id, name) = (enrollment.server.to_string(), enrollment.cluster);
         if address.is_empty() {
             address = SocketAddr::new(local_ip, DEFAULT_PORT).to_string();
         }
     } else {
-        certificates::make(&staging, &[], current_year()).map_err(to_failure)?;
+        certificates::make(&staging_dir, &[], current_year()).map_err(to_failure)?;
     }
     let id = values::find(&id, &Default::default()).map_or_else(|| "s1".to_owned(), |id| id.to_string());
     // JSON strings are valid YAML. Without `join`, a restart before the first contact would found a new cluster.
@@ -57,11 +57,14 @@ pub(crate) fn create(settings: &Settings) -> Result<(), Failure> {
     let cluster = [("name", name.as_str()), ("address", &address), ("join", settings.text("cluster.join"))];
     let cluster = cluster.iter().filter(|(_, value)| !value.is_empty());
     let cluster: String = cluster.map(|(name, value)| format!("  {name}: {}\n", quote(value))).collect();
-    write_new(&staging.join(IDENTITY_FILE), &format!("id: {id}\ncluster:\n{cluster}"), false)
+    write_new(&staging_dir.join(IDENTITY_FILE), &format!("id: {id}\ncluster:\n{cluster}"), false)
         .map_err(to_failure)?;
     let sync = |folder: &Path| if cfg!(unix) { File::open(folder)?.sync_all() } else { Ok(()) };
-    let data = folder.parent().unwrap_or(&folder);
-    sync(&staging).and_then(|()| fs::rename(&staging, &folder)).and_then(|()| sync(data)).map_err(to_failure)
+    let data_dir = folder.parent().unwrap_or(&folder);
+    sync(&staging_dir)
+        .and_then(|()| fs::rename(&staging_dir, &folder))
+        .and_then(|()| sync(data_dir))
+        .map_err(to_failure)
 }
 
 fn create_private_folder(folder: &Path) -> io::Result<()> {
@@ -78,8 +81,8 @@ fn enroll(
     id: Option<Server>,
     servers: &[String],
 ) -> Result<(Enrollment, IpAddr), Failure> {
-    let mut attempt = [0; 16];
-    getrandom::fill(&mut attempt)
+    let mut attempt_id = [0; 16];
+    getrandom::fill(&mut attempt_id)
         .map_err(|error| Failure::failed(format!("cannot generate random numbers: {error}")))?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(|error| Failure::failed(format!("cannot start the runtime: {error}")))?.block_on(async {
@@ -88,7 +91,7 @@ fn enroll(
             let mut reasons = Vec::new();
             let mut is_final = true;
             for server in servers {
-                let result = timeout(ATTEMPT_TIMEOUT, token.enroll(server, attempt, id)).await;
+                let result = timeout(ATTEMPT_TIMEOUT, token.enroll(server, attempt_id, id)).await;
                 match result.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
                     Ok(result) => return Ok(result),
                     Err(error) => {
@@ -98,7 +101,7 @@ fn enroll(
                 }
             }
             if is_final {
-                return Err(Failure::usage_all(reasons));
+                return Err(Failure::usage_errors(reasons));
             }
             if Instant::now() >= deadline {
                 return Err(Failure { exit_code: 1, messages: reasons });

@@ -34,11 +34,11 @@ struct Failure {
 impl Failure {
     /// An error in the settings.
     fn usage(error: impl Display) -> Failure {
-        Failure::usage_all(vec![format!("{error:#}")])
+        Failure::usage_errors(vec![format!("{error:#}")])
     }
 
     /// Several errors in the settings.
-    fn usage_all(messages: Vec<String>) -> Failure {
+    fn usage_errors(messages: Vec<String>) -> Failure {
         Failure { exit_code: 2, messages }
     }
 

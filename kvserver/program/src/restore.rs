@@ -9,7 +9,7 @@ use std::io::{self, BufReader, Cursor, IsTerminal, Read, Seek, Write};
 use std::path::Path;
 
 /// The first bytes of files that contain a backup, and the command that extracts it.
-const WRAPPERS: [(&[u8], &str); 5] = [
+const ARCHIVE_FORMATS: [(&[u8], &str); 5] = [
     (b"age-encryption.org/", "age --decrypt --identity KEY"),
     (b"-----BEGIN AGE ", "age --decrypt --identity KEY"),
     (b"\x1f\x8b", "gunzip --stdout"),
@@ -39,7 +39,7 @@ fn verify(mut file: impl Read + Seek + 'static, bump_revision: bool) -> io::Resu
     if (&mut file).take(32).read_to_end(&mut bytes)? == 0 {
         return Err(io::Error::other("it is empty. Check the command that produced it"));
     }
-    if let Some((_, command)) = WRAPPERS.iter().find(|(start, _)| bytes.starts_with(start)) {
+    if let Some((_, command)) = ARCHIVE_FORMATS.iter().find(|(start, _)| bytes.starts_with(start)) {
         return Err(io::Error::other(format!(
             "it is encrypted or compressed. Run `{command} FILE | kvserver restore -`"
         )));
@@ -68,7 +68,7 @@ pub(crate) fn main(settings: &Settings, file: &Path, bump_revision: bool) -> Res
     };
     let data = open(file, bump_revision)
         .map_err(|error| Failure::usage(format!("cannot restore {description}: {error}")))?;
-    let keys = kv_node::restore(&settings, data)
+    let key_count = kv_node::restore(&settings, data)
         .map_err(|error| Failure::failed(format!("cannot restore {description}: {error}")))?;
     let others: Vec<String> =
         settings.members.keys().filter(|server| **server != me).map(ToString::to_string).collect();
@@ -81,6 +81,10 @@ pub(crate) fn main(settings: &Settings, file: &Path, bump_revision: bool) -> Res
         )
     };
     // The reader may have closed standard output.
-    let _ = writeln!(io::stdout(), "restored {keys} {}. {next_step}", if keys == 1 { "key" } else { "keys" });
+    let _ = writeln!(
+        io::stdout(),
+        "restored {key_count} {}. {next_step}",
+        if key_count == 1 { "key" } else { "keys" }
+    );
     Ok(())
 }

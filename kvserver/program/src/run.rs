@@ -23,7 +23,7 @@ pub(crate) fn main(
 ) -> Result<(), Failure> {
     let mut settings = load()?;
     if settings.needs_identity() {
-        settings.plan().map_err(Failure::usage_all)?;
+        settings.plan().map_err(Failure::usage_errors)?;
         identity::create(&settings)?;
         settings = load()?;
     }
@@ -33,7 +33,7 @@ pub(crate) fn main(
         let address = settings.text_or("cluster.address", "127.0.0.1:7001");
         let _ = std::fs::write(settings.identity_folder().with_file_name("servers"), format!("{address}\n"));
     }
-    let plan = settings.plan().map_err(Failure::usage_all)?;
+    let plan = settings.plan().map_err(Failure::usage_errors)?;
     let mut log = log::start(&plan.log)?;
     let result = serve(plan, until_stdin_closes);
     result.inspect_err(|error| log.log_failure(error))

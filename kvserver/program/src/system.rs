@@ -28,9 +28,10 @@ pub(crate) fn reserve_connections(requested: usize) -> (usize, Option<String>) {
 fn raise_file_limit(requested: usize) -> usize {
     use nix::sys::resource::{Resource::RLIMIT_NOFILE, getrlimit, setrlimit};
     let Ok((soft_limit, hard_limit)) = getrlimit(RLIMIT_NOFILE) else { return usize::MAX };
-    let needed = requested as u64;
+    let required_limit = requested as u64;
     // Some systems report an unlimited hard limit but reject that value.
-    let candidates = [hard_limit, hard_limit.min(needed)].into_iter().filter(|_| soft_limit < needed);
+    let candidates =
+        [hard_limit, hard_limit.min(required_limit)].into_iter().filter(|_| soft_limit < required_limit);
     let new_limit = candidates.into_iter().find(|files| setrlimit(RLIMIT_NOFILE, *files, hard_limit).is_ok());
     usize::try_from(new_limit.unwrap_or(soft_limit)).unwrap_or(usize::MAX)
 }

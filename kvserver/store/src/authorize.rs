@@ -98,15 +98,16 @@ impl Rights<'_> {
     }
 
     fn allows(&self, operation: &Operation) -> bool {
-        let write = |returns_previous| if returns_previous { Access::ReadWrite } else { Access::Write };
+        let write_access =
+            |returns_previous| if returns_previous { Access::ReadWrite } else { Access::Write };
         match operation {
             Operation::Read(read) => self.covers(Access::Read, &read.keys),
             Operation::Put(put) => {
                 // A foreign key on a lease would stop its holder from renewing it.
-                self.covers_key(write(put.previous), &put.key)
+                self.covers_key(write_access(put.previous), &put.key)
                     && put.lease.is_none_or(|lease| self.covers_lease(Access::Write, lease))
             }
-            Operation::Delete(delete) => self.covers(write(delete.previous), &delete.keys),
+            Operation::Delete(delete) => self.covers(write_access(delete.previous), &delete.keys),
             Operation::Txn(txn) => {
                 txn.compare.iter().all(|compare| self.covers(Access::Read, &compare.keys))
                     && txn.success.iter().chain(&txn.failure).all(|operation| self.allows(operation))

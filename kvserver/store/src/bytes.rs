@@ -97,8 +97,8 @@ impl<T: AsRef<[u8]> + ?Sized> From<&T> for Bytes {
     fn from(bytes: &T) -> Bytes {
         let bytes = bytes.as_ref();
         let mut inline = [0; MAX_INLINE_BYTES];
-        let Some(used) = inline.get_mut(..bytes.len()) else { return Bytes(Repr::Shared(bytes.into())) };
-        used.copy_from_slice(bytes);
+        let Some(prefix) = inline.get_mut(..bytes.len()) else { return Bytes(Repr::Shared(bytes.into())) };
+        prefix.copy_from_slice(bytes);
         Bytes(Repr::Inline(bytes.len() as u8, inline))
     }
 }
@@ -161,10 +161,10 @@ mod tests {
         let mut rng = fastrand::Rng::with_seed(1);
         for _ in 0..20_000 {
             // Few different bytes and a common prefix make it likely that only the padding or the length differs.
-            let byte = |rng: &mut fastrand::Rng| [0, 0, 1, u8::MAX][rng.usize(..4)];
-            let first: Vec<u8> = (0..rng.usize(..30)).map(|_| byte(&mut rng)).collect();
+            let random_byte = |rng: &mut fastrand::Rng| [0, 0, 1, u8::MAX][rng.usize(..4)];
+            let first: Vec<u8> = (0..rng.usize(..30)).map(|_| random_byte(&mut rng)).collect();
             let mut second = first[..rng.usize(..=first.len())].to_vec();
-            second.extend((0..rng.usize(..3)).map(|_| byte(&mut rng)));
+            second.extend((0..rng.usize(..3)).map(|_| random_byte(&mut rng)));
             let left = Bytes::from(&first);
             let right = Bytes::from(second.clone());
             assert_eq!((&*left, &*right), (&first[..], &second[..]));

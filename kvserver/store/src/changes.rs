@@ -20,10 +20,10 @@ impl Store {
         self.gaps.retain(|(_, first)| *first > revision);
         let changes = &mut self.changes;
         while let Some(change) =
-            changes.list.get(changes.compacted).filter(|change| change.revision < revision)
+            changes.list.get(changes.compacted_count).filter(|change| change.revision < revision)
         {
             changes.bytes -= u64::from(change.size);
-            changes.compacted += 1;
+            changes.compacted_count += 1;
         }
     }
 
@@ -75,7 +75,8 @@ impl Store {
     /// Compacts the oldest revisions until the history fits its size limit. The latest revision is always kept.
     pub(crate) fn limit_history(&mut self) {
         while self.changes.bytes > self.max_history_bytes {
-            let Some(oldest) = self.changes.list.get(self.changes.compacted).map(|change| change.revision)
+            let Some(oldest) =
+                self.changes.list.get(self.changes.compacted_count).map(|change| change.revision)
             else {
                 return;
             };
@@ -95,10 +96,10 @@ impl Store {
         for _ in 0..limit {
             let changes = &mut self.changes;
             let front =
-                changes.list.front().filter(|change| changes.compacted > 0 && change.revision < floor);
+                changes.list.front().filter(|change| changes.compacted_count > 0 && change.revision < floor);
             let Some(Change { key, .. }) = front.cloned() else { return false };
             changes.list.pop_front();
-            changes.compacted -= 1;
+            changes.compacted_count -= 1;
             let Some(versions) = self.keys.get_mut(&key) else { continue };
             if !versions.remove_obsolete(floor, |version| self.bytes -= version.bytes(&key)) {
                 self.keys.remove(&key);
@@ -108,9 +109,9 @@ impl Store {
     }
 
     /// Enforces the history size limit and frees some memory. Called at the end of every command.
-    pub(crate) fn finish_command(&mut self, changes: u32) {
+    pub(crate) fn finish_command(&mut self, change_count: u32) {
         self.limit_history();
-        self.free_memory(CLEANUP_BATCH + 2 * changes as usize);
+        self.free_memory(CLEANUP_BATCH + 2 * change_count as usize);
     }
 
     /// Returns the keys changed at `revision`, provided that it is the revision of the last write.

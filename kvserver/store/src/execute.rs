@@ -52,13 +52,13 @@ impl PlannedOperation<'_> {
 /// The revision being written, and the number of changes in it.
 struct PendingRevision {
     revision: Revision,
-    changes: u32,
+    change_count: u32,
 }
 
 impl PendingRevision {
     /// Returns the current revision of the store.
     fn current_revision(&self) -> Revision {
-        if self.changes > 0 { self.revision } else { self.revision - 1 }
+        if self.change_count > 0 { self.revision } else { self.revision - 1 }
     }
 }
 
@@ -68,7 +68,7 @@ impl Store {
     /// # Errors
     /// Returns an error, and changes nothing, if the command is invalid.
     pub fn execute(&mut self, command: &Command) -> Result<Answer, CommandError> {
-        let mut pending = PendingRevision { revision: self.revision + 1, changes: 0 };
+        let mut pending = PendingRevision { revision: self.revision + 1, change_count: 0 };
         let done = match command {
             Command::Do(operation) => {
                 operation.check()?;
@@ -109,7 +109,7 @@ impl Store {
                 if !is_valid || self.leases.contains_key(lease) {
                     return Err(CommandError::LeaseExists);
                 }
-                self.leases.insert(*lease, LeaseState { seconds: *seconds, ..LeaseState::default() });
+                self.leases.insert(*lease, LeaseState { ttl_seconds: *seconds, ..LeaseState::default() });
                 Done::Settled
             }
             Command::Revoke(lease) => {
@@ -121,7 +121,7 @@ impl Store {
             }
         };
         self.revision = pending.current_revision();
-        self.finish_command(pending.changes);
+        self.finish_command(pending.change_count);
         Ok(Answer { revision: self.revision, done })
     }
 
@@ -179,8 +179,8 @@ impl Store {
         if put.requires_existing_key() && self.current_version(&put.key).is_none() {
             return Err(CommandError::NothingToKeep);
         }
-        let is_known = put.lease.is_none_or(|lease| lease == 0 || self.leases.contains_key(&lease));
-        if is_known { Ok(()) } else { Err(CommandError::NoLease) }
+        let is_lease_known = put.lease.is_none_or(|lease| lease == 0 || self.leases.contains_key(&lease));
+        if is_lease_known { Ok(()) } else { Err(CommandError::NoLease) }
     }
 
     fn perform(&mut self, plan: &PlannedOperation<'_>, pending: &mut PendingRevision) -> Answer {
@@ -218,14 +218,14 @@ impl Store {
         let previous = old.filter(|_| put.previous).and_then(|old| old.pair(&put.key));
         let new = Version {
             modified: pending.revision,
-            order: pending.changes,
+            order: pending.change_count,
             value: put.value.clone().or_else(|| old?.value.clone()),
             created: old.map_or(pending.revision, |old| old.created),
             version: old.map_or(0, |old| old.version) + 1,
             lease: put.lease.unwrap_or(old_lease),
         };
         let lease = new.lease;
-        pending.changes += 1;
+        pending.change_count += 1;
         self.count += u64::from(is_new);
         self.bytes += new.bytes(&put.key);
         self.changes.push((new.modified, new.order), &put.key, new.value.as_deref().map_or(0, <[u8]>::len));
@@ -247,9 +247,9 @@ impl Store {
         let versions = self.keys.get_mut(key)?;
         let old = versions.last().pair(key)?;
         let modified = pending.revision;
-        let order = pending.changes;
+        let order = pending.change_count;
         let tombstone = Version { modified, order, value: None, created: 0, version: 0, lease: 0 };
-        pending.changes += 1;
+        pending.change_count += 1;
         self.count -= 1;
         self.bytes += tombstone.bytes(key);
         self.changes.push((modified, order), key, 0);

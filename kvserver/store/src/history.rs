@@ -27,14 +27,14 @@ pub(crate) struct Change {
 pub(crate) struct Changes {
     pub(crate) list: VecDeque<Change>,
     /// The number of changes at the front that are compacted but not yet removed.
-    pub(crate) compacted: usize,
+    pub(crate) compacted_count: usize,
     /// The total size of the changes that are not compacted.
     pub(crate) bytes: u64,
 }
 
 impl Changes {
-    pub(crate) fn push(&mut self, (revision, order): (Revision, u32), key: &Bytes, value: usize) {
-        let size = u32::try_from(key.len() + value + CHANGE_OVERHEAD).unwrap_or(u32::MAX);
+    pub(crate) fn push(&mut self, (revision, order): (Revision, u32), key: &Bytes, value_len: usize) {
+        let size = u32::try_from(key.len() + value_len + CHANGE_OVERHEAD).unwrap_or(u32::MAX);
         self.bytes += u64::from(size);
         self.list.push_back(Change { revision, order, size, key: key.clone() });
     }
@@ -42,8 +42,8 @@ impl Changes {
     /// Returns the position of the first change at or after this revision.
     pub(crate) fn position_of(&self, revision: Revision) -> usize {
         // Watchers usually ask for the last few changes.
-        let recent = self.list.iter().rev().take(8).position(|change| change.revision < revision);
-        if let Some(newer_count) = recent {
+        let recent_position = self.list.iter().rev().take(8).position(|change| change.revision < revision);
+        if let Some(newer_count) = recent_position {
             return self.list.len() - newer_count;
         }
         self.list.partition_point(|change| change.revision < revision)

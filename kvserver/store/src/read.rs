@@ -106,14 +106,14 @@ impl Store {
         }
         if let Some((field, is_descending)) = read.order {
             result.pairs.sort_by(|a, b| {
-                let order = match field {
+                let ordering = match field {
                     Field::Key => a.key.cmp(&b.key),
                     Field::Version => a.version.cmp(&b.version),
                     Field::Created => a.created.cmp(&b.created),
                     Field::Modified => a.modified.cmp(&b.modified),
                     Field::Value => a.value.cmp(&b.value),
                 };
-                if is_descending { order.reverse() } else { order }
+                if is_descending { ordering.reverse() } else { ordering }
             });
         }
         result.pairs.truncate(limit);
@@ -129,15 +129,16 @@ impl Store {
         let versions = self.in_range(&compare.keys).map(|(_, versions)| versions.last());
         let mut existing = versions.filter(|last| last.value.is_some()).peekable();
         if existing.peek().is_none() {
-            let missing = Version { modified: 0, order: 0, value: None, created: 0, version: 0, lease: 0 };
-            return satisfies(compare, &missing);
+            let missing_version =
+                Version { modified: 0, order: 0, value: None, created: 0, version: 0, lease: 0 };
+            return satisfies(compare, &missing_version);
         }
         existing.all(|version| satisfies(compare, version))
     }
 }
 
 fn satisfies(compare: &Compare, current: &Version) -> bool {
-    let order = match (&compare.to, &current.value) {
+    let ordering = match (&compare.to, &current.value) {
         (Operand::Version(version), _) => current.version.cmp(version),
         (Operand::Created(revision), _) => current.created.cmp(revision),
         (Operand::Modified(revision), _) => current.modified.cmp(revision),
@@ -146,9 +147,9 @@ fn satisfies(compare: &Compare, current: &Version) -> bool {
         (Operand::Lease(lease), _) => current.lease.cmp(lease),
     };
     match compare.is {
-        Relation::Equal => order.is_eq(),
-        Relation::Greater => order.is_gt(),
-        Relation::Less => order.is_lt(),
-        Relation::NotEqual => order.is_ne(),
+        Relation::Equal => ordering.is_eq(),
+        Relation::Greater => ordering.is_gt(),
+        Relation::Less => ordering.is_lt(),
+        Relation::NotEqual => ordering.is_ne(),
     }
 }

@@ -95,20 +95,21 @@ impl Snapshot {
             return Next::Replaced;
         }
         let rest = store.keys.range((self.start_bound.clone(), Bound::Unbounded));
-        for (scanned, (key, versions)) in rest.enumerate() {
+        for (scanned_count, (key, versions)) in rest.enumerate() {
             let (keys, bytes) = &mut self.part;
             if *bytes >= max_bytes {
                 return Next::Part(std::mem::take(&mut self.part).0);
             }
-            if scanned == MAX_SCANNED_KEYS {
+            if scanned_count == MAX_SCANNED_KEYS {
                 return Next::Pending;
             }
             self.start_bound = Bound::Excluded(key.clone());
             let versions: Vec<Version> =
                 versions.visible_versions(self.head.compacted, self.head.revision).cloned().collect();
             if !versions.is_empty() {
-                let values = versions.iter().map(|version| version.value.as_deref().map_or(0, <[u8]>::len));
-                *bytes += key.len() + values.sum::<usize>() + versions.len() * size_of::<Version>();
+                let value_sizes =
+                    versions.iter().map(|version| version.value.as_deref().map_or(0, <[u8]>::len));
+                *bytes += key.len() + value_sizes.sum::<usize>() + versions.len() * size_of::<Version>();
                 keys.push(KeyHistory { key: key.clone(), versions });
             }
         }
@@ -130,8 +131,8 @@ impl StoreBuilder {
     pub fn new(head: Head, max_history_bytes: u64) -> StoreBuilder {
         let mut store = Store::with_history(max_history_bytes);
         (store.revision, store.compacted, store.gaps) = (head.revision, head.compacted, head.gaps);
-        let lease = |(id, seconds)| (id, LeaseState { seconds, ..LeaseState::default() });
-        store.leases = head.leases.into_iter().map(lease).collect();
+        let to_lease = |(id, seconds)| (id, LeaseState { ttl_seconds: seconds, ..LeaseState::default() });
+        store.leases = head.leases.into_iter().map(to_lease).collect();
         StoreBuilder { store, changes: Vec::new() }
     }
 
@@ -171,8 +172,8 @@ impl StoreBuilder {
     /// Returns the restored store.
     pub fn finish(mut self) -> Store {
         self.changes.sort_unstable_by_key(|(revision, order, ..)| (*revision, *order));
-        for (revision, order, key, value) in self.changes {
-            self.store.changes.push((revision, order), &key, value);
+        for (revision, order, key, value_len) in self.changes {
+            self.store.changes.push((revision, order), &key, value_len);
         }
         self.store
     }

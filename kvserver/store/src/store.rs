@@ -36,7 +36,7 @@ pub struct Store {
 /// A lease and the keys attached to it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LeaseState {
-    pub(crate) seconds: i64,
+    pub(crate) ttl_seconds: i64,
     pub(crate) keys: BTreeSet<Bytes>,
 }
 
@@ -132,12 +132,12 @@ impl Store {
 
     /// Returns all leases, with their time to live in seconds.
     pub fn leases(&self) -> impl Iterator<Item = (LeaseId, i64)> + '_ {
-        self.leases.iter().map(|(id, lease)| (*id, lease.seconds))
+        self.leases.iter().map(|(id, lease)| (*id, lease.ttl_seconds))
     }
 
     /// Returns a lease's time to live in seconds, or `None` if the lease does not exist.
     pub fn lease_ttl(&self, lease: LeaseId) -> Option<i64> {
-        self.leases.get(&lease).map(|lease| lease.seconds)
+        self.leases.get(&lease).map(|lease| lease.ttl_seconds)
     }
 
     /// Returns the keys attached to a lease, or `None` if the lease does not exist.

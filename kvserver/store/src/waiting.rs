@@ -4,7 +4,7 @@ use crate::{Bytes, Keys};
 use std::collections::BTreeMap;
 
 /// The minimum threshold for removing abandoned waiters.
-const MIN_CLEANUP: usize = 64;
+const MIN_CLEANUP_THRESHOLD: usize = 64;
 
 /// The waiters, each for a key or a range. A waiter is removed when it is notified.
 #[derive(Debug)]
@@ -20,7 +20,7 @@ pub struct Waiters<T> {
 
 impl<T> Default for Waiters<T> {
     fn default() -> Self {
-        Waiters { by_key: BTreeMap::new(), ranges: Vec::new(), count: 0, cleanup_at: MIN_CLEANUP }
+        Waiters { by_key: BTreeMap::new(), ranges: Vec::new(), count: 0, cleanup_at: MIN_CLEANUP_THRESHOLD }
     }
 }
 
@@ -44,7 +44,7 @@ impl<T> Waiters<T> {
                 !waiters.is_empty()
             });
             self.count = self.ranges.len() + self.by_key.values().map(Vec::len).sum::<usize>();
-            self.cleanup_at = MIN_CLEANUP.max(2 * self.count);
+            self.cleanup_at = MIN_CLEANUP_THRESHOLD.max(2 * self.count);
         }
         self.count += 1;
         match keys {

@@ -15,11 +15,11 @@ fn all_keys(length: usize) -> Vec<Bytes> {
 }
 
 #[test]
-fn a_range_is_allowed_exactly_if_all_of_its_keys_are() {
+fn range_is_allowed_iff_all_its_keys_are_allowed() {
     let bounds = all_keys(2);
     let keys = all_keys(4);
     let rng = &mut Rng::with_seed(1);
-    let mut pick = || loop {
+    let mut random_permission = || loop {
         let [from, to] = [(); 2].map(|()| bounds[rng.usize(..bounds.len())].clone());
         let access = [Access::Read, Access::Write, Access::ReadWrite][rng.usize(..3)];
         match rng.u8(..8) {
@@ -30,10 +30,10 @@ fn a_range_is_allowed_exactly_if_all_of_its_keys_are() {
         }
     };
     let ann = Caller::User { name: "ann".to_owned(), password_revision: None };
-    let mut allowed = 0;
+    let mut allowed_count = 0;
     for _ in 0..300 {
         let mut store = Store::default();
-        let permissions = [(); 6].map(|()| pick());
+        let permissions = [(); 6].map(|()| random_permission());
         let mut change = |change| store.execute(&Command::Auth(change)).expect("the change is valid");
         for user in [ROOT, "ann"] {
             change(AuthChange::AddUser { user: user.to_owned(), hash: None });
@@ -45,7 +45,7 @@ fn a_range_is_allowed_exactly_if_all_of_its_keys_are() {
             change(AuthChange::GrantRole { user: "ann".to_owned(), role: number.to_string() });
         }
         change(AuthChange::Enable { token_key: Secret::default() });
-        for requested in [(); 20].map(|()| pick()) {
+        for requested in [(); 20].map(|()| random_permission()) {
             let is_covered = |key: &Bytes, excluded| {
                 permissions
                     .iter()
@@ -57,8 +57,8 @@ fn a_range_is_allowed_exactly_if_all_of_its_keys_are() {
             });
             let result = store.authorize(&ann, Requirement::Keys(requested.access, &requested.keys));
             assert_eq!(result.is_ok(), expected, "{requested:?} with {permissions:?}");
-            allowed += usize::from(expected);
+            allowed_count += usize::from(expected);
         }
     }
-    assert!((1_000..5_000).contains(&allowed), "{allowed}");
+    assert!((1_000..5_000).contains(&allowed_count), "{allowed_count}");
 }

@@ -12,7 +12,7 @@ pub(crate) struct Model {
     /// The state at each revision, starting with revision 1.
     states: Vec<State>,
     /// The keys changed at each revision, in order.
-    changed: Vec<Vec<Bytes>>,
+    changed_keys: Vec<Vec<Bytes>>,
     compacted: Revision,
     leases: BTreeSet<i64>,
 }
@@ -21,19 +21,19 @@ pub(crate) struct Model {
 struct Draft {
     previous_state: State,
     state: State,
-    changed: Vec<Bytes>,
+    changed_keys: Vec<Bytes>,
     revision: Revision,
 }
 
 impl Draft {
     fn current_revision(&self) -> Revision {
-        self.revision - i64::from(self.changed.is_empty())
+        self.revision - i64::from(self.changed_keys.is_empty())
     }
 }
 
 impl Model {
     pub(crate) fn new() -> Model {
-        Model { states: vec![State::new()], changed: vec![Vec::new()], ..Model::default() }
+        Model { states: vec![State::new()], changed_keys: vec![Vec::new()], ..Model::default() }
     }
 
     fn last(&self) -> Revision {
@@ -42,8 +42,12 @@ impl Model {
 
     fn execute(&mut self, command: &Command) -> Result<Answer, CommandError> {
         let state = self.states.last().expect("the first state always exists").clone();
-        let mut draft =
-            Draft { previous_state: state.clone(), state, changed: Vec::new(), revision: self.last() + 1 };
+        let mut draft = Draft {
+            previous_state: state.clone(),
+            state,
+            changed_keys: Vec::new(),
+            revision: self.last() + 1,
+        };
         let done = match command {
             Command::DoOverlapping(_) | Command::SetMetadata { .. } | Command::Auth(_) => {
                 unreachable!("`rules` tests these")
@@ -74,15 +78,15 @@ impl Model {
             Command::Revoke(lease) if !self.leases.remove(lease) => return Err(CommandError::NoLease),
             Command::Revoke(lease) => {
                 let attached_pairs = draft.state.values().filter(|pair| pair.lease == *lease);
-                draft.changed = attached_pairs.map(|pair| pair.key.clone()).collect();
+                draft.changed_keys = attached_pairs.map(|pair| pair.key.clone()).collect();
                 draft.state.retain(|_, pair| pair.lease != *lease);
                 Done::Settled
             }
         };
         let revision = draft.current_revision();
-        if !draft.changed.is_empty() {
+        if !draft.changed_keys.is_empty() {
             self.states.push(draft.state);
-            self.changed.push(draft.changed);
+            self.changed_keys.push(draft.changed_keys);
         }
         Ok(Answer { revision, done })
     }
@@ -109,11 +113,11 @@ impl Model {
         &self,
         operation: &Operation,
         draft: &Draft,
-        writes: bool,
+        check_writes: bool,
     ) -> Result<(), CommandError> {
         match operation {
-            Operation::Read(read) if !writes => self.check_revision(read.revision),
-            Operation::Put(put) if writes => {
+            Operation::Read(read) if !check_writes => self.check_revision(read.revision),
+            Operation::Put(put) if check_writes => {
                 if (put.value.is_none() || put.lease.is_none())
                     && !draft.previous_state.contains_key(&put.key)
                 {
@@ -125,7 +129,7 @@ impl Model {
             Operation::Txn(txn) => branch(txn, &draft.previous_state)
                 .1
                 .iter()
-                .try_for_each(|operation| self.check_preconditions(operation, draft, writes)),
+                .try_for_each(|operation| self.check_preconditions(operation, draft, check_writes)),
             _ => Ok(()),
         }
     }
@@ -158,7 +162,7 @@ impl Model {
                     lease: put.lease.unwrap_or(previous.lease),
                 };
                 draft.state.insert(put.key.clone(), new);
-                draft.changed.push(put.key.clone());
+                draft.changed_keys.push(put.key.clone());
                 Done::Put(old.filter(|_| put.previous))
             }
             Operation::Delete(delete) => {
@@ -166,7 +170,7 @@ impl Model {
                     draft.state.values().filter(|pair| delete.keys.contains(&pair.key)).cloned().collect();
                 for pair in &pairs {
                     draft.state.remove(&pair.key);
-                    draft.changed.push(pair.key.clone());
+                    draft.changed_keys.push(pair.key.clone());
                 }
                 Done::Delete(pairs.len() as u64, if delete.previous { pairs } else { Vec::new() })
             }
@@ -187,7 +191,7 @@ impl Model {
         for revision in from.max(2)..=self.last() {
             let old = &self.states[revision as usize - 2];
             let new = &self.states[revision as usize - 1];
-            for key in self.changed[revision as usize - 1].iter().filter(|key| keys.contains(key)) {
+            for key in self.changed_keys[revision as usize - 1].iter().filter(|key| keys.contains(key)) {
                 let old = old.get(key).filter(|_| revision > self.compacted).cloned();
                 events.push(match new.get(key) {
                     Some(pair) => Event::Put(pair.clone(), old),
@@ -232,12 +236,13 @@ fn satisfies(compare: &Compare, pair: &Pair) -> bool {
 }
 
 fn execute_read(read: &Read, state: &State) -> ReadResult {
-    let collected: Vec<Pair> = state.values().filter(|pair| read.keys.contains(&pair.key)).cloned().collect();
-    let count = collected.len() as u64;
+    let pairs_in_range: Vec<Pair> =
+        state.values().filter(|pair| read.keys.contains(&pair.key)).cloned().collect();
+    let count = pairs_in_range.len() as u64;
     let is_within = |(min, max): (Option<i64>, Option<i64>), value: i64| {
         value >= min.unwrap_or(0) && value <= max.unwrap_or(i64::MAX)
     };
-    let mut pairs: Vec<Pair> = collected
+    let mut pairs: Vec<Pair> = pairs_in_range
         .into_iter()
         .filter(|pair| {
             !read.only_count
@@ -271,8 +276,8 @@ type KeySet<'a> = BTreeSet<&'a [u8]>;
 
 /// Returns which of the test's keys are written, and which are deleted.
 fn changed_keys(operations: &[Operation]) -> Result<(KeySet<'_>, KeySet<'_>), CommandError> {
-    let mut written = BTreeSet::new();
-    let mut deleted = BTreeSet::new();
+    let mut written_keys = BTreeSet::new();
+    let mut deleted_keys = BTreeSet::new();
     for operation in operations {
         let (new, removed) = match operation {
             Operation::Read(_) => continue,
@@ -286,19 +291,22 @@ fn changed_keys(operations: &[Operation]) -> Result<(KeySet<'_>, KeySet<'_>), Co
                 (&success.0 | &failure.0, &success.1 | &failure.1)
             }
         };
-        if !written.is_disjoint(&new) || !written.is_disjoint(&removed) || !deleted.is_disjoint(&new) {
+        if !written_keys.is_disjoint(&new)
+            || !written_keys.is_disjoint(&removed)
+            || !deleted_keys.is_disjoint(&new)
+        {
             return Err(CommandError::ChangedTwice);
         }
-        written.extend(new);
-        deleted.extend(removed);
+        written_keys.extend(new);
+        deleted_keys.extend(removed);
     }
-    Ok((written, deleted))
+    Ok((written_keys, deleted_keys))
 }
 
 #[test]
 fn the_store_behaves_like_the_model() {
-    let mut refused = 0;
-    let mut written = 0;
+    let mut error_count = 0;
+    let mut success_count = 0;
     for seed in 0..400 {
         let rng = &mut Rng::with_seed(seed);
         let mut model = Model::new();
@@ -308,8 +316,8 @@ fn the_store_behaves_like_the_model() {
             let actual = store.execute(&command);
             let expected = model.execute(&command);
             assert_eq!(actual, expected, "seed {seed}, step {step}: {command:?}");
-            refused += u32::from(actual.is_err());
-            written += u32::from(actual.is_ok());
+            error_count += u32::from(actual.is_err());
+            success_count += u32::from(actual.is_ok());
             assert_eq!((store.revision(), store.compacted()), (model.last(), model.compacted));
             assert_eq!(store.count(), model.states.last().map_or(0, |state| state.len() as u64));
             let read = read(rng, model.last());
@@ -320,7 +328,7 @@ fn the_store_behaves_like_the_model() {
                     let mut draft = Draft {
                         previous_state: State::new(),
                         state: model.states.last().cloned().unwrap_or_default(),
-                        changed: Vec::new(),
+                        changed_keys: Vec::new(),
                         revision: model.last() + 1,
                     };
                     model.perform(&Operation::Read(read.clone()), &mut draft)
@@ -336,7 +344,7 @@ fn the_store_behaves_like_the_model() {
             );
         }
     }
-    assert!(refused > 1_000 && written > 10_000, "{refused} refused, {written} written");
+    assert!(error_count > 1_000 && success_count > 10_000, "{error_count} refused, {success_count} written");
 }
 
 /// Reads the events in several steps, as a watcher does.
@@ -346,7 +354,7 @@ fn all_events(
     mut from: Revision,
     limit: usize,
 ) -> Result<Vec<Event>, CommandError> {
-    let mut collected = Vec::new();
+    let mut all_events = Vec::new();
     while from <= store.revision() {
         let (events, next) = store.events(keys, from, limit)?;
         assert!(next > from, "the returned revision must increase");
@@ -354,9 +362,9 @@ fn all_events(
             events.iter().all(|event| (from..next).contains(&event.revision())),
             "events of one revision must not be split"
         );
-        collected.extend(events);
+        all_events.extend(events);
         from = next;
     }
     store.events(keys, from, limit)?;
-    Ok(collected)
+    Ok(all_events)
 }

@@ -5,7 +5,7 @@ use kv_store::*;
 
 /// Some keys are prefixes of others, and some contain the byte 0xff.
 pub(crate) const KEYS: [&[u8]; 7] = [b"a", b"a\0", b"ab", b"b", b"ba", b"\xff", b"\xff\xff"];
-pub(crate) const LEASES: i64 = 4;
+pub(crate) const MAX_LEASE_ID: i64 = 4;
 
 fn key(rng: &mut Rng) -> Bytes {
     // Occasionally returns the empty key, which is invalid.
@@ -26,18 +26,18 @@ fn maybe_generate<T>(rng: &mut Rng, one_in: u8, generate: impl FnOnce(&mut Rng) 
 }
 
 pub(crate) fn read(rng: &mut Rng, last: Revision) -> Read {
-    let revision = |rng: &mut Rng| rng.i64(0..=last + 1);
-    let field = |rng: &mut Rng| {
+    let random_revision = |rng: &mut Rng| rng.i64(0..=last + 1);
+    let random_field = |rng: &mut Rng| {
         let fields = [Field::Key, Field::Version, Field::Created, Field::Modified, Field::Value];
         (fields[rng.usize(..5)], rng.bool())
     };
     Read {
         keys: keys(rng),
-        revision: maybe_generate(rng, 3, revision),
+        revision: maybe_generate(rng, 3, random_revision),
         limit: maybe_generate(rng, 3, |rng| rng.u64(1..5)),
-        order: maybe_generate(rng, 3, field),
-        modified: (maybe_generate(rng, 6, revision), maybe_generate(rng, 6, revision)),
-        created: (maybe_generate(rng, 6, revision), maybe_generate(rng, 6, revision)),
+        order: maybe_generate(rng, 3, random_field),
+        modified: (maybe_generate(rng, 6, random_revision), maybe_generate(rng, 6, random_revision)),
+        created: (maybe_generate(rng, 6, random_revision), maybe_generate(rng, 6, random_revision)),
         without_values: rng.u8(..5) == 0,
         only_count: rng.u8(..8) == 0,
     }
@@ -53,7 +53,7 @@ fn compare(rng: &mut Rng, last: Revision) -> Compare {
             1 => Operand::Created(rng.i64(0..=last)),
             2 => Operand::Modified(rng.i64(0..=last)),
             3 => Operand::Value(value(rng)),
-            _ => Operand::Lease(rng.i64(0..=LEASES)),
+            _ => Operand::Lease(rng.i64(0..=MAX_LEASE_ID)),
         },
     }
 }
@@ -63,7 +63,8 @@ fn value(rng: &mut Rng) -> Bytes {
 }
 
 fn operation(rng: &mut Rng, last: Revision, depth: u8) -> Operation {
-    let list = |rng: &mut Rng| (0..rng.usize(..4)).map(|_| operation(rng, last, depth + 1)).collect();
+    let random_operations =
+        |rng: &mut Rng| (0..rng.usize(..4)).map(|_| operation(rng, last, depth + 1)).collect();
     match rng.u8(..if depth < 3 { 10 } else { 7 }) {
         0 => Operation::Read(read(rng, last)),
         1..5 => Operation::Put(Put {
@@ -75,15 +76,15 @@ fn operation(rng: &mut Rng, last: Revision, depth: u8) -> Operation {
         5..7 => Operation::Delete(Delete { keys: keys(rng), previous: rng.bool() }),
         _ => Operation::Txn(Txn {
             compare: (0..rng.usize(..3)).map(|_| compare(rng, last)).collect(),
-            success: list(rng),
-            failure: list(rng),
+            success: random_operations(rng),
+            failure: random_operations(rng),
         }),
     }
 }
 
 /// Returns a random lease ID; one of them is negative.
 fn lease(rng: &mut Rng) -> LeaseId {
-    Some(rng.i64(0..=LEASES)).filter(|lease| *lease != 0).unwrap_or(-1)
+    Some(rng.i64(0..=MAX_LEASE_ID)).filter(|lease| *lease != 0).unwrap_or(-1)
 }
 
 pub(crate) fn command(rng: &mut Rng, last: Revision) -> Command {

@@ -32,18 +32,22 @@ fn a_deletion_can_be_watched_at_the_compacted_revision() {
     let mut store = Store::default();
     store.execute(&put("a", b"1")).expect("the put is valid");
     let delete = Delete { keys: Keys::all(), previous: false };
-    let deleted =
+    let delete_revision =
         store.execute(&Command::Do(Operation::Delete(delete))).expect("the deletion is valid").revision;
     store.execute(&put("b", b"2")).expect("the put is valid");
-    store.execute(&Command::Compact(deleted)).expect("the revision is available");
+    store.execute(&Command::Compact(delete_revision)).expect("the revision is available");
     while store.free_memory(10) {}
-    let (events, _) = store.events(&Keys::One("a".into()), deleted, 10).expect("the revision is available");
+    let (events, _) =
+        store.events(&Keys::One("a".into()), delete_revision, 10).expect("the revision is available");
     // As in etcd, the deleted value is not available. Otherwise its memory could not be freed.
     assert!(matches!(&events[..], [Event::Delete(_, _, None)]), "{events:?}");
     let snapshot = store.snapshot().next(&store, 1000);
     assert!(!format!("{snapshot:?}").contains("\"1\""), "{snapshot:?}");
-    store.execute(&Command::Compact(deleted + 1)).expect("the revision is available");
-    assert_eq!(store.events(&Keys::all(), deleted, 10), Err(CommandError::Compacted(deleted + 1)));
+    store.execute(&Command::Compact(delete_revision + 1)).expect("the revision is available");
+    assert_eq!(
+        store.events(&Keys::all(), delete_revision, 10),
+        Err(CommandError::Compacted(delete_revision + 1))
+    );
 }
 
 #[test]
@@ -68,19 +72,19 @@ fn a_key_is_changed_twice_only_where_etcd_allows_it() {
     let delete = |keys| Operation::Delete(Delete { keys, previous: false });
     let delete_one = || delete(Keys::One("k".into()));
     let delete_all = || delete(Keys::all());
-    let txn = |success| Operation::Txn(Txn { success, ..Txn::default() });
-    let new = || write(Some("new"));
+    let txn_of = |success| Operation::Txn(Txn { success, ..Txn::default() });
+    let put_new = || write(Some("new"));
     for (operations, expected) in [
-        (vec![new(), delete_all()], Ok("put 2, delete")),
-        (vec![delete_all(), new(), delete_all()], Ok("delete, put 1, delete")),
-        (vec![txn(vec![new()]), txn(vec![delete_one()])], Ok("put 2, delete")),
-        (vec![txn(vec![delete_one()]), txn(vec![new()])], Err(CommandError::ChangedTwice)),
-        (vec![new(), txn(vec![delete_one()])], Err(CommandError::ChangedTwice)),
-        (vec![new(), delete_all(), new()], Err(CommandError::ChangedTwice)),
+        (vec![put_new(), delete_all()], Ok("put 2, delete")),
+        (vec![delete_all(), put_new(), delete_all()], Ok("delete, put 1, delete")),
+        (vec![txn_of(vec![put_new()]), txn_of(vec![delete_one()])], Ok("put 2, delete")),
+        (vec![txn_of(vec![delete_one()]), txn_of(vec![put_new()])], Err(CommandError::ChangedTwice)),
+        (vec![put_new(), txn_of(vec![delete_one()])], Err(CommandError::ChangedTwice)),
+        (vec![put_new(), delete_all(), put_new()], Err(CommandError::ChangedTwice)),
         (vec![delete_all(), write(None)], Err(CommandError::NothingToKeep)),
     ] {
         let mut store = Store::default();
-        let operation = txn(operations);
+        let operation = txn_of(operations);
         store.execute(&put("k", b"old")).expect("the put is valid");
         assert_eq!(store.execute(&Command::Do(operation.clone())), Err(CommandError::ChangedTwice));
         let result = store.execute(&Command::DoOverlapping(operation.clone()));

@@ -50,10 +50,10 @@ fn copy_via_snapshot(store: &mut Store) -> Store {
 #[test]
 fn snapshots_contain_keys_after_many_deleted_ones() {
     // The last case has more deleted keys than one call scans.
-    for deleted in [1, 300, 20_000] {
+    for deleted_count in [1, 300, 20_000] {
         let mut store = Store::default();
         let put = |key: String| put(&key, b"x");
-        for key in (0..deleted).map(|n| format!("a{n}")).chain(["b".to_owned(), "c".to_owned()]) {
+        for key in (0..deleted_count).map(|n| format!("a{n}")).chain(["b".to_owned(), "c".to_owned()]) {
             store.execute(&put(key)).expect("the put is valid");
         }
         let keys = Keys::with_prefix(b"a");
@@ -61,7 +61,7 @@ fn snapshots_contain_keys_after_many_deleted_ones() {
         store.execute(&delete).expect("the deletion is valid");
         // Later changes must not appear in a snapshot that has already started.
         let mut snapshot = store.snapshot();
-        for key in 0..deleted {
+        for key in 0..deleted_count {
             store.execute(&put(format!("aa{key}"))).expect("the put is valid");
         }
         let mut keys_seen = 0;
@@ -71,14 +71,14 @@ fn snapshots_contain_keys_after_many_deleted_ones() {
             parts += 1;
         }
         assert!(
-            keys_seen == deleted + 2 && parts > 0,
-            "{keys_seen} keys instead of {deleted} + 2; the deleted ones can still be watched"
+            keys_seen == deleted_count + 2 && parts > 0,
+            "{keys_seen} keys instead of {deleted_count} + 2; the deleted ones can still be watched"
         );
         drop(snapshot);
         store.execute(&Command::Compact(store.revision())).expect("the revision is available");
-        assert_eq!(copy_via_snapshot(&mut store).count(), deleted as u64 + 2);
+        assert_eq!(copy_via_snapshot(&mut store).count(), deleted_count as u64 + 2);
         store.start_without_history(1 << 50);
-        assert_eq!(copy_via_snapshot(&mut store).count(), deleted as u64 + 2);
+        assert_eq!(copy_via_snapshot(&mut store).count(), deleted_count as u64 + 2);
     }
 }
 
@@ -107,12 +107,18 @@ fn a_restored_store_has_its_history_but_no_revisions_after_the_backup() {
     }
     // A watcher that has seen nothing beyond the backup can resume, and so can one that starts at the new first
     // revision.
-    let events = |from| store.events(&Keys::all(), from, 10).map(|(events, _)| events.len());
-    let compacted = |oldest| Err(CommandError::Compacted(oldest));
-    for (from, expected) in
-        [(2, Ok(3)), (3, Ok(2)), (4, compacted(100)), (100, Ok(2)), (102, Ok(1)), (103, compacted(200))]
-    {
-        assert_eq!(events(from), expected, "{from}");
+    let count_events =
+        |from| store.events(&Keys::all(), from, 10).map(|(count_events, _)| count_events.len());
+    let compacted_error = |oldest| Err(CommandError::Compacted(oldest));
+    for (from, expected) in [
+        (2, Ok(3)),
+        (3, Ok(2)),
+        (4, compacted_error(100)),
+        (100, Ok(2)),
+        (102, Ok(1)),
+        (103, compacted_error(200)),
+    ] {
+        assert_eq!(count_events(from), expected, "{from}");
     }
     let oldest: Vec<_> = (1..=6).map(|count| store.oldest_of_latest(count)).collect();
     assert_eq!(oldest, [201, 200, 101, 100, 2, 1]);
@@ -138,24 +144,26 @@ fn a_restored_store_behaves_like_the_original() {
     for seed in 0..300 {
         let rng = &mut Rng::with_seed(seed);
         // Small enough for automatic compaction.
-        let history = rng.u64(300..5_000);
-        let mut store = Store::with_history(history);
+        let history_bytes = rng.u64(300..5_000);
+        let mut store = Store::with_history(history_bytes);
         for _ in 0..rng.usize(..200) {
             let _ = store.execute(&command(rng, store.revision()));
         }
         let before = snapshot_bytes(&mut store);
         let mut snapshot = store.snapshot();
         let head = postcard::to_stdvec(&snapshot.head).expect("encoding to memory does not fail");
-        let mut builder =
-            StoreBuilder::new(postcard::from_bytes(&head).expect("the encoded metadata is valid"), history);
-        let mut later = Vec::new();
+        let mut builder = StoreBuilder::new(
+            postcard::from_bytes(&head).expect("the encoded metadata is valid"),
+            history_bytes,
+        );
+        let mut later_commands = Vec::new();
         while let Some(keys) = next_part(&mut snapshot, &store, rng.usize(1..400)) {
             let keys = postcard::to_stdvec(&keys).expect("encoding to memory does not fail");
             builder.add(postcard::from_bytes(&keys).expect("the encoded keys are valid"));
             for _ in 0..rng.usize(..30) {
                 let command = command(rng, store.revision());
                 let _ = store.execute(&command);
-                later.push(command);
+                later_commands.push(command);
             }
         }
         drop(snapshot);
@@ -166,15 +174,15 @@ fn a_restored_store_behaves_like_the_original() {
             "seed {seed}: the restored store differs from the state at the start of the snapshot"
         );
         // The same commands lead to the same state, even if the two stores have freed different amounts of memory.
-        later.iter().for_each(|command| drop(restored.execute(command)));
+        later_commands.iter().for_each(|command| drop(restored.execute(command)));
         for _ in 0..100 {
             let command = command(rng, store.revision());
             assert_eq!(store.execute(&command), restored.execute(&command), "seed {seed}: {command:?}");
         }
         assert_eq!(snapshot_bytes(&mut restored), snapshot_bytes(&mut store), "seed {seed}");
         assert_eq!(restored.count(), store.count());
-        let events = |store: &Store| store.events(&Keys::all(), store.compacted(), usize::MAX);
-        assert_eq!(events(&restored), events(&store), "seed {seed}");
+        let events_of = |store: &Store| store.events(&Keys::all(), store.compacted(), usize::MAX);
+        assert_eq!(events_of(&restored), events_of(&store), "seed {seed}");
         while store.free_memory(1_000) || restored.free_memory(1_000) {}
         assert_eq!(restored.bytes(), store.bytes(), "seed {seed}");
     }

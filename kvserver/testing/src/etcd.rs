@@ -18,7 +18,7 @@ pub struct Client {
 }
 
 /// Returns a message with gRPC's prefix.
-pub fn framed(message: &impl Message) -> Bytes {
+pub fn encode_frame(message: &impl Message) -> Bytes {
     let mut bytes = BytesMut::new();
     bytes.put_u8(0);
     bytes.put_u32(message.encoded_len() as u32);
@@ -31,11 +31,11 @@ fn transport_error(error: h2::Error) -> CallError {
 }
 
 fn call_error(headers: &HeaderMap) -> Option<CallError> {
-    let text = |name| {
+    let get_header = |name| {
         headers.get(name).map(|value: &http::HeaderValue| value.to_str().expect("the text is valid UTF-8"))
     };
-    let code = text("grpc-status")?.parse().expect("the code is a number");
-    (code != 0).then(|| (code, text("grpc-message").unwrap_or_default().to_owned()))
+    let code = get_header("grpc-status")?.parse().expect("the code is a number");
+    (code != 0).then(|| (code, get_header("grpc-message").unwrap_or_default().to_owned()))
 }
 
 impl Client {
@@ -122,7 +122,7 @@ impl Client {
     ) -> Result<A, CallError> {
         let mut stream = self.try_open(method, metadata).await.map_err(transport_error)?;
         // If this fails, so does reading the response.
-        let _ = stream.requests.send_data(framed(message), true);
+        let _ = stream.requests.send_data(encode_frame(message), true);
         let response = stream.next().await?.expect("the server answers");
         match stream.next::<A>().await? {
             None => Ok(response),
@@ -147,7 +147,7 @@ impl Stream {
 
     /// Sends a message. If the stream has ended, [`next`](Self::next) reports that.
     pub fn send_message(&mut self, message: &impl Message) {
-        let _ = self.requests.send_data(framed(message), false);
+        let _ = self.requests.send_data(encode_frame(message), false);
     }
 
     /// Sends bytes as they are, and ends the request.

@@ -53,13 +53,13 @@ impl Cluster {
         let host = self.sim.start(me.into());
         let recorder = host.recorder().clone();
         let last = Rc::new(move || recorder.last());
-        let raft_connection = |to: Server| {
+        let connect_raft = |to: Server| {
             let wire = self.sim.wire(me.into(), to.into(), RAFT, raft::describe);
             End::over_wire(me.into(), last.clone(), wire)
         };
         let peers = self.all().into_iter().filter(|to| *to != me).map(|to| PeerEnds {
             server: to,
-            raft: raft_connection(to),
+            raft: connect_raft(to),
             kv: connect(&self.sim, &host, to),
         });
         let config = self.setup.config();
@@ -160,7 +160,7 @@ impl Cluster {
 
     /// Returns each server's last record and its view of the coordinator, as evidence for a report.
     pub(crate) fn witnesses(&self, servers: &[Server]) -> Vec<Witness> {
-        let last = |server: &Server| {
+        let witness_of = |server: &Server| {
             let at = self.sim.recorder((*server).into())?.last()?;
             let state = self.server(*server).map(|server| server.raft().state());
             let note = match state {
@@ -173,7 +173,7 @@ impl Cluster {
             };
             Some(Witness { at, note })
         };
-        servers.iter().filter_map(last).collect()
+        servers.iter().filter_map(witness_of).collect()
     }
 
     // ---- The controller ------------------------------------------------------------------------------

@@ -27,14 +27,14 @@ fn refusals() -> anyhow::Result<()> {
         assert!(matches!(too_large, Err(KvError::TooLarge(_))), "{too_large:?}");
         assert_eq!(cluster.sim.now(), start, "the client should detect this without asking a server");
 
-        let request = |value: &str| {
+        let make_request = |value: &str| {
             let call = KvCall::Put { key: "k".to_owned(), value: value.to_owned() };
             Request { op: Op { client_id: 9, op_id: 1 }, call }
         };
-        let too_large = KvRpcRequest::Request { request: request(&"x".repeat(MAX_OPERATION_BYTES)) };
+        let too_large = KvRpcRequest::Request { request: make_request(&"x".repeat(MAX_OPERATION_BYTES)) };
         assert_eq!(send_raw(&cluster, 8, too_large).await, Some(ErrorKind::InvalidInput));
-        let forwarded = KvRpcRequest::Forward { request: request("by a client") };
-        assert_eq!(send_raw(&cluster, 9, forwarded).await, Some(ErrorKind::PermissionDenied));
+        let forward_request = KvRpcRequest::Forward { request: make_request("by a client") };
+        assert_eq!(send_raw(&cluster, 9, forward_request).await, Some(ErrorKind::PermissionDenied));
 
         assert_eq!(client.get("k").await.as_deref(), Ok("small"));
         client.stop();

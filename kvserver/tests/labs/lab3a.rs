@@ -175,25 +175,25 @@ fn paused_coordinator(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_13_paused_coordinator", 3), async |cluster| {
         cluster.await_ready().await?;
         let servers = cluster.all();
-        let old = cluster.await_coordinator(&servers).await?;
-        let mut writer = cluster.client(cluster.others(&[old])[0]);
+        let old_leader = cluster.await_coordinator(&servers).await?;
+        let mut writer = cluster.client(cluster.others(&[old_leader])[0]);
         ok("put a old", writer.put("a", "old").await)?;
-        cluster.sim.pause(old);
+        cluster.sim.pause(old_leader);
         // When the old coordinator resumes, it does not immediately learn of the new one.
-        for other in cluster.others(&[old]) {
-            cluster.sim.cut(other, old);
+        for other in cluster.others(&[old_leader]) {
+            cluster.sim.cut(other, old_leader);
         }
-        cluster.await_coordinator(&cluster.others(&[old])).await?;
+        cluster.await_coordinator(&cluster.others(&[old_leader])).await?;
         ok("put a new", writer.put("a", "new").await)?;
         let reader = cluster.raw_client();
         let get = reader.invoke(KvCall::Get { key: "a".to_owned() });
         let resume = async {
             cluster.sleep_ms(20).await;
-            cluster.sim.resume(old);
+            cluster.sim.resume(old_leader);
             cluster.sleep_ms(600).await;
             cluster.sim.heal_all(&servers);
         };
-        let (response, ()) = join(reader.send(&get, old, 5_000), resume).await;
+        let (response, ()) = join(reader.send(&get, old_leader, 5_000), resume).await;
         reader.complete(&get, &response);
         reader.stop();
         check_value("get a", &ok("get a", writer.get("a").await)?, "new")?;
@@ -242,22 +242,23 @@ fn restart_catches_up(seed: u64) -> Run {
                 ok("append a", client.append("a", &format!("{n} ")).await)?;
             }
             cluster.sleep_ms(rng.draw(100..=300)).await;
-            let calls = || cluster.sim.sent_by(restarted_server.into(), kvclient::protocol::SERVICE).rpcs;
-            let before = calls();
+            let count_calls =
+                || cluster.sim.sent_by(restarted_server.into(), kvclient::protocol::SERVICE).rpcs;
+            let before = count_calls();
             cluster.start_server(restarted_server);
             cluster.sleep_ms(JOIN_MS).await;
-            let commit = |server: Server| cluster.commit_index(server);
+            let commit_of = |server: Server| cluster.commit_index(server);
             let has_joined =
                 cluster.server(restarted_server).is_some_and(|server| server.raft().has_joined());
-            if commit(restarted_server) < commit(coordinator) || !has_joined {
+            if commit_of(restarted_server) < commit_of(coordinator) || !has_joined {
                 return Err(unmet(
                     "the course's design, server_join",
                     format!(
                         "{JOIN_MS} ms after its restart, {restarted_server} has commit index {}, but the coordinator \
                          {coordinator} has {}. {restarted_server} has {} itself.",
-                        commit(restarted_server),
-                        commit(coordinator),
-                        if calls() > before { "announced" } else { "not announced" }
+                        commit_of(restarted_server),
+                        commit_of(coordinator),
+                        if count_calls() > before { "announced" } else { "not announced" }
                     ),
                     "A server should announce itself on startup, and the coordinator should send it the missing \
                      entries immediately rather than on its next retry.",

@@ -123,8 +123,9 @@ fn snapshot_is_small(seed: u64) -> Run {
         }
         client.stop();
         let snapshots = cluster.counts.snapshots.get();
-        let bytes = |server: &Server| cluster.server(*server).map_or(0, |server| server.snapshot_bytes());
-        let max_bytes = cluster.all().iter().map(bytes).max().unwrap_or(0);
+        let snapshot_size_of =
+            |server: &Server| cluster.server(*server).map_or(0, |server| server.snapshot_bytes());
+        let max_bytes = cluster.all().iter().map(snapshot_size_of).max().unwrap_or(0);
         if snapshots > MAX_SNAPSHOTS {
             return Err(unmet(
                 "§7",
@@ -170,9 +171,9 @@ async fn append_values(
 }
 
 /// Checks that clients read this value through each of these servers.
-async fn check_reads(cluster: &Cluster, server: &[Server], expected: &str) -> ScenarioResult {
-    for server in server {
-        let mut client = cluster.client(*server);
+async fn check_reads(cluster: &Cluster, servers: &[Server], expected: &str) -> ScenarioResult {
+    for servers in servers {
+        let mut client = cluster.client(*servers);
         check_value("get a", &ok("get a", client.get("a").await)?, expected)?;
         client.stop();
     }
@@ -341,16 +342,16 @@ fn large_snapshot(seed: u64) -> Run {
         let workload = Workload::start(&cluster, 3, mix);
         cluster.sleep_ms(500).await;
         cluster.sim.heal_all(&servers);
-        let commit = |server| cluster.commit_index(server);
-        let target_index = commit(coordinator);
+        let commit_of = |server| cluster.commit_index(server);
+        let target_index = commit_of(coordinator);
         cluster.sleep_ms(1_500).await;
-        if commit(lagging_server) < target_index {
+        if commit_of(lagging_server) < target_index {
             return Err(unmet(
                 "§7",
                 format!(
                     "{lagging_server} was reconnected 1.5 s ago, but has committed only {} of the {target_index} \
                      entries that were committed at that time.",
-                    commit(lagging_server)
+                    commit_of(lagging_server)
                 ),
                 "A snapshot transfer should finish before the next snapshot replaces it. That is why the log is \
                  allowed to grow to the size of the last snapshot.",

@@ -6,7 +6,7 @@ mod disk;
 mod processes;
 mod servers;
 
-pub(crate) use processes::with_processes;
+pub(crate) use processes::with_process_tests;
 
 use crate::setup::Setup;
 use disk::{Disk, RecoveryResult, random_commands, segment_mut};
@@ -172,11 +172,11 @@ fn missing_segment(seed: u64) -> Run {
         write_batches(&mut log, &mut rng, 60);
         let intact_image = log.power_cut(log.changes(), |_| true);
         let last = intact_image.written.last().map_or(1, |batch| batch.segment);
-        for missing in intact_image.segments[0].number + 1..=last {
+        for missing_number in intact_image.segments[0].number + 1..=last {
             let mut image = intact_image.clone();
             // The kit reads segments up to the first gap.
-            image.segments.retain(|segment| segment.number < missing);
-            disk.recover(&image).await.check_missing_segment(&image, missing)?;
+            image.segments.retain(|segment| segment.number < missing_number);
+            disk.recover(&image).await.check_missing_segment(&image, missing_number)?;
         }
         Ok(())
     })
@@ -251,8 +251,8 @@ fn batches_after_gap(seed: u64) -> Run {
             first.check_crash_recovery(&image, "The power failed before all writes had reached the disk")?;
             let mut log = first.resume(&image)?;
             write(&mut log, 1 + round % 4);
-            let after = log.power_cut(log.changes(), |_| true);
-            disk.recover(&after).await.check_no_stale_batches(&first, &after)?;
+            let second_image = log.power_cut(log.changes(), |_| true);
+            disk.recover(&second_image).await.check_no_stale_batches(&first, &second_image)?;
         }
         Ok(())
     })

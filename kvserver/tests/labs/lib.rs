@@ -21,7 +21,7 @@ use std::process::ExitCode;
 
 /// Runs the tests that the command line selects.
 pub fn main() -> ExitCode {
-    scenario::main_with_scripts(&scenarios(), lab5::with_processes(kit::tests()), lab6::play)
+    scenario::main_with_scripts(&scenarios(), lab5::with_process_tests(kit::tests()), lab6::play)
 }
 
 /// All scenarios of labs 1, 3, 5 and 6, grouped by part and ordered by difficulty.

@@ -23,7 +23,7 @@ pub(crate) struct SingleServerWorld {
     pub(crate) sim: Sim,
     host: Rc<dyn Host>,
     pub(crate) server: LoneServer,
-    clients: Rc<Cell<u32>>,
+    client_count: Rc<Cell<u32>>,
     pub(crate) unanswered: Rc<RefCell<Unanswered>>,
 }
 
@@ -31,7 +31,7 @@ impl SingleServerWorld {
     pub(crate) fn start(sim: Sim, unanswered: Rc<RefCell<Unanswered>>) -> Self {
         let host = sim.start(SERVER.into());
         let server = LoneServer::start(host.clone(), SERVER);
-        let world = SingleServerWorld { sim, host, server, clients: Rc::default(), unanswered };
+        let world = SingleServerWorld { sim, host, server, client_count: Rc::default(), unanswered };
         world.serve();
         world
     }
@@ -65,22 +65,22 @@ impl SingleServerWorld {
 
     /// Starts the next client.
     pub(crate) fn client(&self, patience: Patience) -> Client {
-        self.clients.set(self.clients.get() + 1);
-        let host = self.sim.start(Node::Client(self.clients.get()));
+        self.client_count.set(self.client_count.get() + 1);
+        let host = self.sim.start(Node::Client(self.client_count.get()));
         Client::start(&self.sim, host, [SERVER], patience)
     }
 
     /// Changes the links between the server and all existing clients, in both directions.
     pub(crate) fn update_links(&self, change: impl Fn(&mut Link)) {
         self.update_request_links(&change);
-        for client in 1..=self.clients.get() {
+        for client in 1..=self.client_count.get() {
             self.sim.link(SERVER.into(), Node::Client(client), &change);
         }
     }
 
     /// Changes the links from all existing clients to the server.
     pub(crate) fn update_request_links(&self, change: impl Fn(&mut Link)) {
-        for client in 1..=self.clients.get() {
+        for client in 1..=self.client_count.get() {
             self.sim.link(Node::Client(client), SERVER.into(), &change);
         }
     }

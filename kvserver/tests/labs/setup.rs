@@ -22,7 +22,7 @@ pub struct Setup {
     /// The maximum number of snapshot bytes per message.
     pub max_chunk: usize,
     /// A non-voting server that the test simulates.
-    pub scripted: Option<Server>,
+    pub scripted_server: Option<Server>,
 }
 
 impl Setup {
@@ -35,7 +35,7 @@ impl Setup {
             options: Options::default(),
             limits: Limits::default(),
             max_chunk: 64 * 1024,
-            scripted: None,
+            scripted_server: None,
         }
     }
 
@@ -63,9 +63,9 @@ impl Setup {
             schema: SCHEMA,
             run: RunId { name: self.name.to_owned(), seed },
             kit: env!("CARGO_PKG_VERSION").to_owned(),
-            servers: self.all().into_iter().chain(self.scripted).collect(),
+            servers: self.all().into_iter().chain(self.scripted_server).collect(),
             voters: self.all(),
-            scripted: self.scripted.into_iter().collect(),
+            scripted: self.scripted_server.into_iter().collect(),
             durability,
         };
         Setting { header, link: self.link.clone(), options: self.options.clone(), without: exemptions }

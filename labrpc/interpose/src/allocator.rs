@@ -20,7 +20,7 @@ fn count_allocation<T>(bytes: isize, call: impl FnOnce() -> T) -> T {
         let stack_marker = 0_u8;
         // If the stack overflowed inside the allocator, its lock would stay held, and reporting the problem requires
         // memory.
-        if (&raw const stack_marker).addr().saturating_sub(state.stack.get()) < MIN_STACK_BYTES {
+        if (&raw const stack_marker).addr().saturating_sub(state.stack_bottom.get()) < MIN_STACK_BYTES {
             crate::platform::stack_is_full();
         }
         let allocated = state.allocated.get() + bytes;

@@ -18,11 +18,11 @@ pub(crate) const FATAL_SIGNALS: [(c_int, &str); 5] = [
 /// Returns the virtual time in nanoseconds at which a futex wait times out. `FUTEX_WAIT` takes a relative timeout;
 /// `FUTEX_WAIT_BITSET` takes an absolute time on the clock that the operation selects.
 pub(crate) fn futex_deadline(operation: c_int, time: &timespec, now: u64) -> u64 {
-    let nanoseconds =
+    let nanos_since =
         |origin| (time.tv_sec as u64).saturating_sub(origin) * 1_000_000_000 + time.tv_nsec as u64;
     match operation & libc::FUTEX_CMD_MASK {
-        libc::FUTEX_WAIT => now.saturating_add(nanoseconds(0)),
-        _ if operation & libc::FUTEX_CLOCK_REALTIME != 0 => nanoseconds(EPOCH),
-        _ => nanoseconds(UPTIME),
+        libc::FUTEX_WAIT => now.saturating_add(nanos_since(0)),
+        _ if operation & libc::FUTEX_CLOCK_REALTIME != 0 => nanos_since(EPOCH),
+        _ => nanos_since(UPTIME),
     }
 }

@@ -34,7 +34,7 @@ mod state;
 
 /// Marker that a test searches for to determine which programs link this crate.
 #[used]
-static LINKED: [u8; 36] = *b"labrpc-interpose is part of this one";
+static LINK_MARKER: [u8; 36] = *b"labrpc-interpose is part of this one";
 
 pub use platform::{ThreadMonitor, divert_output, end_program, fork};
 pub use protect::{Guarantee, Limits, ProtectionGuard, protect};

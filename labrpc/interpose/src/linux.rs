@@ -272,16 +272,16 @@ pub(crate) fn stack_is_full() {
 extern "C" fn on_fault(signal: c_int, info: *mut libc::siginfo_t, _: *mut c_void) {
     // SAFETY: the kernel fills in this structure.
     let (was_raised, address) = unsafe { ((*info).si_code == libc::SI_TKILL, (*info).si_addr() as usize) };
-    let number = FATAL_SIGNALS.iter().position(|(fatal, _)| *fatal == signal).unwrap_or(0);
-    if let Some(stack) = STATE.with(|state| state.enabled.get().then(|| state.stack.get())) {
+    let index = FATAL_SIGNALS.iter().position(|(fatal, _)| *fatal == signal).unwrap_or(0);
+    if let Some(stack) = STATE.with(|state| state.enabled.get().then(|| state.stack_bottom.get())) {
         let is_stack_overflow =
             signal == libc::SIGSEGV && (was_raised || address.abs_diff(stack) < SIGNAL_STACK_BYTES / 16);
-        park_forever(if is_stack_overflow { Stuck::Stack } else { Stuck::Signal(FATAL_SIGNALS[number].1) });
+        park_forever(if is_stack_overflow { Stuck::Stack } else { Stuck::Signal(FATAL_SIGNALS[index].1) });
     }
     // The fault did not occur in a run. Restore the previous handler, which receives the signal when the fault recurs.
     if let Some(previous) = PREVIOUS_ACTIONS.get() {
         // SAFETY: this action was returned by the system.
-        unsafe { libc::sigaction(signal, &previous[number], null_mut()) };
+        unsafe { libc::sigaction(signal, &previous[index], null_mut()) };
     }
 }
 
@@ -327,7 +327,7 @@ pub(crate) fn begin() {
             libc::pthread_attr_getstack(&attributes, &mut lowest_address, &mut size);
             libc::pthread_attr_destroy(&mut attributes);
         }
-        STATE.with(|state| state.stack.set(lowest_address as usize));
+        STATE.with(|state| state.stack_bottom.set(lowest_address as usize));
     }
     // Pages that are never touched cost nothing.
     SIGNAL_STACK.set(vec![0; SIGNAL_STACK_BYTES]);
@@ -347,8 +347,8 @@ fn use_signal_stack(ss_sp: *mut c_void, ss_flags: c_int) {
 /// Forks this process. Returns true in the child, which has only this thread.
 pub fn fork() -> std::io::Result<bool> {
     // SAFETY: the C library releases its own locks in the child, and callers have no other thread that holds a lock.
-    let process = unsafe { libc::fork() };
-    if process < 0 { Err(std::io::Error::last_os_error()) } else { Ok(process == 0) }
+    let pid = unsafe { libc::fork() };
+    if pid < 0 { Err(std::io::Error::last_os_error()) } else { Ok(pid == 0) }
 }
 
 /// Returns whether crates that look up `getrandom` by name get this crate's implementation.

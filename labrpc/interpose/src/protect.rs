@@ -31,7 +31,7 @@ pub fn protect(seed: u64, limits: Limits, on_stuck: OnStuck) -> ProtectionGuard 
     platform::begin();
     STATE.with(|state| {
         state.now.set(0);
-        state.random.set(seed);
+        state.rng_state.set(seed);
         state.allocated.set(0);
         state.memory_limit.set(isize::try_from(limits.memory).unwrap_or(isize::MAX));
         state.lock_wait.set(limits.lock_wait);
@@ -68,17 +68,17 @@ impl Guarantee {
 
 fn test_this_thread() -> Guarantee {
     let limits = Limits { memory: usize::MAX, lock_wait: Duration::from_secs(1) };
-    let _protected = protect(7, limits, |_, _| ());
+    let _guard = protect(7, limits, |_, _| ());
     set_now(12_345_000_000_000);
     let instant = Instant::now();
     let time = SystemTime::now();
     set_now(12_346_000_000_000);
     let second = Duration::from_secs(1);
     let clock = instant.elapsed() == second && time.elapsed().ok() == Some(second);
-    let draws = || STATE.with(|state| state.draws.get());
-    let draws_before = draws();
+    let count_draws = || STATE.with(|state| state.draws.get());
+    let draws_before = count_draws();
     drop(std::hash::RandomState::new());
-    let hash_order = draws() > draws_before;
+    let hash_order = count_draws() > draws_before;
     forbid_blocking(true);
     let refused = std::thread::Builder::new().spawn(|| ()).is_err();
     forbid_blocking(false);

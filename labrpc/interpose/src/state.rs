@@ -44,7 +44,7 @@ pub(crate) struct State {
     /// The time that the thread's clocks report, in virtual nanoseconds.
     pub(crate) now: Cell<u64>,
     /// The state of the thread's random number generator, and how many numbers it has drawn.
-    pub(crate) random: Cell<u64>,
+    pub(crate) rng_state: Cell<u64>,
     pub(crate) draws: Cell<u64>,
     /// The amount to subtract from the next random number.
     pub(crate) next_random_offset: Cell<u64>,
@@ -59,7 +59,7 @@ pub(crate) struct State {
     pub(crate) in_allocator: Cell<bool>,
     pub(crate) on_stuck: Cell<Option<OnStuck>>,
     /// The lowest address of the thread's stack.
-    pub(crate) stack: Cell<usize>,
+    pub(crate) stack_bottom: Cell<usize>,
 }
 
 thread_local! {
@@ -67,7 +67,7 @@ thread_local! {
         enabled: Cell::new(false),
         blocking_forbidden: Cell::new(false),
         now: Cell::new(0),
-        random: Cell::new(0),
+        rng_state: Cell::new(0),
         draws: Cell::new(0),
         next_random_offset: Cell::new(0),
         allocated: Cell::new(0),
@@ -76,7 +76,7 @@ thread_local! {
         lock_wait: Cell::new(Duration::MAX),
         in_allocator: Cell::new(false),
         on_stuck: Cell::new(None),
-        stack: Cell::new(0),
+        stack_bottom: Cell::new(0),
     } };
     /// The first misuse since the last call to `take_misuse`.
     static FIRST_MISUSE: RefCell<Option<(Misuse, Backtrace)>> = const { RefCell::new(None) };
@@ -139,8 +139,8 @@ pub(crate) fn park_forever(reason: Stuck) -> ! {
 
 /// Returns this thread's next random number, using SplitMix64.
 pub(crate) fn draw(state: &State) -> u64 {
-    let next = state.random.get().wrapping_add(0x9e37_79b9_7f4a_7c15);
-    state.random.set(next);
+    let next = state.rng_state.get().wrapping_add(0x9e37_79b9_7f4a_7c15);
+    state.rng_state.set(next);
     state.draws.set(state.draws.get() + 1);
     let mixed = (next ^ (next >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -154,11 +154,11 @@ pub(crate) fn draw(state: &State) -> u64 {
 pub fn hide_first_hash(action: impl FnOnce()) {
     let random = STATE.with(|state| {
         state.next_random_offset.set(1);
-        state.random.get()
+        state.rng_state.get()
     });
     action();
     STATE.with(|state| {
         state.next_random_offset.set(0);
-        state.random.set(random);
+        state.rng_state.set(random);
     });
 }

@@ -40,14 +40,14 @@ fn main() -> ExitCode {
         ("a_stack_overflow_in_the_allocator_is_detected", overflow_in_allocator),
     ];
     let is_supported = cfg!(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static")));
-    let trial = |(name, test): (&str, fn())| {
+    let make_trial = |(name, test): (&str, fn())| {
         Trial::test(name, move || {
             test();
             Ok(())
         })
     };
-    let linux_only = linux_only.into_iter().map(|test| trial(test).with_ignored_flag(!is_supported));
-    let tests = portable.into_iter().map(trial).chain(linux_only).collect();
+    let linux_only = linux_only.into_iter().map(|test| make_trial(test).with_ignored_flag(!is_supported));
+    let tests = portable.into_iter().map(make_trial).chain(linux_only).collect();
     let failed = libtest_mimic::run(&Arguments::from_args(), tests).has_failed();
     labrpc_interpose::end_program(if failed { 101 } else { 0 })
 }
@@ -81,7 +81,7 @@ const LIMITS: Limits = Limits { memory: 1 << 26, lock_wait: Duration::from_milli
 /// Runs `action` on a new, protected thread.
 fn run_protected<T: Send + 'static>(seed: u64, action: impl FnOnce() -> T + Send + 'static) -> T {
     let action = move || {
-        let _protected = protect(seed, LIMITS, |_, _| ());
+        let _guard = protect(seed, LIMITS, |_, _| ());
         action()
     };
     thread::spawn(action).join().expect("the thread does not panic")
@@ -98,12 +98,12 @@ fn run_until_stuck(action: impl FnOnce() + Send + 'static) -> (Stuck, String) {
     let _serial = SERIAL.lock();
     let (sender, receiver) = mpsc::channel();
     *REPORT.lock().expect("the lock is not poisoned") = Some(sender);
-    let (started, monitor) = mpsc::channel();
+    let (monitor_sender, monitor) = mpsc::channel();
     thread::spawn(move || {
-        started
+        monitor_sender
             .send(ThreadMonitor::for_current_thread().expect("a thread has a clock"))
             .expect("the receiver exists");
-        let _protected = protect(1, LIMITS, report);
+        let _guard = protect(1, LIMITS, report);
         forbid_blocking(true);
         action();
     });
@@ -197,7 +197,7 @@ fn concurrent_backtraces() {
             let sender = sender.clone();
             thread::spawn(move || {
                 let limits = Limits { lock_wait: Duration::from_micros(1), ..LIMITS };
-                let _protected = protect(1, limits, |_, _| STUCK.store(true, Ordering::SeqCst));
+                let _guard = protect(1, limits, |_, _| STUCK.store(true, Ordering::SeqCst));
                 forbid_blocking(true);
                 thread::sleep(Duration::from_secs(1));
                 forbid_blocking(false);

@@ -84,7 +84,7 @@ fn send_event(kind: Kind, to: Server) -> Event {
 type Benchmark = (fn(u64) -> Duration, bool);
 
 fn main() {
-    let kinds: [Benchmark; 5] = [
+    let benchmarks: [Benchmark; 5] = [
         (bench_channels, false),
         (bench_rpc, false),
         (bench_judged_rpc, false),
@@ -94,27 +94,30 @@ fn main() {
     let mut best = [Duration::MAX; 5];
     for round in 0..ROUNDS {
         eprint!("\rround {} of {ROUNDS}", round + 1);
-        for (best, kind) in best.iter_mut().zip(kinds) {
+        for (best, kind) in best.iter_mut().zip(benchmarks) {
             *best = (*best).min(run_on_new_thread(kind, round as u64));
         }
     }
     eprintln!("\r                 ");
-    let rate = |kind: usize| (u64::from(CLIENTS) * CALLS) as f64 / best[kind].as_secs_f64();
-    let ratio = |kind: usize, other: usize| rate(kind) / rate(other);
+    let rate_of = |kind: usize| (u64::from(CLIENTS) * CALLS) as f64 / best[kind].as_secs_f64();
+    let ratio = |kind: usize, other: usize| rate_of(kind) / rate_of(other);
     println!(
         "{} calls by {CLIENTS} clients over 1-5 ms links, best of {ROUNDS} rounds",
         u64::from(CLIENTS) * CALLS
     );
-    println!("  bare               {:>9.0} calls/s  (mpsc and oneshot channels with the same heap)", rate(0));
-    println!("  rpc                {:>9.0} calls/s  {:.2} of bare   (goal 0.30)", rate(1), ratio(1, 0));
+    println!(
+        "  bare               {:>9.0} calls/s  (mpsc and oneshot channels with the same heap)",
+        rate_of(0)
+    );
+    println!("  rpc                {:>9.0} calls/s  {:.2} of bare   (goal 0.30)", rate_of(1), ratio(1, 0));
     let note = "4 records per call, all rules";
     println!(
         "  judged             {:>9.0} calls/s  {:.2} of rpc    (goal 0.50; {note})",
-        rate(2),
+        rate_of(2),
         ratio(2, 1)
     );
-    println!("  rpc, protected     {:>9.0} calls/s  {:.2} of rpc", rate(3), ratio(3, 1));
-    println!("  judged, protected  {:>9.0} calls/s  {:.2} of judged", rate(4), ratio(4, 2));
+    println!("  rpc, protected     {:>9.0} calls/s  {:.2} of rpc", rate_of(3), ratio(3, 1));
+    println!("  judged, protected  {:>9.0} calls/s  {:.2} of judged", rate_of(4), ratio(4, 2));
 }
 
 /// Runs on a fresh thread, protected or not.
@@ -177,13 +180,13 @@ fn bench_channels(seed: u64) -> Duration {
         run_clients(hosts, move |host| {
             let to_server = to_server.clone();
             async move {
-                let delay = || host.now() + Duration::from_nanos(host.draw(DELAY_NS.0..=DELAY_NS.1));
+                let draw_deadline = || host.now() + Duration::from_nanos(host.draw(DELAY_NS.0..=DELAY_NS.1));
                 for n in 0..CALLS {
                     let (reply, reply_receiver) = oneshot::channel();
-                    host.sleep_until(delay()).await;
+                    host.sleep_until(draw_deadline()).await;
                     to_server.send((Message::new(n), reply)).expect("the server is waiting");
                     assert_eq!(reply_receiver.await, Ok(n));
-                    host.sleep_until(delay()).await;
+                    host.sleep_until(draw_deadline()).await;
                 }
             }
         })
@@ -224,22 +227,25 @@ fn time_calls(seed: u64, is_judged: bool) -> Duration {
         };
         let server = Server(100);
         let recorder = start(server).recorder().clone();
-        let last = {
+        let last_stamp = {
             let recorder = recorder.clone();
             Rc::new(move || recorder.last())
         };
-        let handler =
-            ServiceHandler::new(server.into(), last, BenchServer(is_judged.then_some(recorder)).serve());
+        let handler = ServiceHandler::new(
+            server.into(),
+            last_stamp,
+            BenchServer(is_judged.then_some(recorder)).serve(),
+        );
         world.serve(server.into(), "bench", Rc::new(handler));
         let hosts = (1..=CLIENTS).map(|n| start(Server(n))).collect();
         run_clients(hosts, move |host| {
             let recorder = host.recorder().clone();
-            let last = {
+            let last_stamp = {
                 let recorder = recorder.clone();
                 Rc::new(move || recorder.last())
             };
             let wire = world.wire(recorder.node(), server.into(), "bench", |_, _| None);
-            let end: End<ServiceRequest, ServiceResponse> = End::over_wire(recorder.node(), last, wire);
+            let end: End<ServiceRequest, ServiceResponse> = End::over_wire(recorder.node(), last_stamp, wire);
             async move {
                 if is_judged {
                     for n in 0..CALLS {

@@ -36,8 +36,9 @@ impl PartialOrd for ScheduledAction {
 impl Ord for ScheduledAction {
     fn cmp(&self, other: &Self) -> Ordering {
         // A single number is compared without a branch.
-        let key = |scheduled: &ScheduledAction| u128::from(scheduled.at) << 64 | u128::from(scheduled.order);
-        key(self).cmp(&key(other))
+        let key_of =
+            |scheduled: &ScheduledAction| u128::from(scheduled.at) << 64 | u128::from(scheduled.order);
+        key_of(self).cmp(&key_of(other))
     }
 }
 

@@ -21,7 +21,7 @@ const SYNC_NS: RangeInclusive<u64> = MS / 2..=2 * MS;
 /// of them.
 pub(crate) struct SimDisk {
     clock: Rc<Clock>,
-    random: RefCell<Stream>,
+    rng: RefCell<Stream>,
     records: RefCell<VecDeque<(u64, Vec<u8>)>>,
     /// Sequence number of the last written record.
     last_written: Cell<u64>,
@@ -29,7 +29,7 @@ pub(crate) struct SimDisk {
     last_durable: Cell<u64>,
     /// Records numbered below the first value are dropped once `durable` reaches the second.
     pending_truncation: Cell<(u64, u64)>,
-    points: Cell<u64>,
+    crash_points: Cell<u64>,
     crash_at: Cell<Option<u64>>,
     crash_node: Box<dyn Fn()>,
     /// How many unsynced records the next crash preserves; random if `None`.
@@ -41,12 +41,12 @@ impl SimDisk {
     pub(crate) fn new(clock: Rc<Clock>, seed: u64, node: Node, crash_node: Box<dyn Fn()>) -> Rc<Self> {
         Rc::new(SimDisk {
             clock,
-            random: RefCell::new(Stream::new(seed, &format!("disk of {node}"))),
+            rng: RefCell::new(Stream::new(seed, &format!("disk of {node}"))),
             records: RefCell::default(),
             last_written: Cell::new(0),
             last_durable: Cell::new(0),
             pending_truncation: Cell::new((0, 0)),
-            points: Cell::new(0),
+            crash_points: Cell::new(0),
             crash_at: Cell::new(None),
             crash_node,
             records_to_keep: Cell::new(None),
@@ -55,7 +55,7 @@ impl SimDisk {
 
     /// Returns the number of crash points that the disk has passed.
     pub(crate) fn crash_points(&self) -> u64 {
-        self.points.get()
+        self.crash_points.get()
     }
 
     /// Crashes the node right after crash point `point`; the next one is `crash_points() + 1`.
@@ -72,21 +72,21 @@ impl SimDisk {
     /// written record counts as lost, because no reader would accept it.
     pub(crate) fn crash(&self) {
         let unsynced = self.last_written.get() - self.last_durable.get();
-        let kept = match self.records_to_keep.take() {
+        let kept_count = match self.records_to_keep.take() {
             Some(records) => records.min(unsynced),
-            None => self.random.borrow_mut().draw(0..=unsynced),
+            None => self.rng.borrow_mut().draw(0..=unsynced),
         };
-        let kept = self.last_durable.get() + kept;
-        self.records.borrow_mut().retain(|(number, _)| *number <= kept);
-        self.last_written.set(kept);
-        self.last_durable.set(kept);
+        let kept_count = self.last_durable.get() + kept_count;
+        self.records.borrow_mut().retain(|(number, _)| *number <= kept_count);
+        self.last_written.set(kept_count);
+        self.last_durable.set(kept_count);
         self.pending_truncation.set((0, 0));
         self.crash_at.set(None);
     }
 
     fn pass_crash_point(&self) {
-        self.points.set(self.points.get() + 1);
-        if self.crash_at.get() == Some(self.points.get()) {
+        self.crash_points.set(self.crash_points.get() + 1);
+        if self.crash_at.get() == Some(self.crash_points.get()) {
             (self.crash_node)();
         }
     }
@@ -126,7 +126,7 @@ impl Disk for DiskHandle {
         }
         let disk = self.disk.clone();
         let last_written = disk.last_written.get();
-        let duration = disk.random.borrow_mut().draw(SYNC_NS);
+        let duration = disk.rng.borrow_mut().draw(SYNC_NS);
         // The waiting task is dropped when its incarnation ends, so no sync completes after a crash.
         let sleep = disk.clock.sleep_until(disk.clock.now() + duration);
         Box::pin(async move {

@@ -46,7 +46,7 @@ struct TaskId {
 #[derive(Default)]
 struct Slots {
     slots: Vec<Option<Task>>,
-    free: Vec<usize>,
+    free_slots: Vec<usize>,
     spawn_count: u64,
 }
 
@@ -118,7 +118,7 @@ impl Executor {
     /// Adds a task and wakes it.
     pub(crate) fn spawn(&self, owner: Incarnation, future: LocalBoxFuture<'static, ()>) {
         let mut tasks = self.tasks.borrow_mut();
-        let slot = tasks.free.pop().unwrap_or_else(|| {
+        let slot = tasks.free_slots.pop().unwrap_or_else(|| {
             tasks.slots.push(None);
             tasks.slots.len() - 1
         });
@@ -177,7 +177,7 @@ impl Executor {
         let slot = running.id.slot;
         if tasks.get(running.id).is_some() {
             tasks.slots[slot] = None;
-            tasks.free.push(slot);
+            tasks.free_slots.push(slot);
         }
         drop(tasks);
         // Dropped only after the table is released, because a destructor may spawn or wake tasks.
@@ -194,16 +194,16 @@ impl Executor {
     }
 
     fn drop_tasks(&self, should_drop: impl Fn(&Incarnation) -> bool) {
-        let mut dead = Vec::new();
+        let mut dead_tasks = Vec::new();
         let mut tasks = self.tasks.borrow_mut();
         for slot in 0..tasks.slots.len() {
             if tasks.slots[slot].as_ref().is_some_and(|task| should_drop(&task.owner)) {
-                dead.extend(tasks.slots[slot].take());
-                tasks.free.push(slot);
+                dead_tasks.extend(tasks.slots[slot].take());
+                tasks.free_slots.push(slot);
             }
         }
         drop(tasks);
-        drop(dead);
+        drop(dead_tasks);
     }
 
     /// Captures which code wakes the next task, unless enough wake-ups have been captured.

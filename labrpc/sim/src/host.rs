@@ -40,7 +40,7 @@ pub(crate) struct SimHost {
     pub(crate) runtime: Runtime,
     pub(crate) recorder: Recorder,
     pub(crate) disk: Rc<dyn Disk>,
-    pub(crate) random: RefCell<Stream>,
+    pub(crate) rng: RefCell<Stream>,
     /// How many random numbers this host has drawn.
     pub(crate) draws: Cell<u32>,
     pub(crate) seed: u64,
@@ -67,7 +67,7 @@ impl Host for SimHost {
         if draw_count < self.equal_draws {
             return Stream::new(self.seed, &format!("equal draw {draw_count}")).draw(range);
         }
-        self.random.borrow_mut().draw(range)
+        self.rng.borrow_mut().draw(range)
     }
 
     fn recorder(&self) -> &Recorder {
@@ -86,7 +86,7 @@ pub(crate) type RefusedCall = Cell<Option<(Refused, &'static Location<'static>)>
 pub(crate) struct TokioNode {
     pub(crate) runtime: Runtime,
     /// A separate stream, so that an additional `select!` does not change the node's other random numbers.
-    choices: RefCell<Stream>,
+    select_rng: RefCell<Stream>,
     refused_call: Rc<RefusedCall>,
 }
 
@@ -94,7 +94,7 @@ impl TokioNode {
     pub(crate) fn new(runtime: Runtime, seed: u64, refused_call: Rc<RefusedCall>) -> Self {
         let Incarnation { node, number, .. } = &runtime.incarnation;
         let choices = Stream::new(seed, &format!("{node} incarnation {number} chooses"));
-        TokioNode { runtime, choices: RefCell::new(choices), refused_call }
+        TokioNode { runtime, select_rng: RefCell::new(choices), refused_call }
     }
 }
 
@@ -113,7 +113,7 @@ impl tokio::world::Node for TokioNode {
 
     fn choose(&self, count: u32) -> u32 {
         let last = u64::from(count.saturating_sub(1));
-        u32::try_from(self.choices.borrow_mut().draw(0..=last)).unwrap_or(0)
+        u32::try_from(self.select_rng.borrow_mut().draw(0..=last)).unwrap_or(0)
     }
 
     fn refuse(&self, call: Refused, location: &'static Location<'static>) {

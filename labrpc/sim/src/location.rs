@@ -27,9 +27,11 @@ fn root() -> &'static str {
     const CRATE_DIR: &str = "labrpc/sim/";
     static ROOT: LazyLock<String> = LazyLock::new(|| {
         // Cargo and `cargo labs` set this to the package directory of the test binary.
-        let package = std::env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from);
-        let runtime_root =
-            package.iter().flat_map(|package| package.ancestors()).find(|root| root.join(CRATE_DIR).is_dir());
+        let manifest_dir = std::env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from);
+        let runtime_root = manifest_dir
+            .iter()
+            .flat_map(|manifest_dir| manifest_dir.ancestors())
+            .find(|root| root.join(CRATE_DIR).is_dir());
         let build_root = concat!(env!("CARGO_MANIFEST_DIR"), "/");
         let build_root = build_root.strip_suffix(CRATE_DIR).unwrap_or(build_root);
         runtime_root
@@ -98,7 +100,7 @@ fn user_frames(backtrace: &Backtrace) -> Vec<Frame> {
     // The alternate format has full paths. The line after each function has its location.
     let text = format!("{backtrace:#}");
     let mut function = "";
-    let frame = |line| {
+    let parse_frame = |line| {
         let line = str::trim_start(line);
         let Some(location) = line.strip_prefix("at ") else {
             function = line.split_once(": ").map_or(line, |(_, name)| name);
@@ -107,7 +109,7 @@ fn user_frames(backtrace: &Backtrace) -> Vec<Frame> {
         let (file, line) = user_location(location)?;
         Some(Frame { function: function.to_owned(), file, line })
     };
-    text.lines().filter_map(frame).collect()
+    text.lines().filter_map(parse_frame).collect()
 }
 
 /// Returns the file and line of a frame such as `/path/file.rs:7:9`, if the file is in the workspace and not part of

@@ -40,7 +40,7 @@ pub(crate) struct Network {
     recorder: Recorder,
     pub(crate) links: Links,
     pub(crate) interceptor: RefCell<Option<Interceptor>>,
-    random: RefCell<Stream>,
+    rng: RefCell<Stream>,
     counters: RefCell<Counters>,
     /// The requests that each node has sent to each service.
     sent_requests: RefCell<SortedMap<(Node, &'static str), Counters>>,
@@ -55,7 +55,7 @@ impl Network {
             recorder,
             links: Links::default(),
             interceptor: RefCell::default(),
-            random: RefCell::new(Stream::new(seed, "network")),
+            rng: RefCell::new(Stream::new(seed, "network")),
             counters: RefCell::default(),
             sent_requests: RefCell::default(),
         }
@@ -71,12 +71,12 @@ impl Network {
     }
 
     pub(crate) fn draw(&self, range: &RangeInclusive<u64>) -> u64 {
-        self.random.borrow_mut().draw(range.clone())
+        self.rng.borrow_mut().draw(range.clone())
     }
 
     pub(crate) fn chance(&self, per_mille: u16) -> bool {
         // No random number is drawn if nothing can be lost, as on reliable links.
-        per_mille > 0 && self.random.borrow_mut().chance(per_mille)
+        per_mille > 0 && self.rng.borrow_mut().chance(per_mille)
     }
 
     /// Picks a random delay for a message.
@@ -181,10 +181,10 @@ impl Call {
     }
 
     /// Returns the sender and receiver of the request or of the reply.
-    fn sender_and_receiver(&self, reply: bool) -> (Node, Node) {
+    fn sender_and_receiver(&self, is_reply: bool) -> (Node, Node) {
         let caller = self.wire.caller.node;
         let server = self.wire.to;
-        if reply { (server, caller) } else { (caller, server) }
+        if is_reply { (server, caller) } else { (caller, server) }
     }
 
     fn send(self: Rc<Self>, request: Packet<Vec<u8>>) {
@@ -233,9 +233,9 @@ impl Call {
     }
 
     /// Returns how long the link takes to transmit a message.
-    fn transmission_time(&self, bytes: usize, reply: bool) -> u64 {
+    fn transmission_time(&self, bytes: usize, is_reply: bool) -> u64 {
         let network = &self.wire.network;
-        let (from, to) = self.sender_and_receiver(reply);
+        let (from, to) = self.sender_and_receiver(is_reply);
         network.links.enqueue(from, to, bytes, network.clock.now())
     }
 
@@ -331,21 +331,16 @@ impl Call {
     }
 
     /// Records a lost message. The caller learns later that its call failed.
-    fn lose(&self, packet: Option<&Packet<Vec<u8>>>, reply: bool, reason: &str) {
-        let (from, to) = self.sender_and_receiver(reply);
+    fn lose(&self, packet: Option<&Packet<Vec<u8>>>, is_reply: bool, reason: &str) {
+        let (from, to) = self.sender_and_receiver(is_reply);
         if let Some(method) = &self.wire.method {
-            let event = Event::RpcLost {
-                from,
-                to,
-                method: method.to_string(),
-                is_reply: reply,
-                why: reason.to_owned(),
-            };
+            let event =
+                Event::RpcLost { from, to, method: method.to_string(), is_reply, why: reason.to_owned() };
             self.wire.network.recorder.record(event, None, packet.and_then(|packet| packet.stamp));
         } else if let (Some(from), Some(to), Some(Packet { body, .. })) = (from.server(), to.server(), packet)
             && !body.is_empty()
         {
-            let kind = (self.wire.describe)(body, reply);
+            let kind = (self.wire.describe)(body, is_reply);
             self.wire.network.recorder.record(
                 Event::Lost { kind, from, to, why: reason.to_owned() },
                 None,

@@ -24,11 +24,11 @@ pub(crate) struct Nodes {
     recorder: Recorder,
     states: RefCell<SortedMap<Node, NodeState>>,
     /// Whether any dead incarnation still has tasks to drop.
-    dead_tasks: Cell<bool>,
+    has_dead_tasks: Cell<bool>,
     /// An unsupported tokio call made by a node or by the test, if any.
     pub(crate) refused_call: Rc<RefusedCall>,
     /// The tokio context of the test itself, which never crashes.
-    pub(crate) test: Rc<TokioNode>,
+    pub(crate) test_context: Rc<TokioNode>,
 }
 
 /// The latest incarnation of a node, which may have ended.
@@ -62,8 +62,8 @@ impl Nodes {
             trace,
             recorder,
             states: RefCell::default(),
-            dead_tasks: Cell::default(),
-            test: Rc::new(TokioNode::new(runtime, seed, refused_call.clone())),
+            has_dead_tasks: Cell::default(),
+            test_context: Rc::new(TokioNode::new(runtime, seed, refused_call.clone())),
             refused_call,
         })
     }
@@ -98,7 +98,7 @@ impl Nodes {
             runtime,
             recorder,
             disk: Rc::new(DiskHandle { disk, incarnation }),
-            random: RefCell::new(Stream::new(self.seed, &format!("{node} incarnation {number}"))),
+            rng: RefCell::new(Stream::new(self.seed, &format!("{node} incarnation {number}"))),
             draws: Cell::new(0),
             seed: self.seed,
             equal_draws: self.equal_draws,
@@ -129,7 +129,7 @@ impl Nodes {
         state.recorder.close();
         let handlers = std::mem::take(&mut state.handlers);
         let disk = state.disk.clone();
-        self.dead_tasks.set(true);
+        self.has_dead_tasks.set(true);
         self.executor.resume(node);
         // A handler's destructor may access a node.
         drop(states);
@@ -143,7 +143,7 @@ impl Nodes {
     }
 
     pub(crate) fn drop_dead_tasks(&self) {
-        if self.dead_tasks.take() {
+        if self.has_dead_tasks.take() {
             self.drop_while_down(|| self.executor.drop_dead_tasks());
         }
     }
@@ -152,7 +152,7 @@ impl Nodes {
     pub(crate) fn drop_while_down(&self, drop_tasks: impl FnOnce()) {
         let incarnation = Incarnation::new(Node::Run, 0);
         incarnation.end();
-        let runtime = Runtime { incarnation, ..self.test.runtime.clone() };
+        let runtime = Runtime { incarnation, ..self.test_context.runtime.clone() };
         let previous_world =
             tokio::world::enter(Some(Rc::new(TokioNode::new(runtime, self.seed, Rc::default()))));
         drop_tasks();
@@ -189,13 +189,13 @@ impl Nodes {
 
     /// Returns the implementation of tokio's functions for this node's code.
     pub(crate) fn tokio(&self, node: Node) -> Rc<TokioNode> {
-        self.read(node, |state| state.tokio.clone()).unwrap_or_else(|| self.test.clone())
+        self.read(node, |state| state.tokio.clone()).unwrap_or_else(|| self.test_context.clone())
     }
 
     /// Returns the node's latest incarnation, or a dead one if the node was never started.
     pub(crate) fn incarnation(&self, node: Node) -> Incarnation {
         if node == Node::Run {
-            return self.test.runtime.incarnation.clone();
+            return self.test_context.runtime.incarnation.clone();
         }
         self.read(node, |state| state.incarnation.clone()).unwrap_or_else(|| {
             let dead_incarnation = Incarnation::new(node, 0);

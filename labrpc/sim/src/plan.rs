@@ -110,8 +110,8 @@ pub(crate) enum Group {
 pub(crate) struct FaultCounter {
     clock: Rc<Clock>,
     plan: Plan,
-    faults: Cell<u64>,
-    losses: Cell<u64>,
+    fault_count: Cell<u64>,
+    loss_count: Cell<u64>,
     /// The group of the last fault, and when it happened.
     last_group: Cell<Option<(Group, u64)>>,
     log: RefCell<FaultLog>,
@@ -122,8 +122,8 @@ impl FaultCounter {
         FaultCounter {
             clock,
             plan,
-            faults: Cell::default(),
-            losses: Cell::default(),
+            fault_count: Cell::default(),
+            loss_count: Cell::default(),
             last_group: Cell::default(),
             log: RefCell::default(),
         }
@@ -141,10 +141,10 @@ impl FaultCounter {
     pub(crate) fn next_fault(&self, group: Option<Group>) -> Option<u64> {
         let group = group.map(|group| (group, self.clock.now()));
         if group.is_none() || self.last_group.get() != group {
-            self.faults.set(self.faults.get() + 1);
+            self.fault_count.set(self.fault_count.get() + 1);
         }
         self.last_group.set(group);
-        let number = self.faults.get();
+        let number = self.fault_count.get();
         let is_included = self.plan.faults.as_ref().is_none_or(|faults| faults.contains(&number));
         is_included.then_some(number)
     }
@@ -162,8 +162,8 @@ impl FaultCounter {
 
     /// Counts and records a loss. Returns false if the plan skips it.
     pub(crate) fn next_loss(&self, from: Node, to: Node, action: &'static str) -> bool {
-        let number = self.losses.get() + 1;
-        self.losses.set(number);
+        let number = self.loss_count.get() + 1;
+        self.loss_count.set(number);
         let is_included = self.plan.losses.as_ref().is_none_or(|losses| losses.contains(&number));
         if is_included {
             let loss = Loss { number, t_ns: self.clock.now(), from, to, action };
@@ -186,7 +186,7 @@ impl FaultCounter {
 pub(crate) fn describe_degradation(before: &Link, after: &Link) -> Option<String> {
     let mut changes = Vec::new();
     let mut note = |is_worse: bool, description: String| is_worse.then(|| changes.push(description));
-    let ms = |range: &RangeInclusive<u64>| format!("{}–{} ms", range.start() / MS, range.end() / MS);
+    let format_ms = |range: &RangeInclusive<u64>| format!("{}–{} ms", range.start() / MS, range.end() / MS);
     note(after.cut && !before.cut, "cut".to_owned());
     note(
         after.lose_requests > before.lose_requests,
@@ -199,12 +199,12 @@ pub(crate) fn describe_degradation(before: &Link, after: &Link) -> Option<String
     );
     note(
         after.late_replies.0 > before.late_replies.0,
-        format!("delays {} in 1000 replies by {}", after.late_replies.0, ms(&after.late_replies.1)),
+        format!("delays {} in 1000 replies by {}", after.late_replies.0, format_ms(&after.late_replies.1)),
     );
-    note(after.delay_ns.end() > before.delay_ns.end(), format!("takes {}", ms(&after.delay_ns)));
+    note(after.delay_ns.end() > before.delay_ns.end(), format!("takes {}", format_ms(&after.delay_ns)));
     note(
         after.failure_ns.end() > before.failure_ns.end(),
-        format!("reports failures after {}", ms(&after.failure_ns)),
+        format!("reports failures after {}", format_ms(&after.failure_ns)),
     );
     (!changes.is_empty()).then(|| changes.join(", "))
 }

@@ -72,10 +72,10 @@ impl Sim {
     }
 
     /// Waits in virtual time, but no longer than the plan allows.
-    pub async fn sleep(&self, time: Duration) {
-        let longest = self.world.faults.plan().wait_ms.map_or(Duration::MAX, Duration::from_millis);
-        let time = time.min(longest).as_nanos() as u64;
-        self.world.clock.sleep_until(self.world.clock.now() + time).await;
+    pub async fn sleep(&self, duration: Duration) {
+        let max_wait = self.world.faults.plan().wait_ms.map_or(Duration::MAX, Duration::from_millis);
+        let duration = duration.min(max_wait).as_nanos() as u64;
+        self.world.clock.sleep_until(self.world.clock.now() + duration).await;
     }
 
     /// Runs `code` on behalf of `node`, even though the test awaits it in its own task. A panic, blocking call or

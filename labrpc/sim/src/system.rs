@@ -54,7 +54,7 @@ impl SimulatedSystem {
         address: SocketAddr,
     ) -> io::Result<(Box<dyn Stream>, SocketAddr)> {
         let network = &self.network;
-        let listener = || self.machines.listeners.borrow().get(&address).cloned();
+        let find_listener = || self.machines.listeners.borrow().get(&address).cloned();
         let is_unreachable = |(server, _): (Incarnation, Backlog)| {
             network.links.is_cut(caller.node, server.node)
                 || network.links.is_cut(server.node, caller.node)
@@ -62,10 +62,10 @@ impl SimulatedSystem {
         };
         let mut timeout_ns = SYN_TIMEOUT_NS;
         loop {
-            let to = listener().map_or(Node::Run, |(server, _)| server.node);
+            let to = find_listener().map_or(Node::Run, |(server, _)| server.node);
             self.wait(2 * network.delay(&network.links.read(caller.node, to, |link| link.delay_ns.clone())))
                 .await;
-            if !listener().is_some_and(is_unreachable) {
+            if !find_listener().is_some_and(is_unreachable) {
                 break;
             }
             self.wait(timeout_ns).await;
@@ -76,10 +76,10 @@ impl SimulatedSystem {
             Node::Client(number) => SocketAddr::from(([10, 1, (number >> 8) as u8, number as u8], 50_000)),
             _ => SocketAddr::from(([10, 2, 0, 1], 50_000)),
         };
-        let refused = || io::Error::from(ErrorKind::ConnectionRefused);
-        let (server, backlog) = listener().ok_or_else(refused)?;
+        let refused_error = || io::Error::from(ErrorKind::ConnectionRefused);
+        let (server, backlog) = find_listener().ok_or_else(refused_error)?;
         let [client_socket, server_socket] = sockets::pair(network.clone(), [caller, server]);
-        backlog.send((Box::new(server_socket), local_address)).map_err(|_| refused())?;
+        backlog.send((Box::new(server_socket), local_address)).map_err(|_| refused_error())?;
         Ok((Box::new(client_socket), local_address))
     }
 }
@@ -115,9 +115,7 @@ impl System for SimulatedSystem {
     }
 
     fn wait_for_thread(&self) -> LocalBoxFuture<'static, ()> {
-        let longest_ns = if self.network.chance(100) { 100 * MS } else { MS };
-        Box::pin(
-            self.network.clock.sleep_until(self.network.clock.now() + self.network.delay(&(1..=longest_ns))),
-        )
+        let max_ns = if self.network.chance(100) { 100 * MS } else { MS };
+        Box::pin(self.network.clock.sleep_until(self.network.clock.now() + self.network.delay(&(1..=max_ns))))
     }
 }

@@ -99,7 +99,7 @@ impl World {
     pub(crate) fn run(&self, main: LocalBoxFuture<'static, ()>) -> Outcome {
         let done = Rc::new(Cell::new(false));
         let done_flag = done.clone();
-        self.nodes.test.runtime.spawn(Box::pin(async move {
+        self.nodes.test_context.runtime.spawn(Box::pin(async move {
             main.await;
             done_flag.set(true);
         }));
@@ -190,8 +190,8 @@ impl World {
         labrpc_interpose::forbid_blocking(previous != Node::Run);
         printed::end_line();
         tokio::world::enter(previous_world);
-        if let Some(misused) = self.take_misuse(node) {
-            let first = self.pending_misuse.take().unwrap_or(misused);
+        if let Some(report) = self.take_misuse(node) {
+            let first = self.pending_misuse.take().unwrap_or(report);
             self.pending_misuse.set(Some(first));
         }
         turn::switch_node(previous);

@@ -9,5 +9,5 @@ mod cases {
     mod plans;
     mod seeds;
 
-    pub(crate) use echo::{call, echo_world, run, run_with_outcome, s};
+    pub(crate) use echo::{call, run, run_with_outcome, s, start_echo_cluster};
 }

@@ -70,7 +70,7 @@ pub struct FileDisk {
 
 #[derive(Debug)]
 struct Inner {
-    folder: PathBuf,
+    dir: PathBuf,
     incarnation: u32,
     state: RefCell<State>,
     /// Keeps the directory locked.
@@ -92,7 +92,7 @@ struct State {
     size: u64,
     /// Records numbered below the first value are dropped once `durable` reaches the second.
     pending_truncation: Option<(u64, u64)>,
-    failed: Option<(io::ErrorKind, String)>,
+    error: Option<(io::ErrorKind, String)>,
     buffer: Vec<u8>,
 }
 
@@ -103,28 +103,25 @@ impl FileDisk {
     ///
     /// # Errors
     /// See [`OpenError`].
-    pub fn open(folder: impl Into<PathBuf>) -> Result<FileDisk, OpenError> {
-        let folder = folder.into();
-        if !folder.exists() {
-            crate::private::create_dir_all(&folder).map_err(io_context("create", &folder))?;
-            let parent = folder.parent().filter(|parent| !parent.as_os_str().is_empty());
-            sync_folder(parent.unwrap_or(Path::new(".")))
-                .map_err(io_context("sync the parent of", &folder))?;
+    pub fn open(dir: impl Into<PathBuf>) -> Result<FileDisk, OpenError> {
+        let dir = dir.into();
+        if !dir.exists() {
+            crate::private::create_dir_all(&dir).map_err(io_context("create", &dir))?;
+            let parent = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
+            sync_dir(parent.unwrap_or(Path::new("."))).map_err(io_context("sync the parent of", &dir))?;
         }
-        let lock = acquire_lock(&folder)?;
-        let counter = folder.join("incarnation");
-        let previous = read_counter(&counter)?;
-        let state = open_journal(&folder, previous.is_some())?;
+        let lock = acquire_lock(&dir)?;
+        let counter_path = dir.join("incarnation");
+        let previous = read_counter(&counter_path)?;
+        let state = open_journal(&dir, previous.is_some())?;
         if previous.is_none() && state.last_written > 0 {
             let problem = "it does not exist, but the journal is not empty".to_owned();
-            return Err(OpenError::Damaged { file: counter, offset: 0, what: problem });
+            return Err(OpenError::Damaged { file: counter_path, offset: 0, what: problem });
         }
         let incarnation = previous.unwrap_or(0) + 1;
-        replace(&folder, "incarnation", &[format!("{incarnation}\n").as_bytes()])
-            .map_err(io_context("write", &counter))?;
-        Ok(FileDisk {
-            inner: Rc::new(Inner { folder, incarnation, state: RefCell::new(state), _lock: lock }),
-        })
+        replace(&dir, "incarnation", &[format!("{incarnation}\n").as_bytes()])
+            .map_err(io_context("write", &counter_path))?;
+        Ok(FileDisk { inner: Rc::new(Inner { dir, incarnation, state: RefCell::new(state), _lock: lock }) })
     }
 
     /// Returns the node's current incarnation: 1 on the first start, incremented on every restart.
@@ -133,14 +130,14 @@ impl FileDisk {
     }
 }
 
-fn acquire_lock(folder: &Path) -> Result<File, OpenError> {
-    let path = folder.join("lock");
+fn acquire_lock(dir: &Path) -> Result<File, OpenError> {
+    let path = dir.join("lock");
     let file = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
     let file = file.map_err(io_context("open", &path))?;
     // Use the fully qualified name, because newer standard libraries also have a `try_lock` method.
     match fs4::FileExt::try_lock(&file) {
         Ok(()) => Ok(file),
-        Err(fs4::TryLockError::WouldBlock) => Err(OpenError::Locked(folder.to_owned())),
+        Err(fs4::TryLockError::WouldBlock) => Err(OpenError::Locked(dir.to_owned())),
         Err(fs4::TryLockError::Error(error)) => Err(OpenError::Io { doing: "lock", path, why: error }),
     }
 }
@@ -161,18 +158,18 @@ fn read_counter(path: &Path) -> Result<Option<u32>, OpenError> {
 }
 
 /// Opens the journal, or creates an empty one. Truncates a torn tail, and makes the rest durable.
-fn open_journal(folder: &Path, must_exist: bool) -> Result<State, OpenError> {
-    let path = folder.join("journal");
-    let damaged = |offset, problem| OpenError::Damaged { file: path.clone(), offset, what: problem };
+fn open_journal(dir: &Path, must_exist: bool) -> Result<State, OpenError> {
+    let path = dir.join("journal");
+    let damage_error = |offset, problem| OpenError::Damaged { file: path.clone(), offset, what: problem };
     if !path.exists() {
         if must_exist {
-            return Err(damaged(0, "it does not exist, but the server has run before".to_owned()));
+            return Err(damage_error(0, "it does not exist, but the server has run before".to_owned()));
         }
-        replace(folder, "journal", &[&journal::encode_header(1)]).map_err(io_context("write", &path))?;
+        replace(dir, "journal", &[&journal::encode_header(1)]).map_err(io_context("write", &path))?;
     }
     let bytes = fs::read(&path).map_err(io_context("read", &path))?;
-    let scan = journal::scan(&bytes).map_err(|Damage { offset, problem }| damaged(offset, problem))?;
-    let file = append(&path).map_err(io_context("open", &path))?;
+    let scan = journal::scan(&bytes).map_err(|Damage { offset, problem }| damage_error(offset, problem))?;
+    let file = open_for_append(&path).map_err(io_context("open", &path))?;
     if scan.end < bytes.len() as u64 {
         // Windows cannot truncate a file that was opened for appending.
         let truncated = OpenOptions::new().write(true).open(&path).and_then(|file| file.set_len(scan.end));
@@ -188,28 +185,28 @@ fn open_journal(folder: &Path, must_exist: bool) -> Result<State, OpenError> {
         last_durable: last,
         end: scan.end,
         pending_truncation: None,
-        failed: None,
+        error: None,
         buffer: Vec::new(),
     })
 }
 
-fn append(path: &Path) -> io::Result<File> {
+fn open_for_append(path: &Path) -> io::Result<File> {
     OpenOptions::new().read(true).append(true).open(path)
 }
 
 /// Atomically and durably replaces the file with this name.
-fn replace(folder: &Path, name: &str, parts: &[&[u8]]) -> io::Result<()> {
-    let new = folder.join(format!("{name}.new"));
+fn replace(dir: &Path, name: &str, parts: &[&[u8]]) -> io::Result<()> {
+    let new = dir.join(format!("{name}.new"));
     let mut file = crate::private::create(&new)?;
     parts.iter().try_for_each(|part| file.write_all(part))?;
     file.sync_all()?;
-    fs::rename(&new, folder.join(name))?;
-    sync_folder(folder)
+    fs::rename(&new, dir.join(name))?;
+    sync_dir(dir)
 }
 
 /// Makes a directory's entries durable, on systems that support it.
-fn sync_folder(folder: &Path) -> io::Result<()> {
-    if cfg!(unix) { File::open(folder)?.sync_all() } else { Ok(()) }
+fn sync_dir(dir: &Path) -> io::Result<()> {
+    if cfg!(unix) { File::open(dir)?.sync_all() } else { Ok(()) }
 }
 
 impl State {
@@ -227,33 +224,33 @@ impl State {
 
     /// Stores the first failure.
     fn fail(&mut self, error: &io::Error) {
-        self.failed.get_or_insert_with(|| (error.kind(), error.to_string()));
+        self.error.get_or_insert_with(|| (error.kind(), error.to_string()));
     }
 
     fn failure(&self) -> io::Result<()> {
-        self.failed.as_ref().map_or(Ok(()), |(kind, message)| Err(io::Error::new(*kind, message.clone())))
+        self.error.as_ref().map_or(Ok(()), |(kind, message)| Err(io::Error::new(*kind, message.clone())))
     }
 
     /// Drops old records, if that is due, by rewriting the journal without them.
-    fn compact(&mut self, folder: &Path) -> io::Result<()> {
+    fn compact(&mut self, dir: &Path) -> io::Result<()> {
         let Some((first_kept, _)) =
             self.pending_truncation.take_if(|(_, durable_at)| *durable_at <= self.last_durable)
         else {
             return Ok(());
         };
-        let dropped = self.positions.partition_point(|position| position.number < first_kept);
-        if dropped == 0 {
+        let drop_count = self.positions.partition_point(|position| position.number < first_kept);
+        if drop_count == 0 {
             return Ok(());
         }
-        let from = self.positions.get(dropped).map_or(self.end, |position| position.offset);
+        let from = self.positions.get(drop_count).map_or(self.end, |position| position.offset);
         let mut file = self.file.as_ref();
         let mut rest = Vec::new();
         file.seek(SeekFrom::Start(from))?;
         file.read_to_end(&mut rest)?;
-        let first = self.positions.get(dropped).map_or(self.last_written + 1, |position| position.number);
-        replace(folder, "journal", &[&journal::encode_header(first), &rest])?;
-        self.file = Arc::new(append(&folder.join("journal"))?);
-        for position in self.positions.drain(..dropped) {
+        let first = self.positions.get(drop_count).map_or(self.last_written + 1, |position| position.number);
+        replace(dir, "journal", &[&journal::encode_header(first), &rest])?;
+        self.file = Arc::new(open_for_append(&dir.join("journal"))?);
+        for position in self.positions.drain(..drop_count) {
             self.size -= u64::from(position.length);
         }
         let shift = from - journal::HEADER_BYTES as u64;
@@ -269,7 +266,7 @@ impl Disk for FileDisk {
     fn write(&self, record: &[u8]) -> u64 {
         let state = &mut *self.inner.state.borrow_mut();
         state.last_written += 1;
-        if state.failed.is_none()
+        if state.error.is_none()
             && let Err(error) = state.append(record)
         {
             state.fail(&error);
@@ -286,12 +283,12 @@ impl Disk for FileDisk {
         };
         Box::pin(async move {
             inner.state.borrow().failure()?;
-            let synced = tokio::task::spawn_blocking(move || file.sync_data()).await;
+            let sync_result = tokio::task::spawn_blocking(move || file.sync_data()).await;
             let state = &mut *inner.state.borrow_mut();
-            let result = synced.unwrap_or_else(|error| Err(io::Error::other(error)));
+            let result = sync_result.unwrap_or_else(|error| Err(io::Error::other(error)));
             let result = result.and_then(|()| {
                 state.last_durable = state.last_durable.max(up_to);
-                state.compact(&inner.folder)
+                state.compact(&inner.dir)
             });
             if let Err(error) = &result {
                 state.fail(error);
@@ -304,13 +301,13 @@ impl Disk for FileDisk {
     fn read(&self) -> io::Result<Vec<(u64, Vec<u8>)>> {
         let state = self.inner.state.borrow();
         state.failure()?;
-        let bytes = fs::read(self.inner.folder.join("journal"))?;
-        let record = |position: &RecordPosition| {
+        let bytes = fs::read(self.inner.dir.join("journal"))?;
+        let read_record = |position: &RecordPosition| {
             let start = position.offset as usize + journal::FRAME_HEADER_BYTES;
-            let record = bytes.get(start..start + position.length as usize);
-            Ok((position.number, record.ok_or(io::ErrorKind::UnexpectedEof)?.to_vec()))
+            let read_record = bytes.get(start..start + position.length as usize);
+            Ok((position.number, read_record.ok_or(io::ErrorKind::UnexpectedEof)?.to_vec()))
         };
-        state.positions.iter().map(record).collect()
+        state.positions.iter().map(read_record).collect()
     }
 
     fn forget_before(&self, number: u64) {

@@ -46,12 +46,12 @@ pub(super) struct Damage {
 
 /// Returns the header of a file whose first record has this number.
 pub(super) fn encode_header(first: u64) -> [u8; HEADER_BYTES] {
-    let mut head = [0; HEADER_BYTES];
-    head[..8].copy_from_slice(&MAGIC);
-    head[8..16].copy_from_slice(&first.to_le_bytes());
-    let checksum = xxh3_64(&head[..16]);
-    head[16..].copy_from_slice(&checksum.to_le_bytes());
-    head
+    let mut header = [0; HEADER_BYTES];
+    header[..8].copy_from_slice(&MAGIC);
+    header[8..16].copy_from_slice(&first.to_le_bytes());
+    let checksum = xxh3_64(&header[..16]);
+    header[16..].copy_from_slice(&checksum.to_le_bytes());
+    header
 }
 
 /// Appends the frame of a record.
@@ -70,10 +70,10 @@ pub(super) fn encode_frame(number: u64, durable: u64, record: &[u8], out: &mut V
 }
 
 fn checksum(header: &[u8], record: &[u8]) -> u64 {
-    let mut hash = Xxh3::new();
-    hash.write(header);
-    hash.write(record);
-    hash.digest()
+    let mut hasher = Xxh3::new();
+    hasher.write(header);
+    hasher.write(record);
+    hasher.digest()
 }
 
 fn read_u64(bytes: &[u8], offset: usize) -> Option<u64> {
@@ -118,9 +118,9 @@ pub(super) fn scan(bytes: &[u8]) -> Result<Scan, Damage> {
     scan.end = offset as u64;
     // Later frames may be complete, because a disk can reorder writes. This counts as damage only if one of them shows
     // that `next` was durable.
-    let rest = (bytes.len() - offset) as u64;
+    let remaining_bytes = (bytes.len() - offset) as u64;
     let proves_durability =
-        |number: u64, durable: u64| next < number && number <= next + rest && next <= durable;
+        |number: u64, durable: u64| next < number && number <= next + remaining_bytes && next <= durable;
     let later = (offset + 1..bytes.len()).find_map(|later| complete_frame(bytes, later, proves_durability));
     match later {
         None => Ok(scan),

@@ -273,8 +273,8 @@ async fn connect<Resp: DeserializeOwned + 'static>(
     connector: Rc<dyn Connector>,
 ) -> Result<Rc<Socket<Resp>>, Unreachable> {
     let connecting = connector.open(address.clone());
-    let timed_out = || Err(io::Error::new(io::ErrorKind::TimedOut, "connection timed out"));
-    let stream = timeout(options.connect_timeout, connecting).await.unwrap_or_else(|_| timed_out());
+    let timeout_error = || Err(io::Error::new(io::ErrorKind::TimedOut, "connection timed out"));
+    let stream = timeout(options.connect_timeout, connecting).await.unwrap_or_else(|_| timeout_error());
     let stream = stream.map_err(|error| Unreachable { address: address.clone(), why: Arc::new(error) })?;
     let calls = Rc::new(Exchange::new(options.max_frame_bytes, options.max_in_flight));
     let exchange = calls.clone();

@@ -52,7 +52,7 @@ const ERROR_KINDS: [ErrorKind; 17] = [
 
 impl<T> ToClient<T> {
     /// Returns the call ID and the result.
-    pub(super) fn into_answer(self) -> (u64, Result<T, ServerError>) {
+    pub(super) fn into_reply(self) -> (u64, Result<T, ServerError>) {
         match self {
             ToClient::Answer { id, message } => (id, Ok(message)),
             ToClient::Failure { id, kind, detail } => {
@@ -65,7 +65,7 @@ impl<T> ToClient<T> {
 
 /// Appends the reply to call `id`. If the reply cannot be sent, the caller receives an error instead: returning an
 /// error here would close the connection and fail every other call.
-pub(super) fn encode_answer<T: Serialize>(
+pub(super) fn encode_reply<T: Serialize>(
     id: u64,
     reply: Result<T, ServerError>,
     max_frame_bytes: usize,

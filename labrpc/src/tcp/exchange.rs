@@ -90,7 +90,7 @@ impl<Resp: DeserializeOwned> Exchange<Resp> {
         loop {
             match frames.poll_message::<ToClient<Resp>>(cx) {
                 Poll::Ready(Ok(message)) => {
-                    let (id, reply) = message.into_answer();
+                    let (id, reply) = message.into_reply();
                     let caller = self.callers.borrow_mut().as_mut().and_then(|waiting| waiting.remove(&id));
                     if let Some(caller) = caller {
                         // Ignore the error if the caller is gone.

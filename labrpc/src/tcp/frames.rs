@@ -158,10 +158,10 @@ pub(super) fn encode_frame<T: Serialize>(
 }
 
 fn decode_frame<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
-    let invalid = |reason: String| io::Error::new(ErrorKind::InvalidData, reason);
+    let invalid_data_error = |reason: String| io::Error::new(ErrorKind::InvalidData, reason);
     match postcard::take_from_bytes(bytes) {
         Ok((message, [])) => Ok(message),
-        Ok((_, rest)) => Err(invalid(format!("a frame has {} trailing bytes", rest.len()))),
-        Err(error) => Err(invalid(error.to_string())),
+        Ok((_, rest)) => Err(invalid_data_error(format!("a frame has {} trailing bytes", rest.len()))),
+        Err(error) => Err(invalid_data_error(error.to_string())),
     }
 }

@@ -162,20 +162,20 @@ pub fn serve_sockets(
     serve: impl Fn(TcpStream, SocketAddr) -> LocalBoxFuture<'static, io::Result<()>> + 'static,
 ) -> Server {
     let socket = listener.socket.expect("a simulation has only streams");
-    let next = async move || {
+    let accept_next = async move || {
         socket.accept().await.and_then(|(socket, peer)| configure(&socket).map(|()| (socket, peer)))
     };
-    start(listener.address, next, serve)
+    start(listener.address, accept_next, serve)
 }
 
 fn start<S: 'static>(
     address: SocketAddr,
-    next: impl AsyncFnMut() -> io::Result<(S, SocketAddr)> + 'static,
+    accept_next: impl AsyncFnMut() -> io::Result<(S, SocketAddr)> + 'static,
     serve: impl Fn(S, SocketAddr) -> LocalBoxFuture<'static, io::Result<()>> + 'static,
 ) -> Server {
     let (stop, stopped) = watch::channel(());
     let accept_task =
-        spawn_local(until_stopped(stopped.clone(), accept(next, serve, stopped))).abort_handle();
+        spawn_local(until_stopped(stopped.clone(), accept(accept_next, serve, stopped))).abort_handle();
     Server { address, stop, accept_task }
 }
 
@@ -191,12 +191,12 @@ async fn until_stopped<T>(mut stopped: watch::Receiver<()>, work: impl Future<Ou
 }
 
 async fn accept<S>(
-    mut next: impl AsyncFnMut() -> io::Result<(S, SocketAddr)>,
+    mut accept_next: impl AsyncFnMut() -> io::Result<(S, SocketAddr)>,
     serve: impl Fn(S, SocketAddr) -> LocalBoxFuture<'static, io::Result<()>>,
     stopped: watch::Receiver<()>,
 ) {
     loop {
-        match next().await {
+        match accept_next().await {
             Ok((socket, peer)) => {
                 let connection = until_stopped(stopped.clone(), serve(socket, peer));
                 spawn_local(async move {
@@ -257,7 +257,7 @@ where
             let mut is_due = false;
             while let Poll::Ready(Some((id, response))) = handlers.poll_next_unpin(cx) {
                 is_due |= !matches!(response, Ok((_, true)));
-                codec::encode_answer(id, response.map(|(packet, _)| packet), max_frame_bytes, &mut replies);
+                codec::encode_reply(id, response.map(|(packet, _)| packet), max_frame_bytes, &mut replies);
             }
             if !is_due && !replies.is_empty() {
                 delay.get_or_insert_with(|| Box::pin(sleep(MAX_REPLY_DELAY)));

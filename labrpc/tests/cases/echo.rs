@@ -174,9 +174,9 @@ pub(super) fn client<E: Stub<Req = EchoRequest, Resp = EchoResponse>>(end: E) ->
 /// Starts a server on a free port. Returns its state, its handle, and a client with [`long_timeouts`].
 pub(super) async fn server_and_client() -> (EchoServer, labrpc::tcp::Server, EchoClient<EchoEnd>) {
     let server = EchoServer::default();
-    let running = server.start(any_port()).await;
-    let client = client(end(running.local_addr(), long_timeouts()));
-    (server, running, client)
+    let listener = server.start(any_port()).await;
+    let client = client(end(listener.local_addr(), long_timeouts()));
+    (server, listener, client)
 }
 
 /// Waits for `count` semaphore permits and consumes them.

@@ -6,9 +6,9 @@ use std::rc::Rc;
 use tarpc::client::RpcError;
 
 /// A network that passes each call directly to the handler.
-struct Direct(Rc<dyn Handler>);
+struct DirectWire(Rc<dyn Handler>);
 
-impl Wire for Direct {
+impl Wire for DirectWire {
     fn call(&self, request: Packet<Vec<u8>>) -> LocalBoxFuture<'static, Result<Packet<Vec<u8>>, RpcError>> {
         let handler = self.0.clone();
         Box::pin(async move { Ok(handler.handle(request).await?) })
@@ -20,7 +20,7 @@ fn stamps_are_carried_in_both_directions() {
     run_local(async {
         let server = EchoServer::default();
         let tcp = server.start(any_port()).await;
-        let wire = Rc::new(Direct(Rc::new(server.handler())));
+        let wire = Rc::new(DirectWire(Rc::new(server.handler())));
         let over_wire = End::over_wire(CLIENT, Rc::new(|| Some(client_stamp())), wire);
         for end in [over_wire, end(tcp.local_addr(), long_timeouts())] {
             let text =

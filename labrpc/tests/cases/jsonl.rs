@@ -127,14 +127,14 @@ fn the_first_failed_write_is_reported() {
     tracing::subscriber::with_default(registry().with(json.layer()), || records.iter().for_each(emit));
     assert_eq!(json.finish().expect_err("the file is full").kind(), io::ErrorKind::StorageFull);
     // Nothing is written after the gap.
-    let kept = file.lines().len() - 1;
-    assert!(0 < kept && kept < records.len());
+    let record_count = file.lines().len() - 1;
+    assert!(0 < record_count && record_count < records.len());
     let expected = std::iter::once(Line::Header(header())).chain(records.into_iter().map(Line::Record));
-    assert!(file.lines().into_iter().eq(expected.take(kept + 1)));
+    assert!(file.lines().into_iter().eq(expected.take(record_count + 1)));
 }
 
 #[test]
-fn a_header_that_does_not_fit_is_reported_at_once() {
+fn header_write_failure_is_reported_immediately() {
     assert!(JsonLines::new(File::with_capacity(10), &header()).is_err());
 }
 

@@ -13,12 +13,12 @@ use tempfile::{TempDir, tempdir};
 const HEADER_BYTES: u64 = 24;
 const FRAME_HEADER_BYTES: u64 = 28;
 
-fn folder() -> TempDir {
+fn temp_dir() -> TempDir {
     tempdir().expect("a temporary directory can be created")
 }
 
-fn open(folder: &Path) -> FileDisk {
-    FileDisk::open(folder).unwrap_or_else(|error| panic!("{error}"))
+fn open(dir: &Path) -> FileDisk {
+    FileDisk::open(dir).unwrap_or_else(|error| panic!("{error}"))
 }
 
 fn sync(disk: &FileDisk) {
@@ -38,13 +38,13 @@ fn record(number: u64) -> Vec<u8> {
     vec![number as u8; (number * 7 % 20) as usize]
 }
 
-fn bytes(range: std::ops::RangeInclusive<u64>) -> u64 {
+fn total_size(range: std::ops::RangeInclusive<u64>) -> u64 {
     range.map(|number| record(number).len() as u64).sum()
 }
 
 /// Writes records 1 to `count`, with a sync after each of them if `sync_each` is set.
-fn write_records(folder: &Path, count: u64, sync_each: bool) {
-    let disk = open(folder);
+fn write_records(dir: &Path, count: u64, sync_each: bool) {
+    let disk = open(dir);
     for number in 1..=count {
         assert_eq!(disk.write(&record(number)), number);
         if sync_each || number == count {
@@ -53,8 +53,8 @@ fn write_records(folder: &Path, count: u64, sync_each: bool) {
     }
 }
 
-fn expect_open_error(folder: &Path, file: &str) -> OpenError {
-    let error = FileDisk::open(folder).expect_err("the file is damaged");
+fn expect_open_error(dir: &Path, file: &str) -> OpenError {
+    let error = FileDisk::open(dir).expect_err("the file is damaged");
     let text = error.to_string();
     assert!(text.contains(file) && text.contains("Replace the server with a new one"), "{text}");
     error
@@ -62,7 +62,7 @@ fn expect_open_error(folder: &Path, file: &str) -> OpenError {
 
 #[test]
 fn records_survive_a_restart() {
-    let folder = folder();
+    let folder = temp_dir();
     let nested = folder.path().join("not").join("made yet");
     for incarnation in 1..=4 {
         let disk = open(&nested);
@@ -73,52 +73,52 @@ fn records_survive_a_restart() {
             assert_eq!(disk.write(&record(number)), number);
         }
         assert_eq!(read(&disk), records(1..=up_to + 3));
-        assert_eq!(disk.size(), bytes(1..=up_to + 3));
+        assert_eq!(disk.size(), total_size(1..=up_to + 3));
         sync(&disk);
     }
 }
 
 #[test]
 fn a_torn_tail_is_truncated_at_any_byte() {
-    let folder = folder();
+    let folder = temp_dir();
     write_records(folder.path(), 4, true);
     let journal = folder.path().join("journal");
-    let complete = fs::read(&journal).expect("the file exists");
-    for length in HEADER_BYTES as usize..complete.len() {
+    let original = fs::read(&journal).expect("the file exists");
+    for length in HEADER_BYTES as usize..original.len() {
         for filler in [&[][..], &[0; 50], &[0xff; 50]] {
-            fs::write(&journal, [&complete[..length], filler].concat()).expect("the file can be written");
+            fs::write(&journal, [&original[..length], filler].concat()).expect("the file can be written");
             let disk = open(folder.path());
-            let mut kept = 0;
+            let mut kept_count = 0;
             let mut end = HEADER_BYTES;
-            while end + FRAME_HEADER_BYTES + record(kept + 1).len() as u64 <= length as u64 {
-                kept += 1;
-                end += FRAME_HEADER_BYTES + record(kept).len() as u64;
+            while end + FRAME_HEADER_BYTES + record(kept_count + 1).len() as u64 <= length as u64 {
+                kept_count += 1;
+                end += FRAME_HEADER_BYTES + record(kept_count).len() as u64;
             }
-            assert_eq!(read(&disk), records(1..=kept), "cut at {length}");
-            assert_eq!(disk.write(&record(kept + 1)), kept + 1);
+            assert_eq!(read(&disk), records(1..=kept_count), "cut at {length}");
+            assert_eq!(disk.write(&record(kept_count + 1)), kept_count + 1);
             sync(&disk);
             drop(disk);
-            assert_eq!(read(&open(folder.path())), records(1..=kept + 1), "cut at {length}");
+            assert_eq!(read(&open(folder.path())), records(1..=kept_count + 1), "cut at {length}");
         }
     }
 }
 
 #[test]
 fn damage_to_durable_records_is_detected_at_any_byte() {
-    let folder = folder();
+    let folder = temp_dir();
     write_records(folder.path(), 4, true);
     let journal = folder.path().join("journal");
-    let complete = fs::read(&journal).expect("the file exists");
+    let original = fs::read(&journal).expect("the file exists");
     // The last record is excluded, because no later record proves that it was durable.
-    let last = complete.len() - (FRAME_HEADER_BYTES as usize + record(4).len());
-    for at in 0..last {
-        let mut damaged = complete.clone();
-        damaged[at] ^= 0x10;
+    let last_offset = original.len() - (FRAME_HEADER_BYTES as usize + record(4).len());
+    for offset in 0..last_offset {
+        let mut damaged = original.clone();
+        damaged[offset] ^= 0x10;
         fs::write(&journal, &damaged).expect("the file can be written");
         expect_open_error(folder.path(), "journal");
         assert_eq!(fs::read(&journal).expect("the file exists"), damaged, "nothing is truncated");
     }
-    let mut damaged = complete.clone();
+    let mut damaged = original.clone();
     damaged[HEADER_BYTES as usize] ^= 1;
     fs::write(&journal, &damaged).expect("the file can be written");
     let text = expect_open_error(folder.path(), "journal").to_string();
@@ -130,7 +130,7 @@ fn damage_to_durable_records_is_detected_at_any_byte() {
 
 #[test]
 fn records_of_one_sync_may_reach_the_disk_in_any_order() {
-    let folder = folder();
+    let folder = temp_dir();
     write_records(folder.path(), 2, true);
     let journal = folder.path().join("journal");
     let before = fs::metadata(&journal).expect("the file exists").len();
@@ -147,19 +147,19 @@ fn records_of_one_sync_may_reach_the_disk_in_any_order() {
 
 #[test]
 fn old_records_are_dropped_after_the_next_sync() {
-    let folder = folder();
+    let folder = temp_dir();
     write_records(folder.path(), 9, false);
     let journal = folder.path().join("journal");
-    let length = || fs::metadata(&journal).expect("the file exists").len();
+    let journal_len = || fs::metadata(&journal).expect("the file exists").len();
     let disk = open(folder.path());
-    let before = length();
+    let before = journal_len();
     disk.write(&record(10));
     disk.forget_before(8);
     assert_eq!(read(&disk), records(1..=10), "not before the sync");
     sync(&disk);
     assert_eq!(read(&disk), records(8..=10));
-    assert!(length() < before);
-    assert_eq!(disk.size(), bytes(8..=10));
+    assert!(journal_len() < before);
+    assert_eq!(disk.size(), total_size(8..=10));
     assert_eq!(disk.write(&record(11)), 11);
     sync(&disk);
     drop(disk);
@@ -174,13 +174,13 @@ fn old_records_are_dropped_after_the_next_sync() {
     sync(&disk);
     drop(disk);
     let disk = open(folder.path());
-    assert_eq!((read(&disk), disk.size(), length()), (vec![], 0, HEADER_BYTES));
+    assert_eq!((read(&disk), disk.size(), journal_len()), (vec![], 0, HEADER_BYTES));
     assert_eq!(disk.write(&record(12)), 12, "numbers continue");
 }
 
 #[test]
 fn a_directory_can_be_opened_only_once() {
-    let folder = folder();
+    let folder = temp_dir();
     let disk = open(folder.path());
     let error = FileDisk::open(folder.path()).expect_err("the directory is in use");
     assert!(matches!(error, OpenError::Locked(_)));
@@ -191,24 +191,24 @@ fn a_directory_can_be_opened_only_once() {
 
 #[test]
 fn missing_or_edited_files_are_detected() {
-    let folder = folder();
+    let folder = temp_dir();
     write_records(folder.path(), 2, true);
-    let file = |name: &str| folder.path().join(name);
-    let counter = fs::read(file("incarnation")).expect("the file exists");
+    let path_of = |name: &str| folder.path().join(name);
+    let counter = fs::read(path_of("incarnation")).expect("the file exists");
     for text in ["", "0\n", "-1\n", "two\n", "4294967295\n"] {
-        fs::write(file("incarnation"), text).expect("the file can be written");
+        fs::write(path_of("incarnation"), text).expect("the file can be written");
         expect_open_error(folder.path(), "incarnation");
     }
-    fs::remove_file(file("incarnation")).expect("the file exists");
+    fs::remove_file(path_of("incarnation")).expect("the file exists");
     expect_open_error(folder.path(), "incarnation");
-    fs::write(file("incarnation"), counter).expect("the file can be written");
-    fs::remove_file(file("journal")).expect("the file exists");
+    fs::write(path_of("incarnation"), counter).expect("the file can be written");
+    fs::remove_file(path_of("journal")).expect("the file exists");
     expect_open_error(folder.path(), "journal");
 }
 
 #[test]
 fn an_interrupted_first_start_is_recovered() {
-    let folder = folder();
+    let folder = temp_dir();
     drop(open(folder.path()));
     // The first start crashed between creating the two files, and the second while replacing a file.
     fs::remove_file(folder.path().join("incarnation")).expect("the file exists");
@@ -220,7 +220,7 @@ fn an_interrupted_first_start_is_recovered() {
 
 #[test]
 fn a_foreign_file_is_rejected_and_unchanged() {
-    let folder = folder();
+    let folder = temp_dir();
     let path = folder.path().join("journal");
     fs::write(&path, "a diary").expect("the file can be written");
     expect_open_error(folder.path(), "journal");
@@ -232,8 +232,8 @@ fn a_foreign_file_is_rejected_and_unchanged() {
 #[test]
 fn random_crashes_keep_a_prefix_with_all_synced_records() {
     for seed in 0..100 {
-        let folder = folder();
-        let mut random = Pcg64Mcg::seed_from_u64(seed);
+        let folder = temp_dir();
+        let mut rng = Pcg64Mcg::seed_from_u64(seed);
         let journal = folder.path().join("journal");
         let mut first = 1;
         let mut last = 0;
@@ -241,7 +241,7 @@ fn random_crashes_keep_a_prefix_with_all_synced_records() {
         let mut disk = open(folder.path());
         let mut synced_length = HEADER_BYTES;
         for _ in 0..60 {
-            match random.random_range(0..10) {
+            match rng.random_range(0..10) {
                 0..5 => {
                     last += 1;
                     assert_eq!(disk.write(&record(last)), last);
@@ -252,21 +252,24 @@ fn random_crashes_keep_a_prefix_with_all_synced_records() {
                     synced_length = fs::metadata(&journal).expect("the file exists").len();
                 }
                 7 => {
-                    let below = random.random_range(first..=last + 1);
-                    disk.forget_before(below);
+                    let cutoff = rng.random_range(first..=last + 1);
+                    disk.forget_before(cutoff);
                     sync(&disk);
-                    (first, durable) = (below, last);
+                    (first, durable) = (cutoff, last);
                     synced_length = fs::metadata(&journal).expect("the file exists").len();
                 }
                 _ => {
                     drop(disk);
-                    garble(&journal, synced_length, &mut random);
+                    garble(&journal, synced_length, &mut rng);
                     disk = open(folder.path());
                     let actual = read(&disk);
-                    let kept = first - 1 + actual.len() as u64;
-                    assert!((durable..=last).contains(&kept), "seed {seed}: {durable} ≤ {kept} ≤ {last}");
-                    assert_eq!(actual, records(first..=kept), "seed {seed}");
-                    (last, durable) = (kept, kept);
+                    let last_kept = first - 1 + actual.len() as u64;
+                    assert!(
+                        (durable..=last).contains(&last_kept),
+                        "seed {seed}: {durable} ≤ {last_kept} ≤ {last}"
+                    );
+                    assert_eq!(actual, records(first..=last_kept), "seed {seed}");
+                    (last, durable) = (last_kept, last_kept);
                     synced_length = fs::metadata(&journal).expect("the file exists").len();
                 }
             }
@@ -275,17 +278,17 @@ fn random_crashes_keep_a_prefix_with_all_synced_records() {
 }
 
 /// Corrupts everything after offset `synced_length`, as a crash might.
-fn garble(journal: &Path, synced_length: u64, random: &mut Pcg64Mcg) {
+fn garble(journal: &Path, synced_length: u64, rng: &mut Pcg64Mcg) {
     let mut bytes = fs::read(journal).expect("the file exists");
-    let length = random.random_range(synced_length..=bytes.len() as u64) as usize;
+    let length = rng.random_range(synced_length..=bytes.len() as u64) as usize;
     bytes.truncate(length);
-    for _ in 0..random.random_range(0..3) {
+    for _ in 0..rng.random_range(0..3) {
         if length as u64 > synced_length {
-            bytes[random.random_range(synced_length as usize..length)] = random.random_range(0..=u8::MAX);
+            bytes[rng.random_range(synced_length as usize..length)] = rng.random_range(0..=u8::MAX);
         }
     }
-    if random.random_range(0..3) == 0 {
-        bytes.resize(length + random.random_range(0..100), 0);
+    if rng.random_range(0..3) == 0 {
+        bytes.resize(length + rng.random_range(0..100), 0);
     }
     let file = OpenOptions::new().write(true).truncate(true).open(journal);
     std::io::Write::write_all(&mut file.expect("the file can be written"), &bytes)

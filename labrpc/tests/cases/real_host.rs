@@ -11,18 +11,18 @@ use tempfile::TempDir;
 
 const ME: Server = Server(3);
 
-fn host(folder: &TempDir, options: HostOptions) -> Rc<RealHost> {
-    let disk = FileDisk::open(folder.path()).expect("the directory is not in use");
+fn host(dir: &TempDir, options: HostOptions) -> Rc<RealHost> {
+    let disk = FileDisk::open(dir.path()).expect("the directory is not in use");
     RealHost::new(ME.into(), disk, options).expect("the system has randomness")
 }
 
-fn folder() -> TempDir {
+fn temp_dir() -> TempDir {
     tempfile::tempdir().expect("a temporary directory can be created")
 }
 
 #[test]
 fn the_clock_starts_at_the_elapsed_time() {
-    let folder = folder();
+    let folder = temp_dir();
     let elapsed = Duration::from_secs(1000);
     let slept = run(async {
         let host = host(&folder, HostOptions { elapsed, seed: None });
@@ -37,7 +37,7 @@ fn the_clock_starts_at_the_elapsed_time() {
 
 #[test]
 fn random_numbers_depend_on_the_seed() {
-    let folder = folder();
+    let folder = temp_dir();
     let draw = |seed| {
         let host = host(&folder, HostOptions { seed, ..HostOptions::default() });
         assert_eq!(host.draw(7..=7), 7);
@@ -77,7 +77,7 @@ async fn wait_until_set(dropped: &Cell<bool>) {
 
 #[test]
 fn a_task_that_panics_ends_the_incarnation() {
-    let folder = folder();
+    let folder = temp_dir();
     let result = run(async {
         let host = host(&folder, HostOptions::default());
         let other = spawn_pending_task(&host);
@@ -95,7 +95,7 @@ fn a_task_that_panics_ends_the_incarnation() {
 
 #[test]
 fn ending_an_incarnation_drops_its_tasks() {
-    let folder = folder();
+    let folder = temp_dir();
     let result = run(async {
         let host = host(&folder, HostOptions::default());
         let task = spawn_pending_task(&host);
@@ -110,7 +110,7 @@ fn ending_an_incarnation_drops_its_tasks() {
 
 #[test]
 fn records_are_written_immediately() {
-    let folder = folder();
+    let folder = temp_dir();
     let path = folder.path().join("trace.jsonl");
     drop(host(&folder, HostOptions::default()));
     let header = Header {

@@ -10,12 +10,12 @@ use tarpc::client::RpcError;
 use tokio::task::spawn_local;
 
 #[test]
-fn one_connection_carries_many_calls_at_once() {
+fn one_connection_multiplexes_concurrent_calls() {
     const CALLS: u32 = 300;
     run_local(async {
         let server = EchoServer::default();
-        let running = server.start(any_port()).await;
-        let (address, accepted) = Peer::Relay(running.local_addr()).start().await;
+        let listener = server.start(any_port()).await;
+        let (address, accepted) = Peer::Relay(listener.local_addr()).start().await;
         let client = client(end(address, long_timeouts()));
 
         let calls = join_all((0..CALLS).map(|_| client.wait(context())));
@@ -30,9 +30,9 @@ fn one_connection_carries_many_calls_at_once() {
 }
 
 #[test]
-fn answers_are_matched_to_their_calls() {
+fn replies_are_matched_to_their_calls() {
     run_local(async {
-        let (_server, _running, client) = server_and_client().await;
+        let (_server, _listener, client) = server_and_client().await;
         let texts: Vec<String> = (0..500).map(|number| number.to_string()).collect();
         let echoes = join_all(texts.iter().map(|text| client.echo(context(), text.clone()))).await;
         assert_eq!(
@@ -43,9 +43,9 @@ fn answers_are_matched_to_their_calls() {
 }
 
 #[test]
-fn a_delayed_reply_is_sent_with_the_next_one_or_after_a_few_milliseconds() {
+fn delayed_reply_is_flushed_by_next_reply_or_timer() {
     run_local(async {
-        let (_server, _running, client) = server_and_client().await;
+        let (_server, _listener, client) = server_and_client().await;
         for _ in 0..3 {
             let start = tokio::time::Instant::now();
             client.delay(context()).await.expect("the server answers");
@@ -66,8 +66,8 @@ fn a_delayed_reply_is_sent_with_the_next_one_or_after_a_few_milliseconds() {
 fn queued_calls_time_out() {
     run_local(async {
         let server = EchoServer::default();
-        let running = server.start(any_port()).await;
-        let client = client(end(running.local_addr(), Options { max_in_flight: 1, ..short_timeouts() }));
+        let listener = server.start(any_port()).await;
+        let client = client(end(listener.local_addr(), Options { max_in_flight: 1, ..short_timeouts() }));
         let (first, second) = tokio::join!(client.wait(context()), client.wait(context()));
         assert!(matches!(first, Err(RpcError::DeadlineExceeded)), "{first:?}");
         assert!(matches!(second, Err(RpcError::DeadlineExceeded)), "{second:?}");
@@ -78,7 +78,7 @@ fn queued_calls_time_out() {
 #[test]
 fn a_handler_survives_a_dropped_call() {
     run_local(async {
-        let (server, _running, client) = server_and_client().await;
+        let (server, _listener, client) = server_and_client().await;
 
         let caller = client.clone();
         let call = spawn_local(async move { caller.wait(context()).await });
@@ -96,9 +96,9 @@ fn a_handler_survives_a_dropped_call() {
 }
 
 #[test]
-fn a_handler_survives_its_callers_connection() {
+fn handler_survives_caller_disconnect() {
     run_local(async {
-        let (server, _running, client) = server_and_client().await;
+        let (server, _listener, client) = server_and_client().await;
         let call = spawn_local(async move { client.wait(context()).await });
         consume_permits(&server.started, 1).await;
         // This was the last user of the connection.
@@ -112,7 +112,7 @@ fn a_handler_survives_its_callers_connection() {
 #[test]
 fn a_failing_handler_affects_only_its_caller() {
     run_local(async {
-        let (_server, _running, client) = server_and_client().await;
+        let (_server, _listener, client) = server_and_client().await;
         for (unimplemented, expected) in
             [(false, "the handler panicked: as planned"), (true, "not implemented: everything")]
         {
@@ -125,13 +125,13 @@ fn a_failing_handler_affects_only_its_caller() {
 }
 
 #[test]
-fn a_message_that_is_too_large_affects_only_its_caller() {
+fn oversized_message_affects_only_its_caller() {
     run_local(async {
         let server = EchoServer::default();
         let small_frame_listener =
             Listener::bind(any_port()).await.expect("a port is free").max_frame_bytes(1000);
-        let running = serve(small_frame_listener, server.handler());
-        let (address, accepted) = Peer::Relay(running.local_addr()).start().await;
+        let tcp_server = serve(small_frame_listener, server.handler());
+        let (address, accepted) = Peer::Relay(tcp_server.local_addr()).start().await;
         let client = client(end(address, Options { max_frame_bytes: 1000, ..long_timeouts() }));
 
         let calls = async {

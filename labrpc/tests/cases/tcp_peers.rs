@@ -13,7 +13,7 @@ fn frame(content: &[u8]) -> Vec<u8> {
     [&length.to_be_bytes(), content].concat()
 }
 
-fn call(id: u64, body: EchoRequest) -> Vec<u8> {
+fn encode_call(id: u64, body: EchoRequest) -> Vec<u8> {
     frame(&encode(&(0_u8, id, Packet { from: CLIENT, stamp: None, body })))
 }
 
@@ -29,23 +29,23 @@ async fn send_until_closed(server: SocketAddr, bytes: &[u8]) -> Vec<u8> {
 
 #[test]
 fn a_protocol_violation_closes_only_its_connection() {
-    let complete = call(1, EchoRequest::Echo { text: "hello".to_owned() });
+    let valid_frame = encode_call(1, EchoRequest::Echo { text: "hello".to_owned() });
     let cases: [(&str, Vec<u8>); 8] = [
         ("text", b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n".to_vec()),
         ("the largest length", vec![0xff; 4]),
         ("one byte more than allowed", ((16_u32 << 20) + 1).to_be_bytes().to_vec()),
         ("noise in a frame", frame(&[0xff; 64])),
         ("an empty frame", frame(&[])),
-        ("a message that ends early", frame(&complete[4..complete.len() - 1])),
-        ("a message with a tail", frame(&[&complete[4..], b"x"].concat())),
+        ("a message that ends early", frame(&valid_frame[4..valid_frame.len() - 1])),
+        ("a message with a tail", frame(&[&valid_frame[4..], b"x"].concat())),
         ("a cancellation of nothing, then noise", [frame(&[1, 9]), frame(&[2])].concat()),
     ];
     run_local(async {
-        let (server, running, client) = server_and_client().await;
+        let (server, listener, client) = server_and_client().await;
         let others = async {
             consume_permits(&server.started, 1).await;
             for (name, bytes) in &cases {
-                let response = send_until_closed(running.local_addr(), bytes).await;
+                let response = send_until_closed(listener.local_addr(), bytes).await;
                 assert!(response.is_empty(), "{name}");
                 client.echo(context(), String::new()).await.expect(name);
             }
@@ -58,12 +58,13 @@ fn a_protocol_violation_closes_only_its_connection() {
 
 #[test]
 fn a_connection_closed_in_mid_frame_is_dropped() {
-    let complete = call(1, EchoRequest::Echo { text: "hello".to_owned() });
+    let valid_frame = encode_call(1, EchoRequest::Echo { text: "hello".to_owned() });
     run_local(async {
-        let (server, running, client) = server_and_client().await;
-        for length in [0, 1, 4, 5, complete.len() - 1] {
-            let mut socket = TcpStream::connect(running.local_addr()).await.expect("the server is listening");
-            socket.write_all(&complete[..length]).await.expect("the socket is open");
+        let (server, listener, client) = server_and_client().await;
+        for length in [0, 1, 4, 5, valid_frame.len() - 1] {
+            let mut socket =
+                TcpStream::connect(listener.local_addr()).await.expect("the server is listening");
+            socket.write_all(&valid_frame[..length]).await.expect("the socket is open");
             socket.shutdown().await.expect("the socket is open");
             let mut response = Vec::new();
             let _ = socket.read_to_end(&mut response).await;
@@ -75,13 +76,13 @@ fn a_connection_closed_in_mid_frame_is_dropped() {
 }
 
 #[test]
-fn a_caller_that_gives_up_closes_its_socket_without_sending_the_rest() {
+fn cancelled_call_closes_socket_mid_write() {
     // More than the system's buffers can hold.
-    const LARGE: usize = 15 << 20;
+    const PAYLOAD_BYTES: usize = 15 << 20;
     run_local(async {
         let listener = TcpListener::bind(any_port()).await.expect("a port is free");
         let client = client(end(listener.local_addr().expect("the socket is listening"), long_timeouts()));
-        let call = spawn_local(async move { client.echo(context(), "x".repeat(LARGE)).await });
+        let call = spawn_local(async move { client.echo(context(), "x".repeat(PAYLOAD_BYTES)).await });
         let (mut socket, _) = listener.accept().await.expect("the call connects");
         socket.read_u32().await.expect("the call has begun to send");
         call.abort();
@@ -89,17 +90,17 @@ fn a_caller_that_gives_up_closes_its_socket_without_sending_the_rest() {
         let mut rest = Vec::new();
         // A reset is as good as an end of file.
         let _ = socket.read_to_end(&mut rest).await;
-        assert!(rest.len() < LARGE);
+        assert!(rest.len() < PAYLOAD_BYTES);
     });
 }
 
 #[test]
-fn a_connection_is_not_kept_for_a_caller_that_is_gone() {
+fn connection_is_closed_after_caller_disconnects() {
     run_local(async {
         let server = EchoServer::default();
-        let running = server.start(any_port()).await;
-        let mut socket = TcpStream::connect(running.local_addr()).await.expect("the server is listening");
-        socket.write_all(&call(1, EchoRequest::Wait {})).await.expect("the socket is open");
+        let listener = server.start(any_port()).await;
+        let mut socket = TcpStream::connect(listener.local_addr()).await.expect("the server is listening");
+        socket.write_all(&encode_call(1, EchoRequest::Wait {})).await.expect("the socket is open");
         consume_permits(&server.started, 1).await;
         socket.shutdown().await.expect("the socket is open");
         // The handler is still waiting, so this would hang if the server kept the socket open until the handler
@@ -116,9 +117,9 @@ fn a_connection_is_not_kept_for_a_caller_that_is_gone() {
 fn a_valid_raw_call_is_answered() {
     run_local(async {
         let server = EchoServer::default();
-        let running = server.start(any_port()).await;
-        let mut socket = TcpStream::connect(running.local_addr()).await.expect("the server is listening");
-        let request = call(1, EchoRequest::Echo { text: "hello".to_owned() });
+        let listener = server.start(any_port()).await;
+        let mut socket = TcpStream::connect(listener.local_addr()).await.expect("the server is listening");
+        let request = encode_call(1, EchoRequest::Echo { text: "hello".to_owned() });
         socket.write_all(&request).await.expect("the socket is open");
         let body = EchoResponse::Echo("hello".to_owned());
         let response = Packet { from: SERVER, stamp: Some(server_stamp()), body };

@@ -11,18 +11,18 @@ use tarpc::client::RpcError;
 use tokio::task::spawn_local;
 use tokio::time::timeout;
 
-fn unreachable(error: RpcError) -> Unreachable {
+fn expect_unreachable(error: RpcError) -> Unreachable {
     let RpcError::Send(cause) = error else { panic!("{error:?}") };
     *cause.downcast().expect("an unreachable server is the only reason")
 }
 
 #[test]
-fn a_dead_port_is_a_clear_error_until_a_server_listens() {
+fn closed_port_returns_clear_error_until_server_listens() {
     run_local(async {
         let (_reserved, address) = reserve_port();
         let client = client(end(address, long_timeouts()));
         // The timeouts exceed the test's own time limit, so they cannot be the cause of the error.
-        let error = unreachable(client.echo(context(), String::new()).await.expect_err(
+        let error = expect_unreachable(client.echo(context(), String::new()).await.expect_err(
             "nothing listens \
             there",
         ));
@@ -30,7 +30,7 @@ fn a_dead_port_is_a_clear_error_until_a_server_listens() {
         assert!(error.to_string().starts_with(&format!("cannot connect to {address}: ")), "{error}");
 
         let server = EchoServer::default();
-        let _running = server.start(address).await;
+        let _listener = server.start(address).await;
         let text = until_ok(async || client.echo(context(), "there".to_owned()).await).await;
         assert_eq!(text, "there");
     });
@@ -44,7 +44,7 @@ fn calls_fail_fast_during_backoff() {
         let mut last = None;
         // Two consecutive calls share one attempt once the backoff is longer than the gap between them.
         loop {
-            let error = unreachable(client.echo(context(), String::new()).await.expect_err(
+            let error = expect_unreachable(client.echo(context(), String::new()).await.expect_err(
                 "nothing listens \
                 there",
             ));
@@ -59,12 +59,12 @@ fn calls_fail_fast_during_backoff() {
 }
 
 #[test]
-fn a_name_that_does_not_resolve_is_an_error() {
+fn unresolvable_host_returns_error() {
     run_local(async {
         let connection = labrpc::tcp::Connection::new("no port here", long_timeouts());
         let end = EchoEnd::over_tcp(CLIENT, std::rc::Rc::new(|| None), connection);
         let error = client(end).echo(context(), String::new()).await.expect_err("the name does not exist");
-        assert_eq!(unreachable(error).address, "no port here");
+        assert_eq!(expect_unreachable(error).address, "no port here");
     });
 }
 
@@ -75,15 +75,15 @@ fn clients_reconnect_to_a_restarted_server() {
         let client = client(end(address, long_timeouts()));
         for _ in 0..3 {
             let server = EchoServer::default();
-            let running = server.start(address).await;
+            let listener = server.start(address).await;
             until_ok(async || client.echo(context(), String::new()).await).await;
 
             let caller = client.clone();
-            let waiting = spawn_local(async move { caller.wait(context()).await });
+            let pending_call = spawn_local(async move { caller.wait(context()).await });
             consume_permits(&server.started, 1).await;
-            running.stop().await;
+            listener.stop().await;
             assert_eq!(server.dropped.get(), 1, "a stopped server drops its handlers");
-            let error = waiting.await.expect("the task does not panic").expect_err("the server stopped");
+            let error = pending_call.await.expect("the task does not panic").expect_err("the server stopped");
             assert!(matches!(error, RpcError::Shutdown | RpcError::Channel(_)), "{error:?}");
         }
     });
@@ -94,19 +94,19 @@ fn dropping_a_server_stops_it() {
     run_local(async {
         let (_reserved, address) = reserve_port();
         let server = EchoServer::default();
-        let running = server.start(address).await;
+        let listener = server.start(address).await;
         let client = client(end(address, long_timeouts()));
         let drop_server = async {
             consume_permits(&server.started, 1).await;
-            drop(running);
+            drop(listener);
         };
         let (result, ()) = tokio::join!(client.wait(context()), drop_server);
         result.expect_err("the connection is closed");
-        let refused = async || match client.echo(context(), String::new()).await {
+        let check_refused = async || match client.echo(context(), String::new()).await {
             Err(RpcError::Send(_)) => Ok(()),
             other => panic!("{other:?}"),
         };
-        until_ok(refused).await;
+        until_ok(check_refused).await;
     });
 }
 
@@ -129,9 +129,9 @@ fn a_caller_with_its_own_timeout_also_replaces_a_silent_connection() {
     run_local(async {
         let (address, accepted) = Peer::Mute.start().await;
         let client = client(end(address, long_timeouts()));
-        let give_up = async || timeout(Duration::from_secs(1), client.wait(context())).await.is_err();
+        let times_out = async || timeout(Duration::from_secs(1), client.wait(context())).await.is_err();
         for _ in 0..30 {
-            assert!(give_up().await);
+            assert!(times_out().await);
             if accepted.get() > 1 {
                 return;
             }
@@ -144,8 +144,8 @@ fn a_caller_with_its_own_timeout_also_replaces_a_silent_connection() {
 fn a_slow_handler_does_not_cause_a_reconnect() {
     run_local(async {
         let server = EchoServer::default();
-        let running = server.start(any_port()).await;
-        let (address, accepted) = Peer::Relay(running.local_addr()).start().await;
+        let listener = server.start(any_port()).await;
+        let (address, accepted) = Peer::Relay(listener.local_addr()).start().await;
         let client = client(end(address, short_timeouts()));
         // On a slow machine, this call could time out, so retry it.
         until_ok(async || client.echo(context(), String::new()).await).await;
@@ -171,7 +171,7 @@ fn a_server_that_disconnects_triggers_backoff() {
                 // As above, the test's own timeout needs a chance to run.
                 RpcError::Shutdown | RpcError::Channel(_) => tokio::task::yield_now().await,
                 error => {
-                    assert_eq!(unreachable(error).why.kind(), ErrorKind::ConnectionAborted);
+                    assert_eq!(expect_unreachable(error).why.kind(), ErrorKind::ConnectionAborted);
                     break;
                 }
             }

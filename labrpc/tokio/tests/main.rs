@@ -8,5 +8,5 @@ mod cases {
     mod time;
     mod world;
 
-    pub(crate) use world::{World, log, ms, run, run_with};
+    pub(crate) use world::{World, ms, new_log, run, run_with};
 }

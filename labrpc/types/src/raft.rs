@@ -103,14 +103,14 @@ impl fmt::Debug for Server {
 }
 
 /// The first byte of a server's binary encoding. Traces contain other kinds of nodes, which have different first bytes.
-const SERVER: u8 = 2;
+const SERVER_TAG: u8 = 2;
 
 impl Serialize for Server {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if serializer.is_human_readable() {
             serializer.collect_str(self)
         } else {
-            (SERVER, self.0).serialize(serializer)
+            (SERVER_TAG, self.0).serialize(serializer)
         }
     }
 }
@@ -118,19 +118,19 @@ impl Serialize for Server {
 impl<'de> Deserialize<'de> for Server {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         if deserializer.is_human_readable() {
-            return deserializer.deserialize_str(Name);
+            return deserializer.deserialize_str(ServerVisitor);
         }
         match Deserialize::deserialize(deserializer)? {
-            (SERVER, number) => Ok(Server(number)),
+            (SERVER_TAG, number) => Ok(Server(number)),
             _ => Err(de::Error::custom("invalid server")),
         }
     }
 }
 
 /// Deserializes a server's name.
-struct Name;
+struct ServerVisitor;
 
-impl de::Visitor<'_> for Name {
+impl de::Visitor<'_> for ServerVisitor {
     type Value = Server;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -102,16 +102,16 @@ impl<K: Ord, V> SortedMap<K, V> {
     }
 
     pub fn range(&self, keys: impl RangeBounds<K>) -> std::slice::Iter<'_, (K, V)> {
-        let before = |key| self.0.partition_point(|(other, _)| other < key);
-        let after = |key| self.0.partition_point(|(other, _)| other <= key);
+        let lower_bound = |key| self.0.partition_point(|(other, _)| other < key);
+        let upper_bound = |key| self.0.partition_point(|(other, _)| other <= key);
         let start = match keys.start_bound() {
-            Bound::Included(key) => before(key),
-            Bound::Excluded(key) => after(key),
+            Bound::Included(key) => lower_bound(key),
+            Bound::Excluded(key) => upper_bound(key),
             Bound::Unbounded => 0,
         };
         let end = match keys.end_bound() {
-            Bound::Included(key) => after(key),
-            Bound::Excluded(key) => before(key),
+            Bound::Included(key) => upper_bound(key),
+            Bound::Excluded(key) => lower_bound(key),
             Bound::Unbounded => self.0.len(),
         };
         self.0[start..end.max(start)].iter()

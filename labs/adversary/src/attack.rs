@@ -54,7 +54,7 @@ struct Trap {
 pub const MAX_LATE_MS: u64 = 600;
 
 /// Longer than any attack, in virtual milliseconds.
-const NEVER: u64 = 60_000;
+const FOREVER_MS: u64 = 60_000;
 
 /// The faults that leave the other servers alone.
 const LOCAL_FAULTS: [Fault; 7] =
@@ -173,7 +173,7 @@ impl Adversary {
         let trap = self.draw_trap(Disruption::Server(Fault::Blackout));
         let trap = Trap { max_count: 1, end: None, victim: Victim::Node, ..trap };
         let trap = Trap { duration_ms: 1_200..=1_300, pause_ms: 1_200..=1_200, ..trap };
-        self.arm_trap(Trap { event: None, pause_ms: NEVER..=NEVER, ..trap.clone() });
+        self.arm_trap(Trap { event: None, pause_ms: FOREVER_MS..=FOREVER_MS, ..trap.clone() });
         self.arm_trap(Trap { event: Some(election.into()), max_delay_ms: 900, ..trap });
         let release = Some(Release { event: election.into(), at_caller: true, max_count: 1 });
         let rule = Rule { fault: MessageFault::Hold, is_reply: false, method: None, percent: 50, release };
@@ -235,10 +235,10 @@ impl Adversary {
     }
 
     fn fire_trap(&self, trap: &Trap, Occurrence { node, peer }: Occurrence, duration_ms: u64) {
-        let neighbor = || Some(self.dice.pick(self.group_of(node.server()?)?).into());
+        let pick_neighbor = || Some(self.dice.pick(self.group_of(node.server()?)?).into());
         let (victim, peer) = match trap.victim {
             Victim::Node => (node, peer),
-            Victim::Peer => (peer.or_else(neighbor).unwrap_or(node), Some(node)),
+            Victim::Peer => (peer.or_else(pick_neighbor).unwrap_or(node), Some(node)),
             Victim::Only(server) => (server.into(), None),
         };
         let undo: Box<dyn FnOnce(&Adversary)> = match &trap.disruption {
@@ -251,7 +251,8 @@ impl Adversary {
                 Box::new(move |adversary| adversary.repair(&damages))
             }
             Disruption::Messages { rule, is_caller } => {
-                let peer = peer.or_else(neighbor).filter(|peer| *peer != victim && self.dice.percent(50));
+                let peer =
+                    peer.or_else(pick_neighbor).filter(|peer| *peer != victim && self.dice.percent(50));
                 let (caller, callee) = if *is_caller { (Some(victim), peer) } else { (peer, Some(victim)) };
                 let rule_handle = self.messages.add(rule.clone(), Scope { caller, callee });
                 Box::new(move |adversary| adversary.messages.remove(&rule_handle))

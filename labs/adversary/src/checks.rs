@@ -21,7 +21,7 @@ pub(crate) struct Checks {
     /// The first expectation that a task or a monitor found unmet.
     failure: RefCell<Option<Expectation>>,
     /// Wakes the scenario when there is a failure.
-    scenario: Cell<Option<Waker>>,
+    scenario_waker: Cell<Option<Waker>>,
     tasks: RefCell<Vec<Task>>,
 }
 
@@ -56,11 +56,12 @@ impl Adversary {
     /// Returns the first unmet expectation.
     pub async fn supervise(&self, mut scenario: ScenarioFuture) -> ScenarioResult {
         poll_fn(|context| {
-            self.checks.scenario.set(Some(context.waker().clone()));
-            let failure = || self.checks.failure.take().map(|failure| Poll::Ready(Err(failure)));
-            failure().unwrap_or_else(|| {
+            self.checks.scenario_waker.set(Some(context.waker().clone()));
+            let take_failure =
+                || self.checks.failure.take().map(|take_failure| Poll::Ready(Err(take_failure)));
+            take_failure().unwrap_or_else(|| {
                 let result = scenario.as_mut().poll(context);
-                failure().unwrap_or(result)
+                take_failure().unwrap_or(result)
             })
         })
         .await
@@ -70,7 +71,7 @@ impl Adversary {
     pub fn report(&self, result: ScenarioResult) {
         if let Err(failure) = result {
             self.checks.failure.borrow_mut().get_or_insert(failure);
-            self.checks.scenario.take().into_iter().for_each(Waker::wake);
+            self.checks.scenario_waker.take().into_iter().for_each(Waker::wake);
         }
     }
 
@@ -104,9 +105,9 @@ impl Adversary {
     /// # Errors
     /// Returns the oldest task that is still running after `within_ms`.
     pub async fn await_tasks(&self, within_ms: u64) -> ScenarioResult {
-        let oldest = || self.checks.tasks.borrow().iter().find(|task| task.is_running()).cloned();
-        self.wait_until(within_ms, &|| oldest().is_none()).await;
-        let Some(Task { node, request, started_at }) = oldest() else { return Ok(()) };
+        let find_oldest = || self.checks.tasks.borrow().iter().find(|task| task.is_running()).cloned();
+        self.wait_until(within_ms, &|| find_oldest().is_none()).await;
+        let Some(Task { node, request, started_at }) = find_oldest() else { return Ok(()) };
         Err(unmet(
             DESIGN_SOURCE,
             format!(
@@ -159,19 +160,22 @@ impl Adversary {
         self.wait_ms(ms / 6).await;
         let early_loads = self.measure(ms / 6).await;
         self.wait_ms(ms / 2).await;
-        for (node, late) in self.measure(ms / 6).await.iter() {
+        for (node, late_load) in self.measure(ms / 6).await.iter() {
             let Some(early_loads) = early_loads.get(node) else { continue };
-            let growth = if late.tasks > 2 * early_loads.tasks + 3 {
-                format!("the number of tasks of {node} grew from {} to {}", early_loads.tasks, late.tasks)
-            } else if late.requests > 3 * early_loads.requests + ms / 60 {
+            let growth = if late_load.tasks > 2 * early_loads.tasks + 3 {
+                format!(
+                    "the number of tasks of {node} grew from {} to {}",
+                    early_loads.tasks, late_load.tasks
+                )
+            } else if late_load.requests > 3 * early_loads.requests + ms / 60 {
                 format!(
                     "the requests of {node} grew from {} to {} in {} ms",
                     early_loads.requests,
-                    late.requests,
+                    late_load.requests,
                     ms / 6
                 )
-            } else if late.requests > MAX_REQUESTS_PER_S * ms / 6_000 {
-                format!("{node} still sent {} requests in the last {} ms", late.requests, ms / 6)
+            } else if late_load.requests > MAX_REQUESTS_PER_S * ms / 6_000 {
+                format!("{node} still sent {} requests in the last {} ms", late_load.requests, ms / 6)
             } else {
                 continue;
             };

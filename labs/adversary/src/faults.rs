@@ -79,8 +79,8 @@ impl Adversary {
                 links(&[victim], &peers, Damage::Cut)
             }
             Fault::Partition => {
-                let allies = (group.len() as u64 / 2).saturating_sub(1);
-                let mut side = self.dice.sample(&others, allies..=allies);
+                let ally_count = (group.len() as u64 / 2).saturating_sub(1);
+                let mut side = self.dice.sample(&others, ally_count..=ally_count);
                 if let (Some(ally), Some(peer)) =
                     (side.first_mut(), peer.filter(|peer| others.contains(peer)))
                 {

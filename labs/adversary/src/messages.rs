@@ -99,8 +99,8 @@ impl Adversary {
         };
         // Such a reply is recent, but is about an old request.
         if answers_held && self.dice.percent(self.messages.held_twice_percent.get()) {
-            let release = Release { event: self.draw_milestone(), at_caller: true, max_count: 3 };
-            return Some(Handling::Hold(latch(release)));
+            let pick_release = Release { event: self.draw_milestone(), at_caller: true, max_count: 3 };
+            return Some(Handling::Hold(latch(pick_release)));
         }
         let rules = self.messages.rules.borrow();
         let (rule, _) = &**rules.iter().find(|entry| {
@@ -111,11 +111,11 @@ impl Adversary {
                 && rule.method.is_none_or(|required| required == method)
                 && self.dice.percent(rule.percent)
         })?;
-        let release = || rule.release.unwrap_or_else(|| self.draw_release());
+        let pick_release = || rule.release.unwrap_or_else(|| self.draw_release());
         Some(match rule.fault {
             MessageFault::Lose => Handling::Lose,
-            MessageFault::Hold => Handling::Hold(latch(release())),
-            MessageFault::Repeat => Handling::Repeat(latch(release())),
+            MessageFault::Hold => Handling::Hold(latch(pick_release())),
+            MessageFault::Repeat => Handling::Repeat(latch(pick_release())),
         })
     }
 

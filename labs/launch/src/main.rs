@@ -27,7 +27,7 @@ fn main() -> ExitCode {
     let is_lesson = package == "grading" && arguments.next_if(|first| first == "lesson").is_some();
     let is_hunt = package == "labs" && arguments.next_if(|first| first == "hunt").is_some();
     let cluster: &[&str] = &["kvserver", "kv"];
-    let (program, others): (&str, &[&str]) = match package.to_str() {
+    let (program, extra_programs): (&str, &[&str]) = match package.to_str() {
         _ if is_lesson => ("lesson", &["kvserver-lesson", "kvserver"]),
         Some("grading") => ("kit", &[]),
         Some("grader") if is_kit_command => ("kit", &[]),
@@ -43,7 +43,7 @@ fn main() -> ExitCode {
         _ if arguments.peek().is_some_and(|first| first == "step") => ("labs", &["tracecheck"]),
         _ => ("labs", &[]),
     };
-    match build(program, others)
+    match build(program, extra_programs)
         .and_then(|is_built| if is_built { run(program, arguments) } else { Ok(ExitCode::from(101)) })
     {
         Ok(code) => code,
@@ -54,20 +54,20 @@ fn main() -> ExitCode {
     }
 }
 
-/// Builds a program, and the `others` that it needs. Returns false if the build failed; cargo has already printed the
+/// Builds a program, and the `extra_programs` that it needs. Returns false if the build failed; cargo has already printed the
 /// reason.
-fn build(program: &str, others: &[&str]) -> io::Result<bool> {
+fn build(program: &str, extra_programs: &[&str]) -> io::Result<bool> {
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.args(["build", "--color", if io::stderr().is_terminal() { "always" } else { "auto" }]);
-    cargo.args([program].iter().chain(others).flat_map(|program| ["--bin", program]));
+    cargo.args([program].iter().chain(extra_programs).flat_map(|program| ["--bin", program]));
     // With the whole workspace selected, dependencies get the same features as under `cargo test`, and are not built
     // again. Students' first commands select less, because cargo downloads the dependencies of all that is selected.
     if matches!(program, "labs" | "tracecheck") {
         cargo.args(["--package", "labs", "--package", "tracecheck"]);
-    } else if let Some(folder) = env::var_os("CARGO_MANIFEST_DIR") {
+    } else if let Some(manifest_dir) = env::var_os("CARGO_MANIFEST_DIR") {
         cargo
             .arg("--manifest-path")
-            .arg(Path::new(&folder).ancestors().nth(2).unwrap_or(Path::new("")).join("Cargo.toml"));
+            .arg(Path::new(&manifest_dir).ancestors().nth(2).unwrap_or(Path::new("")).join("Cargo.toml"));
     }
     // `cargo run` describes this package in variables. Some build scripts, such as ring's, run again if those change.
     for (name, _) in env::vars_os() {

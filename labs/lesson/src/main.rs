@@ -49,18 +49,19 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
         LessonName::EarlyVote => Lesson::EarlyVote,
     };
     let executable = env::current_exe()?;
-    let out = match &arguments.out {
-        Some(out) if out.exists() => {
-            bail!("{} already exists; choose a new directory with --out", out.display());
+    let out_dir = match &arguments.out {
+        Some(out_dir) if out_dir.exists() => {
+            bail!("{} already exists; choose a new directory with --out", out_dir.display());
         }
-        Some(out) => out.clone(),
+        Some(out_dir) => out_dir.clone(),
         None => {
             let target = executable.parent().and_then(Path::parent).unwrap_or(Path::new("target"));
-            let out = target.join("raftlab/lesson");
-            if out.exists() {
-                fs::remove_dir_all(&out).with_context(|| format!("cannot delete {}", out.display()))?;
+            let out_dir = target.join("raftlab/lesson");
+            if out_dir.exists() {
+                fs::remove_dir_all(&out_dir)
+                    .with_context(|| format!("cannot delete {}", out_dir.display()))?;
             }
-            out
+            out_dir
         }
     };
     let play = |program: &str, cluster: &str| {
@@ -68,13 +69,13 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
         let start = Instant::now();
         let mut print_step = |step: &str| println!("{:>5.1} s  {step}.", start.elapsed().as_secs_f64());
         let program = executable.with_file_name(program);
-        let outcome = run_lesson(lesson, &program, cluster, &out.join(cluster), &mut print_step)?;
+        let outcome = run_lesson(lesson, &program, cluster, &out_dir.join(cluster), &mut print_step)?;
         print(&outcome);
         anyhow::Ok(outcome)
     };
     let faulty_outcome = play("kvserver-lesson", lesson.mode())?;
     let safe_outcome = play("kvserver", "safe")?;
-    println!("\nTraces, logs and disks: {}", out.display());
+    println!("\nTraces, logs and disks: {}", out_dir.display());
     Ok(!faulty_outcome.kept
         && !faulty_outcome.broken.is_empty()
         && safe_outcome.kept

@@ -27,10 +27,10 @@ fn lesson_binary() -> PathBuf {
 }
 
 /// Returns the command for a single server with this data directory.
-fn server(program: &Path, subcommand: &str, cluster: &str, address: &str, folder: &TempDir) -> Command {
+fn server(program: &Path, subcommand: &str, cluster: &str, address: &str, dir: &TempDir) -> Command {
     let mut command = command(program);
     command.args([subcommand, "--id=s1", "--api-listen=off", "--cluster-name", cluster]);
-    command.arg(format!("--cluster-nodes=s1={address}")).arg("--storage-data").arg(folder.path());
+    command.arg(format!("--cluster-nodes=s1={address}")).arg("--storage-data").arg(dir.path());
     command.stdin(Stdio::null());
     command
 }
@@ -44,11 +44,11 @@ fn assert_fails_with(command: &mut Command, expected: &str) {
 }
 
 /// Starts a server and waits until it has created its data directory.
-fn start(program: &Path, cluster: &str, address: &str, folder: &TempDir) -> Process {
+fn start(program: &Path, cluster: &str, address: &str, dir: &TempDir) -> Process {
     let log = tempfile::tempfile().expect("a file");
-    let process = Process::start(&mut server(program, "run", cluster, address, folder), log);
+    let process = Process::start(&mut server(program, "run", cluster, address, dir), log);
     let start = Instant::now();
-    while !folder.path().join("s1/members").exists() {
+    while !dir.path().join("s1/members").exists() {
         assert!(start.elapsed() < Duration::from_secs(60), "the server does not start");
         thread::sleep(Duration::from_millis(20));
     }
@@ -83,17 +83,17 @@ fn data_directories_cannot_switch_between_lessons_and_normal_use() {
 }
 
 #[test]
-fn no_server_joins_a_cluster_of_the_other_kind() {
+fn lesson_and_normal_servers_reject_each_other() {
     let addresses: Vec<String> = free_addresses(4).expect("ports").iter().map(ToString::to_string).collect();
     let assert_rejected = |(member, member_cluster): (PathBuf, &str),
                            (program, own_cluster): (PathBuf, &str),
                            addresses: &[String]| {
-        let running = TempDir::new().expect("a folder");
+        let member_dir = TempDir::new().expect("a folder");
         let folder = TempDir::new().expect("a folder");
-        let _running = start(&member, member_cluster, &addresses[0], &running);
-        let mut newcomer = server(&program, "run", own_cluster, &addresses[1], &folder);
-        newcomer.arg(format!("--cluster-join={}", addresses[0]));
-        assert_fails_with(&mut newcomer, &format!("the caller expected cluster `{own_cluster}`"));
+        let _running = start(&member, member_cluster, &addresses[0], &member_dir);
+        let mut join_command = server(&program, "run", own_cluster, &addresses[1], &folder);
+        join_command.arg(format!("--cluster-join={}", addresses[0]));
+        assert_fails_with(&mut join_command, &format!("the caller expected cluster `{own_cluster}`"));
     };
     // Each attempt takes ten seconds.
     thread::scope(|scope| {

@@ -19,28 +19,30 @@ pub struct Body {
 /// Returns an error if the file is not valid Rust.
 pub fn bodies(text: &str) -> syn::Result<Vec<Body>> {
     let mut bodies = Vec::new();
-    for_each_function(&crate::parse(text)?, |name, _, block| bodies.push(Body { name, bytes: bytes(block) }));
+    for_each_function(&crate::parse(text)?, |name, _, block| {
+        bodies.push(Body { name, bytes: byte_range(block) })
+    });
     Ok(bodies)
 }
 
 /// Returns the byte range of a block, including the braces.
-pub(crate) fn bytes(block: &syn::Block) -> Range<usize> {
+pub(crate) fn byte_range(block: &syn::Block) -> Range<usize> {
     let braces = block.brace_token.span;
     braces.open().byte_range().start..braces.close().byte_range().end
 }
 
 /// Calls `visit` with the name, signature and block of each function that [`bodies`] returns.
 pub(crate) fn for_each_function(file: &syn::File, visit: impl FnMut(String, &syn::Signature, &syn::Block)) {
-    Functions { self_type: None, visit }.visit_file(file);
+    FunctionVisitor { self_type: None, visit }.visit_file(file);
 }
 
-struct Functions<F> {
+struct FunctionVisitor<F> {
     /// The type whose methods are being visited.
     self_type: Option<String>,
     visit: F,
 }
 
-impl<F: FnMut(String, &syn::Signature, &syn::Block)> Functions<F> {
+impl<F: FnMut(String, &syn::Signature, &syn::Block)> FunctionVisitor<F> {
     fn add(&mut self, signature: &syn::Signature, block: &syn::Block) {
         if signature.constness.is_none() {
             let prefix =
@@ -50,7 +52,7 @@ impl<F: FnMut(String, &syn::Signature, &syn::Block)> Functions<F> {
     }
 }
 
-impl<'ast, F: FnMut(String, &syn::Signature, &syn::Block)> Visit<'ast> for Functions<F> {
+impl<'ast, F: FnMut(String, &syn::Signature, &syn::Block)> Visit<'ast> for FunctionVisitor<F> {
     fn visit_item_mod(&mut self, item: &'ast syn::ItemMod) {
         if !item.attrs.iter().any(|attribute| attribute.path().is_ident("cfg")) {
             visit::visit_item_mod(self, item);

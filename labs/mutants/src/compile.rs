@@ -21,22 +21,22 @@ pub fn build(
     mutants: Vec<GeneratedMutant>,
 ) -> Result<(Vec<GeneratedMutant>, Vec<Suite>), CliError> {
     let spinner = spinner(String::new());
-    let changed: BTreeSet<String> =
+    let changed_packages: BTreeSet<String> =
         mutants.iter().map(|generated| sources.package(&generated.path)).collect();
     let combine_all = |mutants: &[GeneratedMutant]| {
         combine(sources, mutants, |text, versions, path| program::with_versions(text, versions, Some(path)))
     };
-    let mut valid = BTreeMap::new();
+    let mut valid_texts = BTreeMap::new();
     let mutants = keep_valid(mutants, |mutants| {
         spinner.set_message(format!("{package}: checking {} changes", mutants.len()));
         let programs = combine_all(mutants)?;
-        valid = texts(&programs);
-        Ok((programs, tree.errors(&valid, &changed)?))
+        valid_texts = texts(&programs);
+        Ok((programs, tree.errors(&valid_texts, &changed_packages)?))
     })?;
     spinner.set_message(format!("{package}: building {} mutants", mutants.len()));
-    let built = tree.build_with(&valid, package, name)?;
+    let outcome = tree.build_with(&valid_texts, package, name)?;
     spinner.finish_and_clear();
-    match built {
+    match outcome {
         BuildOutcome::Suites(suites) => Ok((mutants, suites)),
         BuildOutcome::CompileError(stderr) => Err(CliError::failed(format!(
             "the mutants fail to compile when combined into one program:\n{stderr}"

@@ -23,11 +23,11 @@ pub fn blocks_covered_by(
     binary: &Binary,
     run: impl FnOnce(&Binary) -> Result<(), CliError>,
 ) -> Result<BTreeSet<String>, CliError> {
-    let folder = tempfile::tempdir().context("cannot create a temporary file")?;
-    let file = folder.path().join("marks");
+    let dir = tempfile::tempdir().context("cannot create a temporary file")?;
+    let file = dir.path().join("marks");
     // The program creates no file if it enters none of the blocks.
     std::fs::write(&file, "").with_context(|| format!("cannot write {}", file.display()))?;
-    let binary = binary.with_results(folder.path()).with_variable(MUTANT_VAR, &PROBE.to_string());
+    let binary = binary.with_results(dir.path()).with_variable(MUTANT_VAR, &PROBE.to_string());
     run(&binary.with_variable(COVERAGE_VAR, &file.to_string_lossy()))?;
     let blocks = std::fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))?;
     Ok(blocks.lines().map(str::to_owned).collect())

@@ -40,12 +40,12 @@ use std::ops::Range;
 pub fn parse(text: &str) -> syn::Result<syn::File> {
     let code = text.strip_prefix('\u{feff}').unwrap_or(text);
     let is_script = code.strip_prefix("#!").is_some_and(|rest| !rest.trim_start().starts_with('['));
-    let first_line = if is_script { code.lines().next().map_or(0, str::len) } else { 0 };
-    let skipped = text.len() - code.len() + first_line;
-    if skipped == 0 {
+    let shebang_len = if is_script { code.lines().next().map_or(0, str::len) } else { 0 };
+    let prefix_len = text.len() - code.len() + shebang_len;
+    if prefix_len == 0 {
         return syn::parse_str(text);
     }
-    syn::parse_str(&(" ".repeat(skipped) + &text[skipped..]))
+    syn::parse_str(&(" ".repeat(prefix_len) + &text[prefix_len..]))
 }
 
 /// The kind of change.
@@ -118,8 +118,8 @@ impl Mutant {
     }
 
     /// Describes the change in one line: the old and the new code. Instructors' files contain these descriptions.
-    pub fn sentence(&self, text: &str) -> String {
-        let one_line = |text: &str| {
+    pub fn describe(&self, text: &str) -> String {
+        let to_one_line = |text: &str| {
             let words = text.lines().map(without_comment).flat_map(str::split_whitespace);
             let line = words.collect::<Vec<_>>().join(" ");
             match line.char_indices().nth(60) {
@@ -127,8 +127,8 @@ impl Mutant {
                 None => line,
             }
         };
-        let old = one_line(&text[self.at.clone()]);
-        let new = one_line(&self.new);
+        let old = to_one_line(&text[self.at.clone()]);
+        let new = to_one_line(&self.new);
         match (old.is_empty(), new.is_empty()) {
             (_, true) => format!("without `{old}`"),
             (true, _) => format!("`{new}` is added"),

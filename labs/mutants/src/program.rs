@@ -141,7 +141,7 @@ fn write_dispatch(selector: &str, arms: &[(usize, String)], original: &str, prog
 /// # Errors
 /// Returns an error if the file is not valid Rust.
 pub fn blocks(text: &str) -> syn::Result<Vec<Range<usize>>> {
-    let mut blocks = Blocks(Vec::new());
+    let mut blocks = BlockCollector(Vec::new());
     blocks.visit_file(&crate::parse(text)?);
     blocks.0.sort_by_key(|block| block.start);
     Ok(blocks.0)
@@ -179,11 +179,11 @@ fn with_coverage(path: &str, text: &str, body: &Range<usize>) -> syn::Result<Str
     Ok(out)
 }
 
-struct Blocks(Vec<Range<usize>>);
+struct BlockCollector(Vec<Range<usize>>);
 
-impl<'ast> Visit<'ast> for Blocks {
+impl<'ast> Visit<'ast> for BlockCollector {
     fn visit_block(&mut self, block: &'ast syn::Block) {
-        self.0.push(crate::bodies::bytes(block));
+        self.0.push(crate::bodies::byte_range(block));
         visit::visit_block(self, block);
     }
 }
@@ -195,7 +195,7 @@ fn with_loop_limits(body: &str, max_iterations: u32) -> String {
         return body.to_owned();
     }
     let Ok(block) = syn::parse_str::<syn::Block>(body) else { return body.to_owned() };
-    let mut loops = Loops { insertions: Vec::new(), max_iterations };
+    let mut loops = LoopLimiter { insertions: Vec::new(), max_iterations };
     loops.visit_block(&block);
     // If two insertions have the same position, the one for the outer loop comes first.
     loops.insertions.sort_by_key(|(offset, _)| *offset);
@@ -211,24 +211,24 @@ fn with_loop_limits(body: &str, max_iterations: u32) -> String {
 }
 
 /// The text to insert at each position, and the maximum number of iterations.
-struct Loops {
+struct LoopLimiter {
     insertions: Vec<(usize, String)>,
     max_iterations: u32,
 }
 
-impl Loops {
-    fn add(&mut self, range: &impl syn::spanned::Spanned, block: &syn::Block) {
-        let range = range.span().byte_range();
+impl LoopLimiter {
+    fn add(&mut self, node: &impl syn::spanned::Spanned, block: &syn::Block) {
+        let node = node.span().byte_range();
         let body_start = block.brace_token.span.open().byte_range().end;
         let max = self.max_iterations;
         let check = format!(" __turns += 1; if __turns > {max} {{ panic!(\"a loop never ends\") }} ");
-        self.insertions.push((range.start, "{ let mut __turns = 0_u32; ".to_owned()));
+        self.insertions.push((node.start, "{ let mut __turns = 0_u32; ".to_owned()));
         self.insertions.push((body_start, check));
-        self.insertions.push((range.end, " }".to_owned()));
+        self.insertions.push((node.end, " }".to_owned()));
     }
 }
 
-impl<'ast> Visit<'ast> for Loops {
+impl<'ast> Visit<'ast> for LoopLimiter {
     fn visit_expr_loop(&mut self, node: &'ast syn::ExprLoop) {
         self.add(node, &node.body);
         visit::visit_expr_loop(self, node);

@@ -21,7 +21,7 @@ pub struct Region {
     /// The part of the course, for example `lab2a`.
     pub lab: String,
     /// What students have to write.
-    pub sentence: String,
+    pub description: String,
     /// The name of the function.
     pub function: String,
     /// The function's return type, as written. `None` if it returns nothing.
@@ -47,7 +47,7 @@ pub struct MarkerError {
     /// The 1-based line number.
     pub line: usize,
     /// What is wrong and how to fix it.
-    pub sentence: String,
+    pub message: String,
 }
 
 /// Returns the regions of a file, in order.
@@ -69,7 +69,7 @@ pub fn find(text: &str) -> Result<Vec<Region>, MarkerError> {
     let functions = functions(text)?;
     let mut regions: Vec<Region> = Vec::new();
     for (line, marker) in markers {
-        let error_at = |message: &str| MarkerError { line, sentence: message.to_owned() };
+        let error_at = |message: &str| MarkerError { line, message: message.to_owned() };
         let (lab, message) = parse_lab_and_description(marker).ok_or_else(|| {
             error_at("invalid marker; expected `// region lab2a: What the student has to write.`")
         })?;
@@ -88,7 +88,7 @@ pub fn find(text: &str) -> Result<Vec<Region>, MarkerError> {
         let last_line = text[..function.body.end].rfind('\n').map_or(0, |newline| newline + 1);
         regions.push(Region {
             lab: lab.to_owned(),
-            sentence: message.to_owned(),
+            description: message.to_owned(),
             function: function.name.clone(),
             output: function.output.clone().map(|output| text[output].to_owned()),
             line,
@@ -141,7 +141,7 @@ pub fn replace_bodies<'a>(
 
 /// Returns a body that fails with the region's sentence, formatted as rustfmt would format it.
 pub fn stub(region: &Region) -> String {
-    let Region { lab, sentence, function, indent, .. } = region;
+    let Region { lab, description: sentence, function, indent, .. } = region;
     let message = format!("{lab}: {function}: {sentence}");
     let mut call = format!("{indent}    labrpc::not_implemented!({message:?})");
     if call.chars().count() > MAX_LINE_WIDTH {
@@ -165,16 +165,16 @@ struct Function {
 fn functions(text: &str) -> Result<Vec<Function>, MarkerError> {
     let file = crate::parse(text).map_err(|error| MarkerError {
         line: error.span().start().line,
-        sentence: format!("invalid Rust: {error}"),
+        message: format!("invalid Rust: {error}"),
     })?;
-    let mut functions = Functions(Vec::new());
+    let mut functions = FunctionCollector(Vec::new());
     functions.visit_file(&file);
     Ok(functions.0)
 }
 
-struct Functions(Vec<Function>);
+struct FunctionCollector(Vec<Function>);
 
-impl Functions {
+impl FunctionCollector {
     fn add(&mut self, item: &impl Spanned, signature: &syn::Signature, body: &syn::Block) {
         let output = match &signature.output {
             syn::ReturnType::Type(_, output) => Some(output.span().byte_range()),
@@ -185,12 +185,12 @@ impl Functions {
             output,
             first_line: item.span().start().line,
             line: signature.ident.span().start().line,
-            body: crate::bodies::bytes(body),
+            body: crate::bodies::byte_range(body),
         });
     }
 }
 
-impl<'ast> Visit<'ast> for Functions {
+impl<'ast> Visit<'ast> for FunctionCollector {
     fn visit_item_fn(&mut self, item: &'ast syn::ItemFn) {
         self.add(item, &item.sig, &item.block);
         visit::visit_item_fn(self, item);

@@ -40,7 +40,7 @@ pub fn copy_directory(root: &Path, name: &str) -> anyhow::Result<PathBuf> {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ModifiedPackages {
     /// The directories of these packages.
-    folders: BTreeSet<String>,
+    dirs: BTreeSet<String>,
     names: Vec<String>,
     /// The Cargo arguments that build these packages separately.
     arguments: Vec<String>,
@@ -61,13 +61,13 @@ impl ModifiedPackages {
         for path in changed_paths {
             if path == EMBEDDED_FILE {
                 // In this case, every package of the kit may differ.
-                packages.folders = files.keys().filter_map(|path| folder(path, MANIFEST)).collect();
+                packages.dirs = files.keys().filter_map(|path| parent_dir(path, MANIFEST)).collect();
                 break;
             }
-            packages.folders.extend(package_of(files, path));
+            packages.dirs.extend(package_of(files, path));
         }
         packages.names =
-            packages.folders.iter().map(|folder| name(files, folder)).collect::<Result<_, _>>()?;
+            packages.dirs.iter().map(|folder| package_name(files, folder)).collect::<Result<_, _>>()?;
         Ok(packages.with_setting(&format!("debug={debug}")))
     }
 
@@ -90,7 +90,7 @@ impl ModifiedPackages {
 
     /// Whether the file belongs to one of these packages.
     pub fn contains(&self, files: &Files, path: &str) -> bool {
-        package_of(files, path).is_some_and(|folder| self.folders.contains(&folder))
+        package_of(files, path).is_some_and(|folder| self.dirs.contains(&folder))
     }
 
     /// Returns the Cargo arguments for building the copy.
@@ -128,17 +128,17 @@ pub fn differing_files<'a>(copy: &'a Files, course: &Files) -> Vec<&'a str> {
 
 /// Returns the directory of the package that contains a file.
 fn package_of(files: &Files, path: &str) -> Option<String> {
-    let mut folder = path;
-    while let Some((parent, _)) = folder.rsplit_once('/') {
-        folder = parent;
-        if files.contains_key(&format!("{folder}/{MANIFEST}")) {
-            return Some(folder.to_owned());
+    let mut dir = path;
+    while let Some((parent, _)) = dir.rsplit_once('/') {
+        dir = parent;
+        if files.contains_key(&format!("{dir}/{MANIFEST}")) {
+            return Some(dir.to_owned());
         }
     }
     None
 }
 
-fn folder(path: &str, file: &str) -> Option<String> {
+fn parent_dir(path: &str, file: &str) -> Option<String> {
     path.strip_suffix(file)?.strip_suffix('/').map(str::to_owned)
 }
 
@@ -152,8 +152,8 @@ pub fn parse_manifest(files: &Files, path: &str) -> anyhow::Result<DocumentMut> 
 }
 
 /// Returns the package name from this directory's manifest.
-fn name(files: &Files, folder: &str) -> anyhow::Result<String> {
-    let path = format!("{folder}/{MANIFEST}");
+fn package_name(files: &Files, dir: &str) -> anyhow::Result<String> {
+    let path = format!("{dir}/{MANIFEST}");
     let manifest = parse_manifest(files, &path)?;
     let name = manifest.get("package").and_then(|package| package.get("name")?.as_str().map(str::to_owned));
     name.with_context(|| format!("{path} does not contain a package name"))

@@ -50,9 +50,11 @@ impl GeneratedMutant {
         let start = text[..self.mutant.at.start].rfind('\n').map_or(0, |newline| newline + 1);
         let end = text[start..].find('\n').map_or(text.len(), |length| start + length);
         let old = text[self.mutant.at.clone()].lines().next().unwrap_or_default();
-        let before = if old.is_empty() { 0 } else { text[start..self.mutant.at.start].matches(old).count() };
-        let occurrence = if before == 0 { String::new() } else { format!(" ({})", before + 1) };
-        format!("{}{occurrence} in `{}`", self.mutant.sentence(text), text[start..end].trim())
+        let earlier_matches =
+            if old.is_empty() { 0 } else { text[start..self.mutant.at.start].matches(old).count() };
+        let occurrence =
+            if earlier_matches == 0 { String::new() } else { format!(" ({})", earlier_matches + 1) };
+        format!("{}{occurrence} in `{}`", self.mutant.describe(text), text[start..end].trim())
     }
 }
 
@@ -85,7 +87,7 @@ impl Sources {
     /// # Errors
     /// Returns an error if a file is not valid Rust, or the list of student files cannot be read.
     pub fn read(root: &Path, workspace: &Files) -> Result<Sources, CliError> {
-        let list = StudentFiles::load(root).map_err(CliError::usage)?;
+        let student_files = StudentFiles::load(root).map_err(CliError::usage)?;
         let text = |path: &str| workspace.get(path).map(|bytes| String::from_utf8_lossy(bytes).into_owned());
         let mut names = Names::default();
         for path in workspace.keys().filter(|path| path.ends_with(".rs") && path.contains("/src/")) {
@@ -97,13 +99,13 @@ impl Sources {
             }
         }
         let mut files = BTreeMap::new();
-        for part in list.parts.iter().filter(|part| part.lab != SCRIPT_PART) {
+        for part in student_files.parts.iter().filter(|part| part.lab != SCRIPT_PART) {
             for path in &part.files {
                 let Some(text) = text(path) else { continue };
-                let invalid = |error: &dyn std::fmt::Display| CliError::usage(format!("{path}: {error}"));
-                let bodies = crate::bodies(&text).map_err(|error| invalid(&error))?;
-                let regions = regions::find(&text).map_err(|error| invalid(&error.sentence))?;
-                let lab = |body: &Body| {
+                let parse_error = |error: &dyn std::fmt::Display| CliError::usage(format!("{path}: {error}"));
+                let bodies = crate::bodies(&text).map_err(|error| parse_error(&error))?;
+                let regions = regions::find(&text).map_err(|error| parse_error(&error.message))?;
+                let lab_of = |body: &Body| {
                     let body_text = &text[body.bytes.clone()];
                     let region = regions.iter().find(|region| std::ptr::eq(region.body(&text), body_text));
                     // Files without markers contain a student's own design.
@@ -112,7 +114,7 @@ impl Sources {
                         |region| (region.lab.clone(), true),
                     )
                 };
-                let labs = bodies.iter().map(lab).collect();
+                let labs = bodies.iter().map(lab_of).collect();
                 let package = package_of(path, workspace);
                 files.entry(path.clone()).or_insert(Source { package, text, bodies, labs });
             }
@@ -147,9 +149,9 @@ impl Sources {
     pub fn generate_in(&self, is_selected: impl Fn(&str) -> bool) -> Result<Vec<GeneratedMutant>, CliError> {
         let mut mutants = Vec::new();
         for (path, source) in self.files.iter().filter(|(path, _)| is_selected(path)) {
-            let invalid = |error| CliError::usage(format!("{path}: {error}"));
-            let result = crate::find(&source.text, &self.names).map_err(invalid)?;
-            let blocks = crate::program::blocks(&source.text).map_err(invalid)?;
+            let parse_error = |error| CliError::usage(format!("{path}: {error}"));
+            let result = crate::find(&source.text, &self.names).map_err(parse_error)?;
+            let blocks = crate::program::blocks(&source.text).map_err(parse_error)?;
             let generated = result.mutants.into_iter().map(|mutant| {
                 let (lab, is_student_code) = source.labs[mutant.body].clone();
                 let package = if RAFT_PARTS.contains(&lab.as_str()) { "raft" } else { "kvserver" }.to_owned();

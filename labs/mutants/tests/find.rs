@@ -15,11 +15,11 @@ fn mutated_bodies(text: &str) -> Vec<String> {
 }
 
 fn assert_has_mutants(text: &str, expected: &[&str]) {
-    let changed = mutated_bodies(text);
+    let mutated = mutated_bodies(text);
     for expected_body in expected {
         assert!(
-            changed.iter().any(|body| body == expected_body),
-            "{expected_body} is missing in {changed:#?}"
+            mutated.iter().any(|body| body == expected_body),
+            "{expected_body} is missing in {mutated:#?}"
         );
     }
 }
@@ -96,8 +96,8 @@ fn match_arms_get_the_body_of_a_neighbour() {
 #[test]
 fn changes_without_effect_are_skipped() {
     let assert_absent = |text: &str, unwanted: &[&str]| {
-        let changed = mutated_bodies(text);
-        assert!(changed.iter().all(|body| !unwanted.contains(&body.as_str())), "{changed:#?}");
+        let mutated = mutated_bodies(text);
+        assert!(mutated.iter().all(|body| !unwanted.contains(&body.as_str())), "{mutated:#?}");
     };
     assert_absent("fn f(a: u64) -> bool { a == 0 }", &["{ a <= 0 }", "{ a >= 0 }"]);
     assert_absent("fn f(a: u64) -> bool { a > 0 }", &["{ a >= 0 }"]);
@@ -140,10 +140,14 @@ fn every_change_to_the_solution_stays_within_one_function() {
             *kinds.entry(mutant.kind).or_default() += 1;
             let body = &all_bodies[mutant.body].bytes;
             assert!(body.start < mutant.at.start && mutant.at.end < body.end, "{path}: {mutant:?}");
-            let changed = mutant.body(&text, &all_bodies[mutant.body]);
-            assert!(mutant.apply(&text).contains(&changed), "{path}: {mutant:?}");
+            let mutated_body = mutant.body(&text, &all_bodies[mutant.body]);
+            assert!(mutant.apply(&text).contains(&mutated_body), "{path}: {mutant:?}");
             let without_spaces = |text: &str| text.split_whitespace().collect::<String>();
-            assert_ne!(without_spaces(&changed), without_spaces(&text[body.clone()]), "{path}: {mutant:?}");
+            assert_ne!(
+                without_spaces(&mutated_body),
+                without_spaces(&text[body.clone()]),
+                "{path}: {mutant:?}"
+            );
         }
     }
     assert_eq!(kinds.len(), 10, "not every kind of change occurs: {kinds:?}");
@@ -154,18 +158,18 @@ fn every_change_to_the_solution_stays_within_one_function() {
 #[test]
 fn changes_are_applied_correctly_after_a_byte_order_mark_or_shebang() {
     let code = "/// é\nfn f(a: u64) -> bool { if a > 1 { g(); } a < 2 }\n";
-    let edited = |text: &str| -> Vec<String> {
+    let mutate = |text: &str| -> Vec<String> {
         let result = find(text, &Names::default()).expect("the text is valid Rust");
         result.mutants.iter().map(|mutant| mutant.apply(text)).collect()
     };
-    let plain = edited(code);
+    let plain = mutate(code);
     assert!(plain.contains(&code.replace("a < 2", "a <= 2")), "{plain:#?}");
     for prefix in
         ["\u{feff}", "#!/usr/bin/env -S cargo run é\n", "\u{feff}#!/bin/rust\n", "#![allow(unused)]\n"]
     {
         let text = format!("{prefix}{code}");
         let expected: Vec<String> = plain.iter().map(|mutated| format!("{prefix}{mutated}")).collect();
-        assert_eq!(edited(&text), expected, "after {prefix:?}");
+        assert_eq!(mutate(&text), expected, "after {prefix:?}");
         let body = &bodies(&text).expect("the text is valid Rust")[0];
         assert_eq!(&text[body.bytes.clone()], "{ if a > 1 { g(); } a < 2 }");
         let blocks = mutants::program::blocks(&text).expect("the text is valid Rust");
@@ -177,7 +181,7 @@ fn changes_are_applied_correctly_after_a_byte_order_mark_or_shebang() {
 fn descriptions_omit_comments() {
     let describe = |text: &str| {
         let mutants = find(text, &Names::default()).expect("the text is valid Rust").mutants;
-        mutants.iter().map(|mutant| mutant.sentence(text)).collect::<Vec<_>>()
+        mutants.iter().map(|mutant| mutant.describe(text)).collect::<Vec<_>>()
     };
     let plain = describe("fn f(&mut self) {\n self.open(\"a://b\");\n self.close();\n}");
     let commented =

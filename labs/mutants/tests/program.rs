@@ -23,7 +23,7 @@ fn main() {
 ";
 
 struct TestProgram {
-    folder: tempfile::TempDir,
+    dir: tempfile::TempDir,
 }
 
 impl TestProgram {
@@ -35,25 +35,25 @@ impl TestProgram {
             version(1, 2, "{ println!(\"other\") }"),
             version(1, 4, "{ let mut n = 0; while n < 1 { n += 0; } }"),
         ];
-        let folder = tempfile::tempdir().expect("a temporary directory can be created");
+        let dir = tempfile::tempdir().expect("a temporary directory can be created");
         let program = with_versions(ORIGINAL, &versions, path).expect("the text is valid Rust");
         for (mutant, range) in &program.ranges {
             assert!(
                 *mutant == PROBE || program.mutant_at(&(range.start + 1..range.start + 2)) == Some(*mutant)
             );
         }
-        std::fs::write(folder.path().join("main.rs"), program.text).expect("the file can be written");
+        std::fs::write(dir.path().join("main.rs"), program.text).expect("the file can be written");
         let mut rustc = Command::new("rustc");
-        rustc.args(["--edition=2024", "-o", "program", "main.rs"]).current_dir(folder.path());
-        let built = rustc.output().expect("rustc starts");
-        assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
-        TestProgram { folder }
+        rustc.args(["--edition=2024", "-o", "program", "main.rs"]).current_dir(dir.path());
+        let output = rustc.output().expect("rustc starts");
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        TestProgram { dir }
     }
 
     fn run(&self, mutant: Option<usize>) -> Output {
-        let mut command = Command::new(self.folder.path().join("program"));
+        let mut command = Command::new(self.dir.path().join("program"));
         command.env_remove(MUTANT_VAR).envs(mutant.map(|mutant| (MUTANT_VAR, mutant.to_string())));
-        command.env(COVERAGE_VAR, self.folder.path().join("reached")).output().expect("the program starts")
+        command.env(COVERAGE_VAR, self.dir.path().join("reached")).output().expect("the program starts")
     }
 
     fn stdout(&self, mutant: Option<usize>) -> String {
@@ -63,17 +63,17 @@ impl TestProgram {
 
 #[test]
 fn the_program_runs_the_selected_mutant() {
-    let built = TestProgram::build(None);
-    let outputs = [built.stdout(None), built.stdout(Some(0))];
+    let program = TestProgram::build(None);
+    let outputs = [program.stdout(None), program.stdout(Some(0))];
     assert_eq!(outputs, ["6 6\n", "6 6\n"], "without a mutant, the program should behave like the original");
-    assert_eq!([1, 2, 3].map(|mutant| built.stdout(Some(mutant))), ["50 6\n", "other\n", "1 6\n"]);
+    assert_eq!([1, 2, 3].map(|mutant| program.stdout(Some(mutant))), ["50 6\n", "other\n", "1 6\n"]);
 }
 
 #[test]
 fn the_program_records_blocks_and_stops_endless_loops() {
-    let built = TestProgram::build(Some("src/main.rs"));
-    assert_eq!(built.stdout(Some(PROBE)), "6 6\n");
-    let reached = std::fs::read_to_string(built.folder.path().join("reached"))
+    let program = TestProgram::build(Some("src/main.rs"));
+    assert_eq!(program.stdout(Some(PROBE)), "6 6\n");
+    let reached = std::fs::read_to_string(program.dir.path().join("reached"))
         .expect("the program has written the file");
     let blocks = blocks(ORIGINAL).expect("the text is valid Rust");
     let count_marks = |text: &str| {
@@ -89,8 +89,8 @@ fn the_program_records_blocks_and_stops_endless_loops() {
         "{reached}"
     );
 
-    let endless = built.run(Some(4));
-    assert!(String::from_utf8_lossy(&endless.stderr).contains("a loop never ends"), "{endless:?}");
+    let loop_output = program.run(Some(4));
+    assert!(String::from_utf8_lossy(&loop_output.stderr).contains("a loop never ends"), "{loop_output:?}");
 }
 
 #[test]

@@ -8,13 +8,13 @@ use std::process::Command;
 
 /// Returns a course made up of a kit and a student package that depends on it.
 fn course() -> Files {
-    let package =
+    let make_manifest =
         |name: &str, rest: &str| format!("[package]\nname = \"{name}\"\nedition = \"2024\"\n{rest}");
     let files = [
         ("Cargo.toml", "[workspace]\nresolver = \"3\"\nmembers = [\"kit\", \"own\"]\n".to_owned()),
-        ("kit/Cargo.toml", package("kit", "")),
+        ("kit/Cargo.toml", make_manifest("kit", "")),
         ("kit/src/lib.rs", "pub fn word() -> &'static str { \"kit\" }\n".to_owned()),
-        ("own/Cargo.toml", package("own", "[dependencies]\nkit = { path = \"../kit\" }\n")),
+        ("own/Cargo.toml", make_manifest("own", "[dependencies]\nkit = { path = \"../kit\" }\n")),
         ("own/src/main.rs", "fn main() { println!(\"{} own\", kit::word()) }\n".to_owned()),
     ];
     files.into_iter().map(|(path, text)| (path.to_owned(), text.into_bytes())).collect()
@@ -32,23 +32,27 @@ fn run(root: &Path, target: &Path, arguments: &[String]) -> (String, bool) {
 
 #[test]
 fn a_copy_shares_the_kit_and_nothing_else() {
-    let folder = tempfile::tempdir().expect("a temporary directory can be created");
-    let root = folder.path();
-    let target = folder.path().join("target");
+    let dir = tempfile::tempdir().expect("a temporary directory can be created");
+    let root = dir.path();
+    let target = dir.path().join("target");
     let course = course();
     files::write(&course, root).expect("the files can be written");
     let outcome = |text: &str, builds: bool| (text.to_owned(), builds);
 
     // Build the copy first, so that the course has to reuse the kit that was compiled there.
     let copy = copy_directory(root, "copy").expect("the directory can be written");
-    let mut changed = course.clone();
-    changed
+    let mut changed_files = course.clone();
+    changed_files
         .insert("own/src/main.rs".to_owned(), b"fn main() { println!(\"{} copy\", kit::word()) }\n".to_vec());
-    files::write(&changed, &copy).expect("the files can be written");
-    let modified = ModifiedPackages::containing(&changed, differing_files(&changed, &course), "false")
-        .expect("the manifests are valid");
-    assert!(modified.contains(&changed, "own/src/main.rs") && !modified.contains(&changed, "kit/src/lib.rs"));
-    modified.copy_mtimes(&changed, root, &copy).expect("the files have modification times");
+    files::write(&changed_files, &copy).expect("the files can be written");
+    let modified =
+        ModifiedPackages::containing(&changed_files, differing_files(&changed_files, &course), "false")
+            .expect("the manifests are valid");
+    assert!(
+        modified.contains(&changed_files, "own/src/main.rs")
+            && !modified.contains(&changed_files, "kit/src/lib.rs")
+    );
+    modified.copy_mtimes(&changed_files, root, &copy).expect("the files have modification times");
     assert_eq!(run(&copy, &target, modified.arguments()), outcome("kit copy", true));
     assert_eq!(run(root, &target, &[]), outcome("kit own", false));
 

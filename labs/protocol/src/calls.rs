@@ -64,8 +64,13 @@ where
         let method = method_name(&request);
         let event = Event::RpcSend { to, method: method.clone(), is_reply: false, text: summarize(&request) };
         let sent = recorder.record(event, None, None);
-        let mut failure =
-            Failure { recorder, to, method: &method, sent, error: Some("the caller gave up".to_owned()) };
+        let mut failure = FailureGuard {
+            recorder,
+            to,
+            method: &method,
+            send_stamp: sent,
+            error: Some("the caller gave up".to_owned()),
+        };
         let result = async {
             // The request comes first, because the simulation takes the first byte for the method.
             let body = encode(&(&request, events::current_span()));
@@ -91,19 +96,19 @@ where
 }
 
 /// Records a call that ends without a reply, even if it ends because its future is dropped.
-struct Failure<'a> {
+struct FailureGuard<'a> {
     recorder: &'a Recorder,
     to: Node,
     method: &'a str,
-    sent: Stamp,
+    send_stamp: Stamp,
     error: Option<String>,
 }
 
-impl Drop for Failure<'_> {
+impl Drop for FailureGuard<'_> {
     fn drop(&mut self) {
         if let Some(error) = self.error.take() {
             let event = Event::RpcFailed { to: self.to, method: self.method.to_owned(), error };
-            self.recorder.record(event, None, Some(self.sent));
+            self.recorder.record(event, None, Some(self.send_stamp));
         }
     }
 }

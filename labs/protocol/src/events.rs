@@ -38,7 +38,7 @@ struct OpenSpan {
     start: Option<Stamp>,
     /// Its fields and those of its parents on this node. Its events carry them.
     fields: Fields,
-    handles: usize,
+    ref_count: usize,
 }
 
 thread_local! {
@@ -48,7 +48,7 @@ thread_local! {
 /// Makes `tracing` events available for recording. Call it once, before anything else sets a subscriber.
 pub fn install_subscriber() {
     // If the program has a subscriber of its own, that one receives the events.
-    let _ = tracing::subscriber::set_global_default(Recording);
+    let _ = tracing::subscriber::set_global_default(RecordingSubscriber);
 }
 
 /// Runs `action`, and writes this thread's events to the recorder that `source` returns at that moment.
@@ -105,9 +105,9 @@ pub(crate) fn continue_span(start: Option<Stamp>) -> Span {
     span
 }
 
-struct Recording;
+struct RecordingSubscriber;
 
-impl Subscriber for Recording {
+impl Subscriber for RecordingSubscriber {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
         let target = metadata.target();
         !matches!(target.split("::").next(), Some("tarpc" | "labrpc")) && target != "raftlab::trace"
@@ -118,9 +118,9 @@ impl Subscriber for Recording {
         let parent =
             if event.is_contextual() { innermost_span(recorder.node()) } else { event.parent().cloned() };
         let parent = parent.and_then(|id| with_span(&id, |span| (span.start, span.fields.clone())));
-        let (span, inherited) = parent.unwrap_or_default();
+        let (span, parent_fields) = parent.unwrap_or_default();
         let is_state = event.metadata().target() == STATE_TARGET;
-        let mut fields = if is_state { Fields::new() } else { inherited };
+        let mut fields = if is_state { Fields::new() } else { parent_fields };
         event.record(&mut FieldCollector(&mut fields));
         let event = if is_state {
             Event::Published { fields }
@@ -148,7 +148,7 @@ impl Subscriber for Recording {
         });
         STATE.with_borrow_mut(|state| {
             state.last_id += 1;
-            state.spans.insert(state.last_id, OpenSpan { metadata, recorder, start, fields, handles: 1 });
+            state.spans.insert(state.last_id, OpenSpan { metadata, recorder, start, fields, ref_count: 1 });
             Id::from_u64(state.last_id)
         })
     }
@@ -179,14 +179,14 @@ impl Subscriber for Recording {
     }
 
     fn clone_span(&self, id: &Id) -> Id {
-        with_span(id, |span| span.handles += 1);
+        with_span(id, |span| span.ref_count += 1);
         id.clone()
     }
 
     fn try_close(&self, id: Id) -> bool {
         let is_last = |span: &mut OpenSpan| {
-            span.handles -= 1;
-            span.handles == 0
+            span.ref_count -= 1;
+            span.ref_count == 0
         };
         if with_span(&id, is_last) != Some(true) {
             return false;

@@ -77,7 +77,10 @@ fn run(arguments: &[String], server: fn(Node), client: impl AsyncFnOnce(Node)) -
     let host = RealHost::with_recorder(recorder.clone(), HostOptions::default())?;
     let connect = |address| Rc::new(Connection::new(address, Options::default()));
     let run_node = async {
-        let tcp = Tcp { connections: addresses.iter().map(connect).collect(), services: Services::default() };
+        let tcp = TcpNetwork {
+            connections: addresses.iter().map(connect).collect(),
+            services: Services::default(),
+        };
         let services = tcp.services.clone();
         let node = Node::start(host, Rc::new(disk), Rc::new(tcp), servers);
         let Some(address) = address else {
@@ -132,12 +135,12 @@ impl RequestName for Envelope {
 
 type Link = Rc<Connection<Envelope, Packet<Vec<u8>>>>;
 
-struct Tcp {
+struct TcpNetwork {
     connections: Vec<Link>,
     services: Services,
 }
 
-impl Network for Tcp {
+impl Network for TcpNetwork {
     fn wire(&self, to: Server, service: &'static str, _: &str) -> Rc<dyn Wire> {
         Rc::new(TcpWire { link: self.connections.get(usize::from(to.0).wrapping_sub(1)).cloned(), service })
     }

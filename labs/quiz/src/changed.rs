@@ -54,11 +54,11 @@ impl MutatedProgram {
     ) -> Result<MutatedProgram, CliError> {
         let files = files::read_workspace(&workspace.root)?;
         let sources = Sources::read(&workspace.root, &files)?;
-        let list = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
-        let position = |lab: &str| list.parts.iter().position(|part| part.lab == lab);
-        let candidates = sources.generate(|change| position(&change.lab) <= position(part))?;
+        let student_files = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
+        let position_of = |lab: &str| student_files.parts.iter().position(|part| part.lab == lab);
+        let candidates = sources.generate(|change| position_of(&change.lab) <= position_of(part))?;
         let candidates = select_changes(candidates, part, max_changes.unwrap_or(usize::MAX));
-        let Some(first) = candidates.first() else { return Err(unknown_part_error(&list, part)) };
+        let Some(first) = candidates.first() else { return Err(unknown_part_error(&student_files, part)) };
         let directory = sharing::copy_directory(&workspace.root, "mutants")?;
         let cache_file = directory.join(format!("{part}.json"));
         let code = fingerprint::code(&files)?;
@@ -81,9 +81,9 @@ impl MutatedProgram {
         let kept_indexes = (0..candidates.len()).filter(|index| is_kept(&candidates[*index])).collect();
         let programs =
             suites.iter().map(|suite| (suite.binary.path().to_owned(), suite.binary.directory().to_owned()));
-        let built = CachedBuild { code: code.clone(), kept: kept_indexes, programs: programs.collect() };
+        let cache = CachedBuild { code: code.clone(), kept: kept_indexes, programs: programs.collect() };
         // If the cache entry cannot be written, the next run builds the program again.
-        let _ = std::fs::write(&cache_file, serde_json::to_vec(&built).unwrap_or_default());
+        let _ = std::fs::write(&cache_file, serde_json::to_vec(&cache).unwrap_or_default());
         Ok(MutatedProgram { root, sources, changes, suites, fingerprint: code })
     }
 
@@ -100,9 +100,9 @@ impl MutatedProgram {
 
 /// Deletes the binaries from the previous build.
 fn remove_programs(cache_file: &Path) {
-    let built =
+    let cache =
         std::fs::read(cache_file).ok().and_then(|text| serde_json::from_slice::<CachedBuild>(&text).ok());
-    for (path, _) in built.into_iter().flat_map(|built| built.programs) {
+    for (path, _) in cache.into_iter().flat_map(|cache| cache.programs) {
         // The file may have been deleted already.
         let _ = std::fs::remove_file(path);
     }
@@ -114,13 +114,13 @@ fn load_cached_build(
     code: &str,
     candidates: &[GeneratedMutant],
 ) -> Option<(Vec<GeneratedMutant>, Vec<Suite>)> {
-    let built: CachedBuild = serde_json::from_slice(&std::fs::read(cache_file).ok()?).ok()?;
-    if built.code != code || built.programs.iter().any(|(path, _)| !path.is_file()) {
+    let cache: CachedBuild = serde_json::from_slice(&std::fs::read(cache_file).ok()?).ok()?;
+    if cache.code != code || cache.programs.iter().any(|(path, _)| !path.is_file()) {
         return None;
     }
     let changes: Option<Vec<GeneratedMutant>> =
-        built.kept.iter().map(|index| candidates.get(*index).cloned()).collect();
-    let programs = built.programs.into_iter().map(|(path, directory)| Binary::at(path, directory));
+        cache.kept.iter().map(|index| candidates.get(*index).cloned()).collect();
+    let programs = cache.programs.into_iter().map(|(path, directory)| Binary::at(path, directory));
     Some((changes?, list_suites(programs.collect()).ok()?))
 }
 
@@ -159,8 +159,8 @@ pub fn select_changes(
     selected
 }
 
-fn unknown_part_error(list: &StudentFiles, part: &str) -> CliError {
+fn unknown_part_error(student_files: &StudentFiles, part: &str) -> CliError {
     let names: Vec<&str> =
-        list.parts.iter().map(|part| part.lab.as_str()).filter(|lab| *lab != "lab4b").collect();
+        student_files.parts.iter().map(|part| part.lab.as_str()).filter(|lab| *lab != "lab4b").collect();
     CliError::usage(format!("no questions for part `{part}`; available parts: {}", names.join(", ")))
 }

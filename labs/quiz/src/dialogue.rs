@@ -2,7 +2,7 @@
 
 use crate::changed::MutatedProgram;
 use crate::cli::Arguments;
-use crate::maker::QuestionMaker;
+use crate::maker::QuestionGenerator;
 use crate::question::Question;
 use crate::script_question;
 use crate::steps::StepQuiz;
@@ -38,19 +38,21 @@ pub fn main(arguments: &Arguments) -> Result<ExitCode, CliError> {
     let seed = arguments.seed();
     let part = arguments.part.as_str();
     let count = arguments.count.get();
-    let mut next_question: Box<dyn FnMut(usize) -> Result<Option<Question>, CliError>> =
-        if RAFT_PARTS.contains(&part) && !arguments.page {
-            let mut quiz = StepQuiz::open(&workspace, part, seed, arguments.reference.as_deref())?;
-            Box::new(move |number| quiz.question(number))
-        } else {
-            let mut maker =
-                QuestionMaker::new(MutatedProgram::open(&workspace, part, arguments.changes)?, part, seed)?;
-            if arguments.page {
-                return run_in_browser(maker, arguments);
-            }
-            maker.set_expected_count(count);
-            Box::new(move |number| maker.question(number))
-        };
+    let mut next_question: Box<dyn FnMut(usize) -> Result<Option<Question>, CliError>> = if RAFT_PARTS
+        .contains(&part)
+        && !arguments.page
+    {
+        let mut quiz = StepQuiz::open(&workspace, part, seed, arguments.reference.as_deref())?;
+        Box::new(move |number| quiz.question(number))
+    } else {
+        let mut maker =
+            QuestionGenerator::new(MutatedProgram::open(&workspace, part, arguments.changes)?, part, seed)?;
+        if arguments.page {
+            return run_in_browser(maker, arguments);
+        }
+        maker.set_expected_count(count);
+        Box::new(move |number| maker.question(number))
+    };
     let mut score = Score::default();
     for number in 1..=count {
         let Some(question) = next_question(number - 1 + arguments.first)? else {
@@ -83,21 +85,21 @@ pub fn main(arguments: &Arguments) -> Result<ExitCode, CliError> {
 }
 
 /// Asks the questions in the browser, using the `cargo labs step` page.
-fn run_in_browser(mut maker: QuestionMaker, arguments: &Arguments) -> Result<ExitCode, CliError> {
-    maker.with_scripts = true;
+fn run_in_browser(mut generator: QuestionGenerator, arguments: &Arguments) -> Result<ExitCode, CliError> {
+    generator.with_scripts = true;
     let mut questions = Vec::new();
     while questions.len() < arguments.count.get() {
-        let Some(question) = maker.what_next(questions.len() % 2 == 1)? else { break };
+        let Some(question) = generator.what_next(questions.len() % 2 == 1)? else { break };
         questions.extend(question.to_page_json());
     }
-    let program = maker.code().suites.first().map(|suite| suite.binary.path().to_owned());
+    let program = generator.code().suites.first().map(|suite| suite.binary.path().to_owned());
     if questions.is_empty() {
         return Err(CliError::usage(format!(
             "--page is not available for {}; run the command without --page to answer questions in the terminal",
             arguments.part
         )));
     }
-    let file = maker.folder().join("questions.json");
+    let file = generator.temp_dir().join("questions.json");
     std::fs::write(&file, serde_json::Value::from(questions).to_string())
         .with_context(|| format!("cannot write {}", file.display()))?;
     labs::step::main(&StepArguments {
@@ -163,9 +165,9 @@ pub fn format_explanation(question: &Question, answer: usize) -> String {
 }
 
 /// Reads the number of a choice. Returns `None` if the user quits.
-fn read_answer(choices: usize) -> std::io::Result<Option<usize>> {
+fn read_answer(choice_count: usize) -> std::io::Result<Option<usize>> {
     loop {
-        print!("\nYour answer (1 to {choices}, or q to quit): ");
+        print!("\nYour answer (1 to {choice_count}, or q to quit): ");
         std::io::stdout().flush()?;
         let mut line = String::new();
         if std::io::stdin().lock().read_line(&mut line)? == 0 {
@@ -175,7 +177,7 @@ fn read_answer(choices: usize) -> std::io::Result<Option<usize>> {
         match line.trim() {
             "q" | "Q" | "quit" | "exit" => return Ok(None),
             number => match number.parse::<usize>() {
-                Ok(number) if (1..=choices).contains(&number) => return Ok(Some(number - 1)),
+                Ok(number) if (1..=choice_count).contains(&number) => return Ok(Some(number - 1)),
                 _ => println!("Invalid choice `{number}`. Enter one of the numbers above."),
             },
         }

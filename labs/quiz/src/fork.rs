@@ -13,7 +13,7 @@ pub type Outcome = Vec<String>;
 /// Formats these outcomes as choices. Phrases common to all of them are omitted.
 pub fn choices(outcomes: &[Outcome]) -> Vec<String> {
     let is_common = |phrase: &String| outcomes.iter().all(|outcome| outcome.contains(phrase));
-    let choice = |outcome: &Outcome| {
+    let format_choice = |outcome: &Outcome| {
         let mut unique_phrases: Vec<&str> =
             outcome.iter().filter(|phrase| !is_common(phrase)).map(String::as_str).collect();
         let is_truncated = unique_phrases.len() > MAX_PHRASES;
@@ -25,7 +25,7 @@ pub fn choices(outcomes: &[Outcome]) -> Vec<String> {
             }
         }
     };
-    outcomes.iter().map(choice).collect()
+    outcomes.iter().map(format_choice).collect()
 }
 
 /// A step in which a server behaves differently after a change.

@@ -1,23 +1,23 @@
 //! Replays a run with each change that can affect it. All questions are based on these replays.
 
 use crate::fork::Fork;
-use crate::maker::QuestionMaker;
+use crate::maker::QuestionGenerator;
 use crate::played::{ChangeEffect, Outcomes, ReplayedRun, Run, consequence};
 use crate::run::Trace;
 use labs::error::CliError;
 use std::collections::BTreeMap;
 use tracecheck::schema::Record;
 
-impl QuestionMaker {
+impl QuestionGenerator {
     /// Replays the run with each change that can affect it.
     pub(crate) fn replay_with_changes(&mut self, run: Run) -> Result<ReplayedRun, CliError> {
         let run = if self.with_scripts { self.as_script(&run)? } else { run };
         let records = run.trace.records();
         let numbers = self.reachable_changes(&run)?;
-        let changed = self.measure_effects(&run, &records, &numbers)?;
+        let effects = self.measure_effects(&run, &records, &numbers)?;
         let mut forks: BTreeMap<usize, (Fork, Outcomes)> = BTreeMap::new();
-        let with_fork = |(number, changed): (&usize, &ChangeEffect)| Some((*number, changed.fork.clone()?));
-        for (number, (fork, outcome)) in changed.iter().filter_map(with_fork) {
+        let with_fork = |(number, effects): (&usize, &ChangeEffect)| Some((*number, effects.fork.clone()?));
+        for (number, (fork, outcome)) in effects.iter().filter_map(with_fork) {
             let (_, outcomes) = forks.entry(fork.position).or_insert_with(|| (fork, Outcomes::new()));
             outcomes.entry(outcome).or_default().push(number);
         }
@@ -25,14 +25,14 @@ impl QuestionMaker {
         for (fork, outcomes) in &mut forks {
             outcomes.remove(&fork.outcome(&records[fork.position..]));
         }
-        Ok(ReplayedRun { run, records, forks, effects: changed })
+        Ok(ReplayedRun { run, records, forks, effects })
     }
 
     /// Returns this run's forks that no question has used yet. Forks in functions that have not been asked about come
     /// first.
     pub(crate) fn unused_forks<'a>(&mut self, replayed: &'a ReplayedRun) -> Vec<&'a (Fork, Outcomes)> {
         let mut forks: Vec<_> = replayed.forks.iter().collect();
-        forks.retain(|(fork, _)| !self.moments.contains(&replayed.moment(*fork)));
+        forks.retain(|(fork, _)| !self.used_moments.contains(&replayed.moment(*fork)));
         self.rng.shuffle(&mut forks);
         forks.sort_by_key(|(_, outcomes)| self.used_functions.contains(&self.function_name(outcomes)));
         forks
@@ -69,7 +69,7 @@ impl QuestionMaker {
     /// Records what a question was about, so that it is not asked again.
     pub(crate) fn mark_used(&mut self, replayed: &ReplayedRun, fork: Fork, outcomes: &Outcomes) {
         self.used_functions.push(self.function_name(outcomes));
-        self.moments.insert(replayed.moment(fork));
+        self.used_moments.insert(replayed.moment(fork));
     }
 
     /// Returns the function that contains these changes.

@@ -6,7 +6,7 @@
 
 use crate::changed::MutatedProgram;
 use crate::cli::HuntArguments;
-use crate::maker::QuestionMaker;
+use crate::maker::QuestionGenerator;
 use crate::question::{describe_change, format_diff};
 use anyhow::Context;
 use labs::error::CliError;
@@ -36,7 +36,7 @@ pub struct PlantedBug {
     /// The tests that fail because of it.
     pub failing_tests: Vec<String>,
     /// The total number of tests in the part.
-    pub tests: usize,
+    pub test_count: usize,
     /// The rules and test expectations that it breaks.
     pub broken_checks: BTreeSet<String>,
     /// The number of debugger steps in the shortest failing run. `None` if the debugger cannot show any of these runs.
@@ -60,8 +60,8 @@ pub fn main(arguments: &HuntArguments) -> Result<ExitCode, CliError> {
         print!("{text}");
         return Ok(ExitCode::SUCCESS);
     }
-    let default_folder = workspace.root.parent().unwrap_or(&workspace.root).join(format!("hunt-{part}"));
-    let folder = arguments.folder.clone().unwrap_or(default_folder);
+    let default_dir = workspace.root.parent().unwrap_or(&workspace.root).join(format!("hunt-{part}"));
+    let folder = arguments.folder.clone().unwrap_or(default_dir);
     if arguments.measure.is_none() && folder.exists() {
         return Err(CliError::usage(format!(
             "{} already exists; choose another directory with --folder, or delete it",
@@ -69,8 +69,8 @@ pub fn main(arguments: &HuntArguments) -> Result<ExitCode, CliError> {
         )));
     }
     let seed = arguments.seed.unwrap_or_else(|| fastrand::u64(..1_000_000));
-    let changed = MutatedProgram::open(&workspace, part, arguments.changes)?;
-    let mut maker = QuestionMaker::new(changed, part, seed)?;
+    let program = MutatedProgram::open(&workspace, part, arguments.changes)?;
+    let mut maker = QuestionGenerator::new(program, part, seed)?;
     if let Some(count) = arguments.measure {
         return measure(&mut maker, count);
     }
@@ -90,7 +90,7 @@ pub fn main(arguments: &HuntArguments) -> Result<ExitCode, CliError> {
          bug: cargo labs hunt {part} --reveal\nTo plant the same bug again: cargo labs hunt {part} --seed {seed}",
         folder.display(),
         planted_bug.failing_tests.len(),
-        planted_bug.tests,
+        planted_bug.test_count,
         folder.display(),
         planted_bug.change.package,
     );
@@ -98,16 +98,21 @@ pub fn main(arguments: &HuntArguments) -> Result<ExitCode, CliError> {
 }
 
 /// Samples `count` bugs and prints how hard each is to find, as one line of JSON per bug.
-fn measure(maker: &mut QuestionMaker, count: usize) -> Result<ExitCode, CliError> {
+fn measure(generator: &mut QuestionGenerator, count: usize) -> Result<ExitCode, CliError> {
     let mut remaining = count;
-    for number in maker.candidates()? {
+    for number in generator.candidates()? {
         if remaining == 0 {
             break;
         }
-        if let Some(PlantedBug { change, failing_tests, tests, broken_checks, step_count: steps }) =
-            maker.evaluate(number)?
+        if let Some(PlantedBug {
+            change,
+            failing_tests,
+            test_count: tests,
+            broken_checks,
+            step_count: steps,
+        }) = generator.evaluate(number)?
         {
-            let description = describe_change(&change, &maker.code().sources);
+            let description = describe_change(&change, &generator.code().sources);
             let line = json!({
                 "change": description, "noticed_by": failing_tests, "tests": tests, "breaks": broken_checks, "steps": steps,
             });
@@ -123,15 +128,15 @@ fn measure(maker: &mut QuestionMaker, count: usize) -> Result<ExitCode, CliError
 fn plant(
     workspace: &Workspace,
     change: &GeneratedMutant,
-    code: &MutatedProgram,
-    folder: &Path,
+    program: &MutatedProgram,
+    dir: &Path,
 ) -> Result<(), CliError> {
     let mut files = files::read_workspace(&workspace.root)?;
-    files.insert(change.path.clone(), change.mutant.apply(code.sources.text(&change.path)).into_bytes());
-    Ok(files::write(&files, folder)?)
+    files.insert(change.path.clone(), change.mutant.apply(program.sources.text(&change.path)).into_bytes());
+    Ok(files::write(&files, dir)?)
 }
 
-impl QuestionMaker {
+impl QuestionGenerator {
     /// Selects a suitable bug.
     ///
     /// # Errors
@@ -150,11 +155,11 @@ impl QuestionMaker {
     fn candidates(&mut self) -> Result<Vec<usize>, CliError> {
         // A test failure that occurs even without the change would be blamed on the planted bug.
         let baseline = self.run_all_tests(0, |_| false)?;
-        if let Some(failed) = baseline.iter().find(|line| line.verdict != RunVerdict::Pass) {
+        if let Some(failed_run) = baseline.iter().find(|line| line.verdict != RunVerdict::Pass) {
             return Err(CliError::usage(format!(
                 "your code fails {} with seed {}; a bug can be planted only in code that passes all tests \
                  of the part",
-                failed.scenario, failed.seed
+                failed_run.scenario, failed_run.seed
             )));
         }
         if let Some(name) = self.unfinished_test(&baseline) {
@@ -192,7 +197,7 @@ impl QuestionMaker {
         Ok(Some(PlantedBug {
             change: self.change(number).clone(),
             failing_tests,
-            tests,
+            test_count: tests,
             broken_checks,
             step_count: steps,
         }))
@@ -221,12 +226,12 @@ fn broken_check(line: &RunLine) -> Option<String> {
 fn compiles_without_warnings(
     workspace: &Workspace,
     change: &GeneratedMutant,
-    code: &MutatedProgram,
+    program: &MutatedProgram,
 ) -> Result<bool, CliError> {
     let files = files::read_workspace(&workspace.root)?;
     let mut tree = Tree::open(&workspace.root, &files)?;
-    let packages = BTreeSet::from([code.sources.package(&change.path)]);
-    let original = code.sources.text(&change.path).to_owned();
+    let packages = BTreeSet::from([program.sources.package(&change.path)]);
+    let original = program.sources.text(&change.path).to_owned();
     let before = tree.warnings(&BTreeMap::from([(change.path.clone(), original.clone())]), &packages)?;
     let after =
         tree.warnings(&BTreeMap::from([(change.path.clone(), change.mutant.apply(&original))]), &packages)?;

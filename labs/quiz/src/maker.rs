@@ -3,7 +3,7 @@
 use crate::changed::MutatedProgram;
 use crate::played::{Moment, ReplayedRun, Run, consequence, without_details};
 use crate::question::{Question, change_location};
-use crate::run::{RUN_TIMEOUT, Trace, with_folder};
+use crate::run::{RUN_TIMEOUT, Trace, with_temp_dir};
 use anyhow::Context;
 use fastrand::Rng;
 use labs::error::CliError;
@@ -39,15 +39,15 @@ const CHECKED_SEEDS: u64 = 8;
 const MAX_CHECKED_CHANGES: usize = 4;
 
 /// Creates the questions for a part.
-pub struct QuestionMaker {
+pub struct QuestionGenerator {
     pub(crate) program: MutatedProgram,
     part: String,
     pub(crate) rng: Rng,
-    folder: TempDir,
+    temp_dir: TempDir,
     /// The functions that have already been asked about. Other functions are preferred.
     pub(crate) used_functions: Vec<String>,
     /// The points in runs that have already been asked about.
-    pub(crate) moments: BTreeSet<Moment>,
+    pub(crate) used_moments: BTreeSet<Moment>,
     /// For each change tried so far, whether it passes all of the part's tests.
     accepted: BTreeMap<usize, bool>,
     /// The sets of choices that have already been offered, with their numbers removed.
@@ -63,21 +63,22 @@ pub struct QuestionMaker {
     questions_per_run: usize,
 }
 
-impl QuestionMaker {
+impl QuestionGenerator {
     /// Creates a question maker. The same `seed` gives the same questions.
     ///
     /// # Errors
     /// Returns an error if no temporary directory can be created.
-    pub fn new(changed: MutatedProgram, part: &str, seed: u64) -> Result<QuestionMaker, CliError> {
-        let folder = TempDir::with_prefix("raftlab-quiz-").context("cannot create a temporary directory")?;
+    pub fn new(program: MutatedProgram, part: &str, seed: u64) -> Result<QuestionGenerator, CliError> {
+        let temp_dir =
+            TempDir::with_prefix("raftlab-quiz-").context("cannot create a temporary directory")?;
 
-        Ok(QuestionMaker {
-            program: changed,
+        Ok(QuestionGenerator {
+            program,
             part: part.to_owned(),
             rng: Rng::with_seed(seed),
-            folder,
+            temp_dir,
             used_functions: Vec::new(),
-            moments: BTreeSet::new(),
+            used_moments: BTreeSet::new(),
             accepted: BTreeMap::new(),
             used_topics: BTreeSet::new(),
             with_scripts: false,
@@ -98,7 +99,7 @@ impl QuestionMaker {
     /// # Errors
     /// Returns an error if a program cannot be started, or the code passes none of its tests.
     pub fn question(&mut self, number: usize) -> Result<Option<Question>, CliError> {
-        let kinds = [QuestionMaker::which_line, QuestionMaker::what_if];
+        let kinds = [QuestionGenerator::which_line, QuestionGenerator::what_if];
         match kinds[number % 2](self)? {
             None => kinds[(number + 1) % 2](self),
             question => Ok(question),
@@ -111,8 +112,8 @@ impl QuestionMaker {
     }
 
     /// Returns a temporary directory that is deleted when `self` is dropped.
-    pub(crate) fn folder(&self) -> &Path {
-        self.folder.path()
+    pub(crate) fn temp_dir(&self) -> &Path {
+        self.temp_dir.path()
     }
 
     /// Returns the change with this 1-based number.
@@ -206,20 +207,20 @@ impl QuestionMaker {
     /// Converts the run to a script, which the debugger can show step by step. Returns the run itself if it cannot be
     /// converted.
     pub(crate) fn as_script(&self, run: &Run) -> Result<Run, CliError> {
-        let code = self.program.program(&run.binary, 0);
+        let program = self.program.program(&run.binary, 0);
         let converted_script = if self.program.has_scripts() {
-            convert_run(&code, &run.test.name, run.seed, &self.program.root).ok()
+            convert_run(&program, &run.test.name, run.seed, &self.program.root).ok()
         } else {
             None
         };
-        let file = self.folder.path().join("run.script");
+        let file = self.temp_dir.path().join("run.script");
         let mut scripted_run = Run { script: None, ..run.clone() };
         if let Some((script, _)) =
             converted_script.filter(|(script, _)| script.steps.len() <= MAX_SCRIPT_STEPS)
         {
             std::fs::write(&file, script.text())
                 .with_context(|| format!("cannot write {}", file.display()))?;
-            let trace = Trace::from_script(&code, &file)?;
+            let trace = Trace::from_script(&program, &file)?;
             if trace.passed() {
                 scripted_run.script = Some((script, file));
                 scripted_run.trace = trace;
@@ -273,11 +274,11 @@ impl QuestionMaker {
     }
 
     /// Runs all of the part's tests with this change, stopping each at its first failing seed. Tests that time out have
-    /// no result, and the remaining tests are skipped once `is_enough` returns true.
+    /// no result, and the remaining tests are skipped once `should_stop` returns true.
     pub(crate) fn run_all_tests(
         &self,
         number: usize,
-        is_enough: impl Fn(&[RunLine]) -> bool,
+        should_stop: impl Fn(&[RunLine]) -> bool,
     ) -> Result<Vec<RunLine>, CliError> {
         let mut lines = Vec::new();
         for suite in &self.program.suites {
@@ -287,11 +288,11 @@ impl QuestionMaker {
                 continue;
             }
             let request = request(names, Seeds::UntilFailure(SEEDS));
-            let (_folder, program) = with_folder(&self.program.program(&suite.binary, number))?;
+            let (_dir, program) = with_temp_dir(&self.program.program(&suite.binary, number))?;
             program.run_while(&request, Some(RUN_TIMEOUT), |line| {
                 let has_result = line.is_some();
                 lines.extend(line);
-                has_result && !is_enough(&lines)
+                has_result && !should_stop(&lines)
             })?;
         }
         Ok(lines)
@@ -302,7 +303,7 @@ impl QuestionMaker {
         let seeds = if run.test.seeded { CHECKED_SEEDS } else { 1 };
         let names = vec![run.test.name.clone()];
         let request = request(names, Seeds::UpTo(seeds));
-        let (_folder, program) = with_folder(&self.program.program(&run.binary, number))?;
+        let (_dir, program) = with_temp_dir(&self.program.program(&run.binary, number))?;
         let mut reports = Vec::new();
         program.run_within(&request, Some(RUN_TIMEOUT), |line| {
             reports.push(consequence(&line, false).map(|report| without_details(&report)));
@@ -320,9 +321,9 @@ impl QuestionMaker {
     /// Returns these changes in random order, without those on lines that were already asked about. Changes to this part, and to
     /// functions that have not been asked about, come first.
     pub(crate) fn unused_changes(&mut self, numbers: impl Iterator<Item = usize>) -> Vec<usize> {
-        let line = |number: &usize| change_location(self.change(*number));
-        let used: BTreeSet<String> = self.used_changes.iter().map(line).collect();
-        let mut numbers: Vec<usize> = numbers.filter(|number| !used.contains(&line(number))).collect();
+        let location_of = |number: &usize| change_location(self.change(*number));
+        let used: BTreeSet<String> = self.used_changes.iter().map(location_of).collect();
+        let mut numbers: Vec<usize> = numbers.filter(|number| !used.contains(&location_of(number))).collect();
         self.rng.shuffle(&mut numbers);
         numbers.sort_by_key(|number| {
             (!self.belongs_to_part(*number), self.used_functions.contains(&self.change(*number).function))
@@ -350,7 +351,7 @@ impl QuestionMaker {
         let names = self.tests().into_iter().map(|(_, test)| test.name).collect();
         let request = request(names, Seeds::RangeUntilFailure(0, SEEDS));
         let mut passed = true;
-        let (_folder, program) = with_folder(&self.program.program(binary, number))?;
+        let (_dir, program) = with_temp_dir(&self.program.program(binary, number))?;
         program.run_while(&request, Some(RUN_TIMEOUT), |line| {
             passed = line.is_some_and(|line| line.verdict == RunVerdict::Pass);
             passed

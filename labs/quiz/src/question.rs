@@ -105,26 +105,26 @@ pub fn deletions(changes: &[GeneratedMutant], sources: &Sources) -> Vec<usize> {
 pub fn lines_around<'a>(
     correct: usize,
     position: usize,
-    choices: usize,
+    choice_count: usize,
     candidates: &[usize],
-    change: impl Fn(&usize) -> &'a GeneratedMutant,
+    change_of: impl Fn(&usize) -> &'a GeneratedMutant,
 ) -> Option<Vec<usize>> {
-    let location = |number: &usize| (&change(number).path, change(number).mutant.line);
+    let location_of = |number: &usize| (&change_of(number).path, change_of(number).mutant.line);
     let (before, after): (Vec<usize>, Vec<usize>) =
-        candidates.iter().partition(|candidate| location(candidate) < location(&correct));
-    Some([before.get(..position)?, after.get(..choices - 1 - position)?].concat())
+        candidates.iter().partition(|candidate| location_of(candidate) < location_of(&correct));
+    Some([before.get(..position)?, after.get(..choice_count - 1 - position)?].concat())
 }
 
-/// Returns choices that name the lines of these deletions, and the index of the correct one. `otherwise` says what the
+/// Returns choices that name the lines of these deletions, and the index of the correct one. `distractor_effect` says what the
 /// wrong deletions do.
 ///
 /// Decision: the choices do not show the code. Otherwise readers could pick the right one from its wording.
 pub fn line_choices<'a>(
     correct: &'a GeneratedMutant,
     distractors: impl Iterator<Item = &'a GeneratedMutant>,
-    otherwise: &str,
+    distractor_effect: &str,
 ) -> (Vec<Choice>, usize) {
-    let explanation = format!("is wrong: deleting that statement {otherwise}.");
+    let explanation = format!("is wrong: deleting that statement {distractor_effect}.");
     let mut choices: Vec<_> =
         distractors.map(|change| (change, explanation.clone())).chain([(correct, String::new())]).collect();
     // The position of a choice must reveal nothing.
@@ -141,7 +141,7 @@ pub fn line_choices<'a>(
 
 /// Describes a change to the code, as a phrase that can follow a colon.
 pub fn describe_change(change: &GeneratedMutant, sources: &Sources) -> String {
-    let description = change.mutant.sentence(sources.text(&change.path));
+    let description = change.mutant.describe(sources.text(&change.path));
     format!("{description}, in {} ({})", change_location(change), change.function)
 }
 
@@ -159,17 +159,17 @@ pub fn diff_with_context(text: &str, change: &Mutant) -> String {
     let common_length = |pairs: &mut dyn Iterator<Item = (&&str, &&str)>| {
         pairs.take_while(|(left, right)| left == right).count()
     };
-    let start = common_length(&mut old.iter().zip(&new));
-    let rest = common_length(&mut old[start..].iter().rev().zip(new[start..].iter().rev()));
-    let old_end = old.len() - rest;
-    let new_end = new.len() - rest;
+    let prefix_len = common_length(&mut old.iter().zip(&new));
+    let suffix_len = common_length(&mut old[prefix_len..].iter().rev().zip(new[prefix_len..].iter().rev()));
+    let old_end = old.len() - suffix_len;
+    let new_end = new.len() - suffix_len;
     let mut out = String::new();
     let mut push = |marker: char, lines: &[&str]| {
         lines.iter().for_each(|line| out.push_str(&format!("{}\n", format!("  {marker} {line}").trim_end())));
     };
-    push(' ', &old[start.saturating_sub(CONTEXT_LINES)..start]);
-    push('-', &old[start..old_end]);
-    push('+', &new[start..new_end]);
+    push(' ', &old[prefix_len.saturating_sub(CONTEXT_LINES)..prefix_len]);
+    push('-', &old[prefix_len..old_end]);
+    push('+', &new[prefix_len..new_end]);
     push(' ', &old[old_end..(old_end + CONTEXT_LINES).min(old.len())]);
     out
 }

@@ -32,8 +32,8 @@ impl Trace {
     /// # Errors
     /// Returns an error if the program cannot be started.
     pub fn from_test(program: &Binary, test: &str, seed: u64) -> Result<Option<Trace>, CliError> {
-        let (folder, program) = with_folder(program)?;
-        let file = folder.path().join(TRACE_FILE);
+        let (dir, program) = with_temp_dir(program)?;
+        let file = dir.path().join(TRACE_FILE);
         let traces = Traces::File(file.clone());
         let request = Request { names: vec![test.to_owned()], seeds: Seeds::Only(seed), jobs: 1, traces };
         let mut line = None;
@@ -49,8 +49,8 @@ impl Trace {
     /// # Errors
     /// Returns an error if the program cannot be started, or the script cannot be played.
     pub fn from_script(program: &Binary, script: &Path) -> Result<Trace, CliError> {
-        let (folder, program) = with_folder(program)?;
-        let file = folder.path().join(TRACE_FILE);
+        let (dir, program) = with_temp_dir(program)?;
+        let file = dir.path().join(TRACE_FILE);
         let line = program.play(script, Some(&file))?;
         Ok(Trace { text: std::fs::read_to_string(file).unwrap_or_default(), line })
     }
@@ -85,9 +85,9 @@ impl Trace {
     pub fn diverges_from(&self, other: &Trace) -> Option<(usize, Vec<Record>)> {
         let first_difference = self.lines().zip(other.lines()).position(|(line, other)| line != other);
         let lines = self.lines().count();
-        let others = other.lines().count();
+        let other_len = other.lines().count();
         // One run may be a prefix of the other.
-        let index = first_difference.or_else(|| (lines != others).then_some(lines.min(others)))?;
+        let index = first_difference.or_else(|| (lines != other_len).then_some(lines.min(other_len)))?;
         let records = other.lines().skip(index).take(MAX_STEP_RECORDS).map_while(parse_record);
         Some((index, records.collect()))
     }
@@ -98,10 +98,10 @@ impl Trace {
 ///
 /// # Errors
 /// Returns an error if the directory cannot be created.
-pub(crate) fn with_folder(program: &Binary) -> Result<(TempDir, Binary), CliError> {
-    let folder = TempDir::with_prefix("raftlab-quiz-").context("cannot create a temporary directory")?;
-    let program = program.with_results(folder.path());
-    Ok((folder, program))
+pub(crate) fn with_temp_dir(program: &Binary) -> Result<(TempDir, Binary), CliError> {
+    let dir = TempDir::with_prefix("raftlab-quiz-").context("cannot create a temporary directory")?;
+    let program = program.with_results(dir.path());
+    Ok((dir, program))
 }
 
 fn parse_record(line: &str) -> Option<Record> {

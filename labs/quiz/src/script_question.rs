@@ -4,11 +4,11 @@
 use crate::changed::MutatedProgram;
 use crate::cli::Arguments;
 use crate::fork::{Fork, describe_state};
-use crate::maker::QuestionMaker;
+use crate::maker::QuestionGenerator;
 use crate::played::ReplayedRun;
 use crate::question::{Moment, change_location, format_diff};
 use crate::run::Trace;
-use crate::what_next::table;
+use crate::what_next::format_table;
 use anyhow::Context;
 use labs::error::CliError;
 use labs::step::Script;
@@ -39,15 +39,15 @@ struct ScriptQuestion {
 pub fn main(arguments: &Arguments, script: Option<&Path>) -> Result<ExitCode, CliError> {
     let part = &arguments.part;
     let workspace = Workspace::current()?;
-    let changed = MutatedProgram::open(&workspace, part, arguments.changes)?;
-    if !changed.has_scripts() {
+    let program = MutatedProgram::open(&workspace, part, arguments.changes)?;
+    if !program.has_scripts() {
         return Err(CliError::usage(format!(
             "{part} does not support scripts; choose lab4a or one of the lab 2 parts"
         )));
     }
     let question_file =
         sharing::copy_directory(&workspace.root, "mutants")?.join(format!("script-{part}.json"));
-    let mut maker = QuestionMaker::new(changed, part, arguments.seed())?;
+    let mut maker = QuestionGenerator::new(program, part, arguments.seed())?;
     maker.with_scripts = true;
     if script.is_none() && !arguments.reveal {
         return ask(&mut maker, part, &question_file);
@@ -68,15 +68,15 @@ pub fn main(arguments: &Arguments, script: Option<&Path>) -> Result<ExitCode, Cl
     }
 }
 
-fn ask(maker: &mut QuestionMaker, part: &str, question_file: &Path) -> Result<ExitCode, CliError> {
+fn ask(generator: &mut QuestionGenerator, part: &str, question_file: &Path) -> Result<ExitCode, CliError> {
     let Some((number, moment)) =
-        maker.find_in_runs(|maker, replayed, _| Ok(maker.visible_change_in(replayed)))?
+        generator.find_in_runs(|generator, replayed, _| Ok(generator.visible_change_in(replayed)))?
     else {
         return Err(CliError::failed(format!(
             "no small change to this code has a visible effect in a script for {part}"
         )));
     };
-    let code = maker.code();
+    let code = generator.code();
     let question = ScriptQuestion { code: code.fingerprint.clone(), number, example: moment.script };
     std::fs::write(question_file, serde_json::to_vec(&question).unwrap_or_default())
         .with_context(|| format!("cannot write {}", question_file.display()))?;
@@ -84,40 +84,40 @@ fn ask(maker: &mut QuestionMaker, part: &str, question_file: &Path) -> Result<Ex
         "What if your code had this change?\n\n{}\nWrite a script in which this change makes a server behave \
          differently. You can start like this:\n\n  {}\n  timeout s1\n\nThe script language is described in \
          raft/tests/labs/script/mod.rs. To check your script: cargo labs quiz {part} --script FILE",
-        format_diff(maker.change(number), &code.sources),
+        format_diff(generator.change(number), &code.sources),
         question.example.head.replace('\n', "\n  ")
     );
     Ok(ExitCode::SUCCESS)
 }
 
 /// Removes all unnecessary steps from the script, and prints the shortest version that still shows the difference.
-fn reveal(maker: &QuestionMaker, question: &ScriptQuestion) -> Result<ExitCode, CliError> {
-    let file = maker.folder().join("short.script");
-    let script_text =
+fn reveal(generator: &QuestionGenerator, question: &ScriptQuestion) -> Result<ExitCode, CliError> {
+    let file = generator.temp_dir().join("short.script");
+    let format_script =
         |steps: &[String]| Script { head: question.example.head.clone(), steps: steps.to_vec() }.text();
-    let binary = &maker.code().suites[0].binary;
-    let divergence = |steps: &[String]| {
-        std::fs::write(&file, script_text(steps)).ok()?;
-        let original = maker.play_script(binary, 0, &file).ok().filter(Trace::passed)?;
-        Fork::between(&original, &maker.play_script(binary, question.number, &file).ok()?)
+    let binary = &generator.code().suites[0].binary;
+    let find_divergence = |steps: &[String]| {
+        std::fs::write(&file, format_script(steps)).ok()?;
+        let original = generator.play_script(binary, 0, &file).ok().filter(Trace::passed)?;
+        Fork::between(&original, &generator.play_script(binary, question.number, &file).ok()?)
     };
-    let minimal_steps = ddmin(&question.example.steps, |steps| divergence(steps).is_some());
-    print!("{}", script_text(&minimal_steps));
+    let minimal_steps = ddmin(&question.example.steps, |steps| find_divergence(steps).is_some());
+    print!("{}", format_script(&minimal_steps));
     Ok(ExitCode::SUCCESS)
 }
 
-fn judge(maker: &QuestionMaker, number: usize, script: &Path) -> Result<ExitCode, CliError> {
+fn judge(generator: &QuestionGenerator, number: usize, script: &Path) -> Result<ExitCode, CliError> {
     let script = std::path::absolute(script)
         .and_then(|script| std::fs::File::open(&script).map(|_| script))
         .map_err(|error| CliError::usage(format!("cannot open the script {}: {error}", script.display())))?;
-    let binary = &maker.code().suites[0].binary;
-    let original = maker.play_script(binary, 0, &script)?;
-    let other = maker.play_script(binary, number, &script)?;
+    let binary = &generator.code().suites[0].binary;
+    let original = generator.play_script(binary, 0, &script)?;
+    let other = generator.play_script(binary, number, &script)?;
     if let Some(description) = describe_divergence(&original, &other) {
         println!("Correct: the two versions behave differently.\n\n{description}");
         return Ok(ExitCode::SUCCESS);
     }
-    let change = maker.change(number);
+    let change = generator.change(number);
     let covered = blocks_covered_by(binary, |probe| probe.play(&script, None).map(drop))?;
     let template = if covered.contains(&change.block) {
         "The script reaches {}, but the change makes no difference there."
@@ -141,24 +141,24 @@ fn describe_divergence(original: &Trace, other: &Trace) -> Option<String> {
     let records = original.records();
     let (before, original_rest) = records.split_at(index.min(records.len()));
     let fork = Fork::at(&records, index, &rest);
-    let next = |rest: &[Record]| {
+    let describe_next = |rest: &[Record]| {
         let step: Vec<&Record> = match fork {
             Some(fork) => fork.step.remaining_records(rest).collect(),
             None => rest.iter().take(1).collect(),
         };
         let state = step.iter().rev().find_map(|record| Some((record.at.node, record.state?)));
         let state = state.map(|(node, state)| format!("  {node} {}.\n", describe_state(&state)));
-        format!("{}{}", table(step.into_iter(), false), state.unwrap_or_default())
+        format!("{}{}", format_table(step.into_iter(), false), state.unwrap_or_default())
     };
     Some(format!(
         "{}\nThen your code does this:\n\n{}\nWith the change, it does this instead:\n\n{}",
-        table(before.iter(), true),
-        next(original_rest),
-        next(&rest)
+        format_table(before.iter(), true),
+        describe_next(original_rest),
+        describe_next(&rest)
     ))
 }
 
-impl QuestionMaker {
+impl QuestionGenerator {
     /// Selects a change that affects this run, and returns it with the run up to that point as a script.
     fn visible_change_in(&mut self, replayed: &ReplayedRun) -> Option<(usize, Moment)> {
         let (script, _) = replayed.run.script.as_ref()?;

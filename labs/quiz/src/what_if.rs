@@ -1,7 +1,7 @@
 //! "What if your code had this change?": asks for the first failure that the change causes. The answer comes from
 //! running the changed code.
 
-use crate::maker::QuestionMaker;
+use crate::maker::QuestionGenerator;
 use crate::played::{ReplayedRun, without_details};
 use crate::question::{Choice, Question, change_location, describe_change, format_diff};
 use labs::error::CliError;
@@ -13,7 +13,7 @@ const MAX_CHOICES: usize = 4;
 /// accepted.
 const RULE_RUNS: usize = 5;
 
-impl QuestionMaker {
+impl QuestionGenerator {
     /// Asks about the consequence of a change.
     ///
     /// # Errors
@@ -52,15 +52,15 @@ impl QuestionMaker {
             examples.iter().filter(|(report, _)| **report != target).map(|(_, option)| *option).collect();
         self.rng.shuffle(&mut options);
         options.truncate(MAX_CHOICES - 1);
-        let right = self.rng.usize(..=options.len());
-        options.insert(right, number);
-        let choice = |option: &usize| {
+        let correct_index = self.rng.usize(..=options.len());
+        options.insert(correct_index, number);
+        let make_choice = |option: &usize| {
             let other = describe_change(self.change(*option), &self.program.sources);
             let explanation =
                 (*option != number).then(|| format!("is the result of a different change: {other}."));
             Choice { text: consequences[option].to_owned(), why: explanation.unwrap_or_default() }
         };
-        let choices = options.iter().map(choice).collect();
+        let choices = options.iter().map(make_choice).collect();
         let change = self.change(number).clone();
         self.used_functions.push(change.function.clone());
         self.used_changes.insert(number);
@@ -73,7 +73,7 @@ impl QuestionMaker {
                 run.test.name, run.test.sentence
             ),
             choices,
-            right,
+            right: correct_index,
 
             is_about_own_code: true,
             lines: vec![change_location(&change)],

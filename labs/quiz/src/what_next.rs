@@ -2,7 +2,7 @@
 //! asked in the debugger, which shows all servers and messages at that point.
 
 use crate::fork::{Fork, Outcome, choices, describe_state, is_action};
-use crate::maker::QuestionMaker;
+use crate::maker::QuestionGenerator;
 use crate::played::{Outcomes, ReplayedRun};
 use crate::question::{Choice, Moment, Question, change_location, describe_change};
 use crate::run::Step;
@@ -37,7 +37,7 @@ impl Answer {
     }
 }
 
-impl QuestionMaker {
+impl QuestionGenerator {
     /// Asks what happens next. With `is_about_own_code`, prefers behaviour that differs between correct programs.
     ///
     /// # Errors
@@ -64,10 +64,10 @@ impl QuestionMaker {
             let Some((question, numbers)) = self.build_question(replayed, *fork, distractors) else {
                 continue;
             };
-            let form = normalize_choices(question.choices.iter().map(|choice| choice.text.as_str()));
-            if !self.used_topics.contains(&form) && self.is_repeatable(replayed, &numbers)? {
+            let topic = normalize_choices(question.choices.iter().map(|choice| choice.text.as_str()));
+            if !self.used_topics.contains(&topic) && self.is_repeatable(replayed, &numbers)? {
                 self.mark_used(replayed, *fork, outcomes);
-                self.used_topics.insert(form);
+                self.used_topics.insert(topic);
                 return Ok(Some(question));
             }
         }
@@ -116,7 +116,7 @@ impl QuestionMaker {
         for answer in distractors {
             answers.push(answer);
             // If two answers read the same, both would be correct.
-            if answers.len() > MAX_WRONG_ANSWERS + 1 || !are_distinct(&texts(&answers)) {
+            if answers.len() > MAX_WRONG_ANSWERS + 1 || !are_distinct(&choice_texts(&answers)) {
                 answers.pop();
             }
         }
@@ -124,7 +124,7 @@ impl QuestionMaker {
             return None;
         }
         self.rng.shuffle(&mut answers);
-        let choices = texts(&answers)
+        let choices = choice_texts(&answers)
             .into_iter()
             .zip(&answers)
             .map(|(text, answer)| self.choice(text, answer))
@@ -139,15 +139,15 @@ impl QuestionMaker {
         let question = Question {
             test: run.test.name.clone(),
             seed: run.seed,
-            before: table(before.iter(), true),
+            before: format_table(before.iter(), true),
             text: format!(
                 "{} What does {} do? Each choice lists everything that it does, except for what all choices share.",
-                situation(fork, before, rest)?,
+                describe_situation(fork, before, rest)?,
                 fork.step.node
             ),
             choices,
             right: answers.iter().position(|answer| answer.changes.is_empty()).unwrap_or_default(),
-            after: table(fork.step.remaining_records(rest), false),
+            after: format_table(fork.step.remaining_records(rest), false),
             is_about_own_code: answers.iter().any(|answer| answer.accepted_change.is_some()),
             lines,
             source: run.test.source.clone(),
@@ -169,7 +169,7 @@ impl QuestionMaker {
 
 /// Describes the state of the server before the step, and the event that starts it. Returns `None` if the trace does not
 /// record that event.
-pub fn situation(fork: Fork, before: &[Record], rest: &[Record]) -> Option<String> {
+pub fn describe_situation(fork: Fork, before: &[Record], rest: &[Record]) -> Option<String> {
     let node = fork.step.node;
     let is_earlier = |record: &&Record| record.at.node == node && Step::from_record(record) != fork.step;
     // Each record of a step, even the first, carries the state after that step.
@@ -195,19 +195,20 @@ pub fn normalize_choices<'a>(choices: impl Iterator<Item = &'a str>) -> String {
 }
 
 /// Returns the texts of the answers.
-fn texts(answers: &[Answer]) -> Vec<String> {
+fn choice_texts(answers: &[Answer]) -> Vec<String> {
     choices(&answers.iter().map(|answer| answer.outcome.clone()).collect::<Vec<_>>())
 }
 
 /// Whether all of these texts are distinct. A text that ends with "…" is compared only up to the ellipsis.
 pub fn are_distinct(texts: &[String]) -> bool {
     let is_similar = |left: &String, right: &String| {
-        let prefix = |text: &String| text.trim_end_matches("; …").to_owned();
-        let is_open = left.ends_with('…') || right.ends_with('…');
-        let left_prefix = prefix(left);
-        let right_prefix = prefix(right);
+        let prefix_of = |text: &String| text.trim_end_matches("; …").to_owned();
+        let is_truncated = left.ends_with('…') || right.ends_with('…');
+        let left_prefix = prefix_of(left);
+        let right_prefix = prefix_of(right);
         left == right
-            || is_open && (left_prefix.starts_with(&right_prefix) || right_prefix.starts_with(&left_prefix))
+            || is_truncated
+                && (left_prefix.starts_with(&right_prefix) || right_prefix.starts_with(&left_prefix))
     };
     let mut pairs = texts
         .iter()
@@ -217,7 +218,7 @@ pub fn are_distinct(texts: &[String]) -> bool {
 }
 
 /// Formats the first or last few of these records as a table with one column per node, up to a maximum number of nodes.
-pub(crate) fn table<'a>(records: impl Iterator<Item = &'a Record>, from_end: bool) -> String {
+pub(crate) fn format_table<'a>(records: impl Iterator<Item = &'a Record>, from_end: bool) -> String {
     let mut rows: Vec<&Record> = records.filter(|record| is_action(&record.event)).collect();
     if from_end {
         rows.reverse();

@@ -1,6 +1,6 @@
 //! "Deleting which of these statements causes this failure?": the student has to know the code or look it up.
 
-use crate::maker::QuestionMaker;
+use crate::maker::QuestionGenerator;
 use crate::played::{ReplayedRun, Run, is_pass, without_details};
 use crate::question::{Question, change_location, deletions, line_choices, lines_around};
 use labs::error::CliError;
@@ -8,7 +8,7 @@ use labs::error::CliError;
 /// The number of lines to choose from.
 const CHOICES: usize = 4;
 
-impl QuestionMaker {
+impl QuestionGenerator {
     /// Asks which statement prevents a failure.
     ///
     /// # Errors

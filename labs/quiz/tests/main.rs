@@ -6,13 +6,13 @@ use mutants::sources::GeneratedMutant;
 use mutants::{Kind, Mutant};
 use quiz::changed::select_changes;
 use quiz::fork::{Fork, choices};
-use quiz::what_next::{are_distinct, situation};
+use quiz::what_next::{are_distinct, describe_situation};
 use tracecheck::schema::{Event, Kind as MessageKind, Node, Record, Role, Server, Stamp, State};
 
 fn vote(server: u8, seq: u64, t_ns: u64, term: u64) -> Record {
     let event = Event::VoteConfirm { server_id: Server(server), candidate_server_id: Server(3), term };
-    let offset = Stamp { node: Node::Server(Server(server)), inc: 1, seq };
-    Record { at: offset, cause: None, t_ns, event, state: None, clock: None }
+    let stamp = Stamp { node: Node::Server(Server(server)), inc: 1, seq };
+    Record { at: stamp, cause: None, t_ns, event, state: None, clock: None }
 }
 
 #[test]
@@ -32,7 +32,7 @@ fn runs_diverge_in_a_step_of_one_server() {
 }
 
 #[test]
-fn a_question_shows_the_state_before_its_step_and_the_event_that_starts_it() {
+fn question_shows_prior_state_and_trigger_event() {
     let in_term = |term, record: Record| {
         let role = Role::Follower;
         let voted_for = None;
@@ -45,11 +45,12 @@ fn a_question_shows_the_state_before_its_step_and_the_event_that_starts_it() {
     let request = in_term(2, Record { event, ..vote(1, 2, 20, 2) });
     let records = [in_term(1, vote(1, 1, 10, 1)), request, in_term(2, vote(1, 3, 20, 2))];
     let fork = Fork::at(&records, 2, &[vote(2, 1, 30, 2)]).expect("the runs diverge in one step");
-    let rendered = situation(fork, &records[..2], &records[2..]).expect("the step starts with a message");
+    let rendered =
+        describe_situation(fork, &records[..2], &records[2..]).expect("the step starts with a message");
     assert!(rendered.starts_with("s1 is a follower in term 1 "), "{rendered}");
     assert!(rendered.ends_with("Now: ← s3 VoteRequest t2."), "{rendered}");
     // Proposals and failed calls are not recorded, so nothing would explain why the server acts.
-    assert_eq!(situation(fork, &records[..1], &records[2..]), None);
+    assert_eq!(describe_situation(fork, &records[..1], &records[2..]), None);
 }
 
 #[test]
@@ -68,9 +69,15 @@ fn choices_show_only_differences_and_are_distinct() {
 
 #[test]
 fn similar_questions_about_other_servers_are_detected() {
-    let form = |choices: [&'static str; 2]| quiz::what_next::normalize_choices(choices.into_iter());
-    assert_eq!(form(["commits 2 (t1)", "sends 2 to s1 t1"]), form(["sends 3 to s5 t4", "commits 13 (t4)"]));
-    assert_ne!(form(["commits 2 (t1)", "sends 2 to s1 t1"]), form(["commits 2 (t1)", "votes for s1 t1"]));
+    let normalize = |choices: [&'static str; 2]| quiz::what_next::normalize_choices(choices.into_iter());
+    assert_eq!(
+        normalize(["commits 2 (t1)", "sends 2 to s1 t1"]),
+        normalize(["sends 3 to s5 t4", "commits 13 (t4)"])
+    );
+    assert_ne!(
+        normalize(["commits 2 (t1)", "sends 2 to s1 t1"]),
+        normalize(["commits 2 (t1)", "votes for s1 t1"])
+    );
 }
 
 #[test]
@@ -101,8 +108,8 @@ fn generated_mutant(path: &str, lab: &str, mutant: Mutant) -> GeneratedMutant {
 #[test]
 fn a_small_part_includes_changes_of_earlier_parts() {
     // Creates this many functions with ten changes each.
-    let functions = |lab: &str, count: usize| {
-        let change = |number: usize| Mutant {
+    let make_changes = |lab: &str, count: usize| {
+        let make_mutant = |number: usize| Mutant {
             kind: Kind::Removed,
             body: number / 10,
             line: number,
@@ -110,12 +117,13 @@ fn a_small_part_includes_changes_of_earlier_parts() {
             new: String::new(),
         };
         (0..count * 10)
-            .map(|number| generated_mutant(&format!("{lab}.rs"), lab, change(number)))
+            .map(|number| generated_mutant(&format!("{lab}.rs"), lab, make_mutant(number)))
             .collect::<Vec<_>>()
     };
-    let changes = [functions("lab2b", 30), functions("lab2c", 4), functions("lab3a", 9)].concat();
-    let count_in =
-        |changes: &[GeneratedMutant], lab: &str| changes.iter().filter(|change| change.lab == lab).count();
+    let changes = [make_changes("lab2b", 30), make_changes("lab2c", 4), make_changes("lab3a", 9)].concat();
+    let count_in = |changes: &[GeneratedMutant], lab: &str| {
+        changes.iter().filter(|make_mutant| make_mutant.lab == lab).count()
+    };
     let small_selection = select_changes(changes.clone(), "lab2c", usize::MAX);
     let expected = (40, 110, 0);
     assert_eq!(
@@ -132,8 +140,8 @@ fn a_small_part_includes_changes_of_earlier_parts() {
     let limited_selection = select_changes(changes, "lab2b", 45);
     assert_eq!(limited_selection.len(), 50);
     assert!(
-        limited_selection
-            .chunks(10)
-            .all(|changes| changes.iter().all(|change| change.mutant.body == changes[0].mutant.body))
+        limited_selection.chunks(10).all(|changes| changes
+            .iter()
+            .all(|make_mutant| make_mutant.mutant.body == changes[0].mutant.body))
     );
 }

@@ -30,7 +30,7 @@ const ROWS_BEFORE: usize = 3;
 const MAX_AGE_NS: u64 = 4_000_000_000;
 
 /// Number of events in the story of a shard.
-const STORY_EVENTS: usize = 13;
+const SHARD_HISTORY_EVENTS: usize = 13;
 
 /// Returns the shard that the failure is about, if there is one.
 pub(crate) fn shard(run: &Run, failure: &Failure) -> Option<Shard> {
@@ -38,14 +38,14 @@ pub(crate) fn shard(run: &Run, failure: &Failure) -> Option<Shard> {
 }
 
 /// Renders the story of that shard.
-pub(crate) fn story(run: &Run, failure: &Failure, width: usize) -> Option<String> {
+pub(crate) fn render_shard_history(run: &Run, failure: &Failure, width: usize) -> Option<String> {
     let shard = shard(run, failure)?;
     let witnesses = failure.witnesses()?;
     let printed = print_positions(&run.records).rev().take(MAX_PRINTS);
     let printed: Vec<Stamp> = printed.map(|index| run.records[index].at).collect();
     let mut story = Story::new(shard, witnesses).including(printed);
     run.records.iter().for_each(|record| story.push(record));
-    Some(story.render(width, STORY_EVENTS))
+    Some(story.render(width, SHARD_HISTORY_EVENTS))
 }
 
 /// Renders the table, at most `width` characters wide. Returns an empty string if there is nothing to show.
@@ -108,13 +108,13 @@ fn with_context(records: &[Record], witnesses: &[Witness]) -> BTreeSet<usize> {
 
 /// Returns the first restart after each witness in a user's protocol, with its crash. Many bugs need one.
 fn restarts(records: &[Record], witnesses: &BTreeMap<Stamp, usize>) -> Vec<usize> {
-    let restart = |(at, index): (&Stamp, &usize)| {
+    let find_restart = |(at, index): (&Stamp, &usize)| {
         let is_start = |record: &Record| record.at.node == at.node && record.event == Event::NodeStart {};
         let start = index + records[*index..].iter().position(is_start)?;
         let is_crash = |record: &Record| matches!(record.event, Event::Crash { server_id } if at.node == server_id.into());
         Some([records[..start].iter().rposition(is_crash)?, start])
     };
-    witnesses.iter().filter_map(restart).flatten().collect()
+    witnesses.iter().filter_map(find_restart).flatten().collect()
 }
 
 /// Returns the last role changes, log changes and client requests on the witnesses' servers, or on all servers if there
@@ -140,9 +140,10 @@ fn last_changes<'a>(run: &Run, witnesses: &'a [Witness]) -> Option<(BTreeSet<usi
             return false;
         }
         // Clients get at most half of the columns, so that the servers fit.
-        let clients = columns.iter().filter(|node| is_client(node)).count();
-        let has_room = columns.len() < MAX_COLUMNS && !(is_client(&node) && clients >= MAX_COLUMNS / 2);
-        columns.contains(&node) || has_room && columns.insert(node)
+        let client_count = columns.iter().filter(|node| is_client(node)).count();
+        let has_capacity =
+            columns.len() < MAX_COLUMNS && !(is_client(&node) && client_count >= MAX_COLUMNS / 2);
+        columns.contains(&node) || has_capacity && columns.insert(node)
     };
     let mut selected: BTreeSet<usize> =
         recent_indexes.filter(|index| try_add_column(index)).take(LAST_CHANGES).collect();

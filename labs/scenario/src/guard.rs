@@ -195,8 +195,8 @@ fn on_stuck(reason: Stuck, backtrace: Backtrace) {
     let location = labrpc_sim::find_location(&backtrace);
     let stuck = StuckThread { reason, turn: labrpc_sim::current_turn(), location };
     // The thread may be stuck inside the kit's own code, in which case any data borrowed there cannot be saved.
-    let saved = panics::catch(|| RESCUE.take().and_then(|rescue| rescue())).ok().flatten();
-    let result = match saved {
+    let rescued_run = panics::catch(|| RESCUE.take().and_then(|rescue| rescue())).ok().flatten();
+    let result = match rescued_run {
         Some(run) => Ok(Run { ending: Ending::Stuck(stuck), ..run }),
         None => Err(GuardError::Stuck(stuck)),
     };

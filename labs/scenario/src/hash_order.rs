@@ -28,10 +28,10 @@ pub(crate) fn replacements() -> Vec<String> {
     let Some(root) = current_dir.ancestors().find(|folder| folder.join(STUDENT_FILES).is_file()) else {
         return Vec::new();
     };
-    let list = fs::read_to_string(root.join(STUDENT_FILES)).unwrap_or_default();
+    let manifest = fs::read_to_string(root.join(STUDENT_FILES)).unwrap_or_default();
     let mut seen = Vec::new();
     let mut lines = Vec::new();
-    for file in list.split('"').filter(|word| word.ends_with(".rs")) {
+    for file in manifest.split('"').filter(|word| word.ends_with(".rs")) {
         if !seen.contains(&file) {
             seen.push(file);
             lines.extend(replacements_in(root, file));

@@ -146,13 +146,13 @@ fn from_panic(node: Node, t_ns: u64, message: &str, location: &str) -> Failure {
                 Some(node) => (format!("{node} at {time}"), format!(" on {node}")),
                 None => (format!("at {time}"), String::new()),
             };
-            let before = format!(
+            let caption = format!(
                 "The step that panicked recorded no events. These are the last events{on_server} before that step."
             );
             vec![
                 ("panicked", format!("{context}: {message}")),
                 ("location", location.to_owned()),
-                ("before", before),
+                ("before", caption),
             ]
         }
     };
@@ -204,7 +204,7 @@ fn from_verdicts(scenario: &Scenario, run: &Run) -> Option<Failure> {
     for id in scenario.rules {
         let message = match run.verdicts.get(id) {
             _ if is_exercised(run, id) => continue,
-            Some(_) => not_exercised(id, run),
+            Some(_) => describe_unexercised(id, run),
             None => format!(
                 "This scenario must exercise {id}, but there is no such rule. This is a bug in the kit."
             ),
@@ -224,7 +224,7 @@ pub(crate) fn is_exercised(run: &Run, id: &str) -> bool {
 
 /// Describes a rule that was never triggered. Lists the events that the rule checks but that are missing from the run,
 /// to show which step was never reached.
-fn not_exercised(id: &str, run: &Run) -> String {
+fn describe_unexercised(id: &str, run: &Run) -> String {
     let seen: BTreeSet<Action> = run.records.iter().map(|record| record.event.action()).collect();
     let events = tracecheck::rule(id).map_or(&[][..], RuleInfo::events);
     let missing_events: Vec<String> =

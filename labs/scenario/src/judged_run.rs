@@ -32,7 +32,7 @@ pub(crate) struct JudgedRun {
 
 /// Which traces are written, and where.
 #[derive(Clone, Debug)]
-pub(crate) enum Traces {
+pub(crate) enum TracePolicy {
     None,
     /// Write the traces of failing runs to this directory.
     Failing(PathBuf),
@@ -44,7 +44,7 @@ pub(crate) enum Traces {
 
 /// Which runs are repeated to check that they are deterministic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Repeat {
+pub(crate) enum RepeatPolicy {
     Failing,
     All,
 }
@@ -92,7 +92,12 @@ impl JudgedRun {
 }
 
 /// Runs the scenario with this seed and judges it.
-pub(crate) fn run_and_judge(scenario: &Scenario, seed: u64, repeat: Repeat, traces: &Traces) -> JudgedRun {
+pub(crate) fn run_and_judge(
+    scenario: &Scenario,
+    seed: u64,
+    repeat: RepeatPolicy,
+    traces: &TracePolicy,
+) -> JudgedRun {
     let run = match run(scenario, seed) {
         Ok(run) => run,
         Err(error) => return no_run(scenario, seed, error),
@@ -113,7 +118,7 @@ pub(crate) fn run_and_judge(scenario: &Scenario, seed: u64, repeat: Repeat, trac
         let difference = if is_stuck { None } else { rerun::find_difference(scenario, seed, &run) };
         return failed_run(scenario, seed, traces, run, &failure, difference);
     }
-    if repeat == Repeat::All
+    if repeat == RepeatPolicy::All
         && let Some(difference) = rerun::find_difference(scenario, seed, &run)
     {
         return failed_run(scenario, seed, traces, run, &Failure::not_reproducible(), Some(difference));
@@ -151,7 +156,7 @@ fn no_run(scenario: &Scenario, seed: u64, error: GuardError) -> JudgedRun {
     JudgedRun::without_trace(None, kind, message, key, report)
 }
 
-fn passed_run(scenario: &Scenario, seed: u64, run: Run, traces: &Traces) -> JudgedRun {
+fn passed_run(scenario: &Scenario, seed: u64, run: Run, traces: &TracePolicy) -> JudgedRun {
     // The student was asked to cause this violation, so its trace is worth keeping.
     let report = match &run.ending {
         Ending::Wanted(violation) => violation.to_string(),
@@ -159,15 +164,16 @@ fn passed_run(scenario: &Scenario, seed: u64, run: Run, traces: &Traces) -> Judg
     };
     let keeps_trace = !report.is_empty();
     let verdict = RunVerdict::Pass;
-    let passed = |run, trace| JudgedRun { verdict, run: Some(run), cause: None, key: None, report, trace };
+    let make_result =
+        |run, trace| JudgedRun { verdict, run: Some(run), cause: None, key: None, report, trace };
     match traces {
-        Traces::None => return passed(run, None),
-        Traces::Failing(directory) if !keeps_trace => {
+        TracePolicy::None => return make_result(run, None),
+        TracePolicy::Failing(directory) if !keeps_trace => {
             // Remove the stale trace from an earlier failure. Usually there is none.
             let _ = std::fs::remove_file(trace_path(directory, scenario, seed));
-            return passed(run, None);
+            return make_result(run, None);
         }
-        Traces::Failing(_) | Traces::All(_) | Traces::File(_) => {}
+        TracePolicy::Failing(_) | TracePolicy::All(_) | TracePolicy::File(_) => {}
     }
     match write_trace(traces, scenario, seed, &run, None) {
         Some(Err(error)) => {
@@ -175,12 +181,17 @@ fn passed_run(scenario: &Scenario, seed: u64, run: Run, traces: &Traces) -> Judg
             let key = "its trace could not be written".to_owned();
             JudgedRun::without_trace(Some(run), CauseKind::Trace, error.to_string(), key, error.to_string())
         }
-        written => passed(run, written.and_then(Result::ok)),
+        written => make_result(run, written.and_then(Result::ok)),
     }
 }
 
 /// Judges a run that has already finished. `command` is the command that reproduces it.
-pub(crate) fn judge_finished_run(scenario: &Scenario, run: Run, command: &str, traces: &Traces) -> JudgedRun {
+pub(crate) fn judge_finished_run(
+    scenario: &Scenario,
+    run: Run,
+    command: &str,
+    traces: &TracePolicy,
+) -> JudgedRun {
     match judge::failure(scenario, &run) {
         Some(failure) => {
             let judge = || failed_run(scenario, 0, traces, run, &failure, None);
@@ -193,23 +204,23 @@ pub(crate) fn judge_finished_run(scenario: &Scenario, run: Run, command: &str, t
 fn failed_run(
     scenario: &Scenario,
     seed: u64,
-    traces: &Traces,
+    traces: &TracePolicy,
     run: Run,
     failure: &Failure,
     difference: Option<String>,
 ) -> JudgedRun {
-    let written = write_trace(traces, scenario, seed, &run, Some(failure));
+    let write_result = write_trace(traces, scenario, seed, &run, Some(failure));
     let verdict = if difference.is_some() { RunVerdict::NotReproducible } else { RunVerdict::Fail };
     let difference = difference.as_deref();
     let command = thread_plan::command();
     let command = command.as_deref();
-    let failed = FailedRun { scenario, seed, run: &run, difference, command, trace: written.as_ref() };
+    let failed = FailedRun { scenario, seed, run: &run, difference, command, trace: write_result.as_ref() };
     let report = report::render(&failed, failure);
     let rule = failure.rule.map(str::to_owned);
     let Failure { kind, loses_data, .. } = *failure;
     let cause = Some(Cause { kind, rule, sentence: failure.message().to_owned(), loses_data });
     let key = Some(failure_key::from_failure(failure));
-    let trace = written.and_then(Result::ok);
+    let trace = write_result.and_then(Result::ok);
     JudgedRun { verdict, cause, key, report, trace, run: Some(run) }
 }
 
@@ -222,7 +233,7 @@ fn trace_path(directory: &Path, scenario: &Scenario, seed: u64) -> PathBuf {
 
 /// Writes the run's trace if required, and returns its path.
 fn write_trace(
-    traces: &Traces,
+    traces: &TracePolicy,
     scenario: &Scenario,
     seed: u64,
     run: &Run,
@@ -233,9 +244,11 @@ fn write_trace(
         return None;
     }
     let path = match traces {
-        Traces::None => return None,
-        Traces::Failing(directory) | Traces::All(directory) => trace_path(directory, scenario, seed),
-        Traces::File(path) => path.clone(),
+        TracePolicy::None => return None,
+        TracePolicy::Failing(directory) | TracePolicy::All(directory) => {
+            trace_path(directory, scenario, seed)
+        }
+        TracePolicy::File(path) => path.clone(),
     };
     if let Err(error) = trace_file::write(&path, run, failure) {
         return Some(Err(anyhow!(

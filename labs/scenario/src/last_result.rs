@@ -44,11 +44,11 @@ impl LastResult {
     /// # Errors
     /// Returns an error if the file cannot be written. The previous result is then preserved.
     pub fn save(&self, directory: &Path) -> io::Result<()> {
-        let folder = directory.join(DIRECTORY);
-        std::fs::create_dir_all(&folder)?;
-        let temp_path = folder.join(format!("{}.{}.part", self.scenario, std::process::id()));
+        let results_dir = directory.join(DIRECTORY);
+        std::fs::create_dir_all(&results_dir)?;
+        let temp_path = results_dir.join(format!("{}.{}.part", self.scenario, std::process::id()));
         std::fs::write(&temp_path, serde_json::to_string(self)?)?;
-        std::fs::rename(&temp_path, folder.join(format!("{}.json", self.scenario)))
+        std::fs::rename(&temp_path, results_dir.join(format!("{}.json", self.scenario)))
     }
 
     /// Loads all results from `directory`, keyed by scenario name. Unreadable files are skipped.

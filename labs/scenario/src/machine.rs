@@ -3,7 +3,7 @@
 //! Invariants: lines are ordered by scenario and seed, regardless of the number of threads. Without `--timings`, they
 //! depend only on the scenario and the seed. A panic in the kit is reported as an ordinary result.
 
-use crate::judged_run::{Traces, run_and_judge};
+use crate::judged_run::{TracePolicy, run_and_judge};
 use crate::line::{Line, Listed, RunLine, RunVerdict};
 use crate::output::{print, write_line};
 use crate::planted_violation::plant_and_judge;
@@ -32,7 +32,7 @@ struct Options {
     names: Vec<String>,
     seeds: Seeds,
     jobs: usize,
-    traces: Traces,
+    traces: TracePolicy,
     timings: bool,
     /// Whether to skip a scenario's remaining seeds after the first failure.
     until_failure: bool,
@@ -97,7 +97,7 @@ pub(crate) fn exit_code(result: anyhow::Result<()>) -> u8 {
 
 /// Parses the options for `run` and looks up the scenarios.
 fn parse_options(scenarios: &[Scenario], arguments: &[String]) -> anyhow::Result<(Vec<Scenario>, Options)> {
-    let traces = Traces::Failing(trace_file::directory());
+    let traces = TracePolicy::Failing(trace_file::directory());
     let mut options = Options {
         names: Vec::new(),
         seeds: Seeds::UpTo(10),
@@ -116,24 +116,24 @@ fn parse_options(scenarios: &[Scenario], arguments: &[String]) -> anyhow::Result
             continue;
         }
         let value = rest.next().with_context(|| format!("{option} needs a value"))?;
-        let invalid = |_| anyhow!("invalid value for {option}: `{value}`; expected a whole number");
-        let number = || value.parse::<u64>().map_err(invalid);
+        let parse_error = |_| anyhow!("invalid value for {option}: `{value}`; expected a whole number");
+        let parse_number = || value.parse::<u64>().map_err(parse_error);
         let parse_positive = || {
-            number()
+            parse_number()
                 .and_then(|value| if value == 0 { bail!("{option} must be at least 1") } else { Ok(value) })
         };
         match option.as_str() {
             "--names" => options.names.extend(value.split(',').map(str::to_owned)),
             "--seeds" => options.seeds = Seeds::UpTo(parse_positive()?),
-            "--seed" => options.seeds = Seeds::Only(number()?),
+            "--seed" => options.seeds = Seeds::Only(parse_number()?),
             "--seed-range" => options.seeds = parse_seed_range(value)?,
             "--jobs" => options.jobs = usize::try_from(parse_positive()?).unwrap_or(usize::MAX),
-            "--trace-dir" => options.traces = Traces::All(PathBuf::from(value)),
+            "--trace-dir" => options.traces = TracePolicy::All(PathBuf::from(value)),
             "--plan" => options.plan = serde_json::from_str(value).context("invalid plan for --plan")?,
             "--cores" => process::use_cores(value)?,
             "--again" => options.replay_command = Some(value.clone()),
             "--budget" => options.budget = parse_positive()?,
-            "--trace-file" => options.traces = Traces::File(PathBuf::from(value)),
+            "--trace-file" => options.traces = TracePolicy::File(PathBuf::from(value)),
             _ => bail!("unknown option {option}"),
         }
     }
@@ -146,7 +146,7 @@ fn parse_options(scenarios: &[Scenario], arguments: &[String]) -> anyhow::Result
         selected = scenarios.to_vec();
     }
     let is_single_run = matches!((&selected[..], options.seeds), ([_], Seeds::Only(_) | Seeds::UpTo(1)));
-    if matches!(options.traces, Traces::File(_)) && !is_single_run {
+    if matches!(options.traces, TracePolicy::File(_)) && !is_single_run {
         bail!("--trace-file requires a single run: specify one scenario and one seed");
     }
     Ok((selected, options))
@@ -158,7 +158,7 @@ fn set_flag(option: &str, options: &mut Options) -> bool {
         "--timings" => options.timings = true,
         "--until-failure" => options.until_failure = true,
         "--no-hash" => options.hashes = false,
-        "--no-traces" => options.traces = Traces::None,
+        "--no-traces" => options.traces = TracePolicy::None,
         _ => return false,
     }
     true
@@ -169,13 +169,13 @@ fn shrink_one(scenarios: &[Scenario], options: &Options) -> anyhow::Result<()> {
     let ([scenario], Seeds::Only(seed)) = (scenarios, options.seeds) else {
         bail!("shrink requires a single run: specify one scenario with --names and one seed with --seed");
     };
-    let mut progress = |runs: u64, left| {
+    let mut report_progress = |runs: u64, left| {
         if runs.is_multiple_of(PROGRESS_INTERVAL) {
             // If this fails, printing the result fails too, and that error is reported.
             let _ = write_line(&Line::Shrinking { runs, left }.to_json());
         }
     };
-    match shrink(scenario, seed, options.budget, &mut progress) {
+    match shrink(scenario, seed, options.budget, &mut report_progress) {
         Ok(shrunk) => print(&Line::Shrunk(shrunk)),
         Err(error) => print_error(error),
     }
@@ -192,8 +192,8 @@ fn parse_seed_range(text: &str) -> anyhow::Result<Seeds> {
 
 /// Runs every scenario with every seed on `jobs` threads. Prints each result as soon as all earlier ones are printed.
 fn run_all(scenarios: &[Scenario], options: &Options) -> io::Result<()> {
-    let seeds = |(index, scenario)| options.seeds.for_scenario(scenario).map(move |seed| (index, seed));
-    let tasks: Vec<(usize, u64)> = scenarios.iter().enumerate().flat_map(seeds).collect();
+    let tasks_of = |(index, scenario)| options.seeds.for_scenario(scenario).map(move |seed| (index, seed));
+    let tasks: Vec<(usize, u64)> = scenarios.iter().enumerate().flat_map(tasks_of).collect();
     // The first known failing seed of each scenario.
     let first_failures: Vec<AtomicU64> = scenarios.iter().map(|_| AtomicU64::new(u64::MAX)).collect();
     let is_skipped = |(scenario, seed): (usize, u64)| {
@@ -251,12 +251,12 @@ fn run_in_parallel<T: Copy + Sync, R: Send>(
         }
         drop(sender);
         let mut waiting = BTreeMap::new();
-        let mut printed = 0;
+        let mut next_to_print = 0;
         for (index, result) in receiver {
             waiting.insert(index, result);
-            while let Some(result) = waiting.remove(&printed) {
-                print(tasks[printed], result)?;
-                printed += 1;
+            while let Some(result) = waiting.remove(&next_to_print) {
+                print(tasks[next_to_print], result)?;
+                next_to_print += 1;
             }
         }
         Ok(())

@@ -13,10 +13,10 @@ pub(crate) struct NoMatch {
 /// Returns the explanation if `filter` looks like the name of a part or a test, such as `lab6a_01`.
 pub(crate) fn explain(filter: &str) -> Option<NoMatch> {
     filter.strip_prefix("lab")?.chars().next().filter(char::is_ascii_digit)?;
-    let folder = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR")?);
-    let package = folder.file_name()?.to_string_lossy();
+    let manifest_dir = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR")?);
+    let package = manifest_dir.file_name()?.to_string_lossy();
     let part = filter.split('_').next().unwrap_or(filter);
-    let owners = packages_with_part(folder.parent()?, filter);
+    let owners = packages_with_part(manifest_dir.parent()?, filter);
     let other = owners.iter().find(|owner| **owner != package);
     let message = match other {
         Some(other) => format!(

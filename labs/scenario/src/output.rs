@@ -13,13 +13,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tracecheck_schema::{Header, Node};
 
 /// The original standard output, once other output is redirected.
-static RESULTS: OnceLock<File> = OnceLock::new();
+static ORIGINAL_STDOUT: OnceLock<File> = OnceLock::new();
 /// Whether printed lines are shown immediately.
 static SHOW_PRINTS: AtomicBool = AtomicBool::new(false);
 
 thread_local! {
     /// Whether this thread is repeating a run whose output has already been shown.
-    static IS_REPEATED: Cell<bool> = const { Cell::new(false) };
+    static IS_REPEATING: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Reserves standard output for results.
@@ -28,7 +28,7 @@ pub(crate) fn reserve_stdout() {
     {
         use std::os::fd::AsFd;
         if let Ok(descriptor) = io::stdout().as_fd().try_clone_to_owned() {
-            let _ = RESULTS.set(File::from(descriptor));
+            let _ = ORIGINAL_STDOUT.set(File::from(descriptor));
             labrpc_interpose::divert_output();
         }
     }
@@ -43,7 +43,7 @@ pub(crate) fn print(line: &impl Serialize) -> anyhow::Result<()> {
 /// Prints one line immediately.
 pub(crate) fn write_line(line: &str) -> io::Result<()> {
     let line = format!("{line}\n");
-    match RESULTS.get() {
+    match ORIGINAL_STDOUT.get() {
         Some(mut results) => results.write_all(line.as_bytes()),
         None => {
             io::stdout().write_all(line.as_bytes())?;
@@ -59,11 +59,11 @@ pub(crate) fn show_prints() {
 
 /// Sets whether this thread is repeating a run.
 pub(crate) fn set_repeating(is_repeating: bool) {
-    IS_REPEATED.set(is_repeating);
+    IS_REPEATING.set(is_repeating);
 }
 
 pub(crate) fn is_repeating() -> bool {
-    IS_REPEATED.get()
+    IS_REPEATING.get()
 }
 
 /// Forwards a printed line to the supervisor, and echoes it if echoing is enabled.

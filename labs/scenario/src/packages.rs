@@ -11,13 +11,13 @@ pub const PROJECTS_DIR: &str = "labs/projects";
 ///
 /// This searches the sources for names in quotes, so it finds no package for a name that is computed.
 pub fn packages_with_part(root: &Path, name: &str) -> Vec<String> {
-    let quoted = format!("\"{}", name.split('_').next().unwrap_or(name));
-    let folders =
+    let pattern = format!("\"{}", name.split('_').next().unwrap_or(name));
+    let entries =
         [root.to_owned(), root.join(PROJECTS_DIR)].into_iter().flat_map(fs::read_dir).flatten().flatten();
     let has_part = |folder: &Path| {
-        ["tests/labs", "tests/labs.rs"].iter().any(|tests| mentions(&folder.join(tests), &quoted))
+        ["tests/labs", "tests/labs.rs"].iter().any(|tests| mentions(&folder.join(tests), &pattern))
     };
-    let mut packages: Vec<String> = folders
+    let mut packages: Vec<String> = entries
         .filter(|folder| has_part(&folder.path()))
         .map(|folder| folder.file_name().to_string_lossy().into_owned())
         .collect();

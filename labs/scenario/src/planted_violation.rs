@@ -20,9 +20,9 @@ const SEED: u64 = 0;
 pub(crate) fn plant_and_judge(scenarios: &[Scenario]) -> anyhow::Result<PlantedLine> {
     let candidate = scenarios.iter().find_map(|scenario| {
         let run = run::run(scenario, SEED).ok().filter(|run| judge::failure(scenario, run).is_none())?;
-        plant(run).map(|(run, planted)| (scenario, run, planted))
+        plant(run).map(|(run, description)| (scenario, run, description))
     });
-    let (scenario, run, planted) = candidate.with_context(|| {
+    let (scenario, run, description) = candidate.with_context(|| {
         format!(
             "no scenario passes with seed {SEED} and elects a leader, so there is no run in which to plant \
              a violation"
@@ -38,17 +38,23 @@ pub(crate) fn plant_and_judge(scenarios: &[Scenario]) -> anyhow::Result<PlantedL
     let failure = judge::failure(scenario, &run).context("the run passed despite the planted violation")?;
     let failed = FailedRun { scenario, seed: SEED, run: &run, difference: None, command: None, trace: None };
     let report = report::render(&failed, &failure);
-    Ok(PlantedLine { scenario: scenario.name.to_owned(), seed: SEED, rule: RULE.to_owned(), planted, report })
+    Ok(PlantedLine {
+        scenario: scenario.name.to_owned(),
+        seed: SEED,
+        rule: RULE.to_owned(),
+        planted: description,
+        report,
+    })
 }
 
 /// Makes a second server the coordinator right after the first is elected. Also returns a description of the change.
 fn plant(mut run: Run) -> Option<(Run, String)> {
-    let elected = |record: &Record| match record.event {
+    let as_election = |record: &Record| match record.event {
         Event::CoordElected { server_id, term } => Some((server_id, term)),
         _ => None,
     };
-    let index = run.records.iter().position(|record| elected(record).is_some())?;
-    let (first, term) = elected(&run.records[index])?;
+    let index = run.records.iter().position(|record| as_election(record).is_some())?;
+    let (first, term) = as_election(&run.records[index])?;
     let before = &run.records[..=index];
     let second = run.header.voters.iter().copied().filter(|server| *server != first);
     let second = second.filter(|server| last_record_of(before, *server).is_some()).max_by_key(|server| {
@@ -85,14 +91,14 @@ fn second_election(before: &[Record], server: Server, t_ns: u64, term: Term) -> 
 }
 
 /// Increments the sequence numbers of the node's later records, and all references to them.
-fn renumber(records: &mut [Record], planted: usize, stamp: Stamp) {
+fn renumber(records: &mut [Record], planted_index: usize, stamp: Stamp) {
     let shift = |at: &mut Stamp| {
         if at.node == stamp.node && at.inc == stamp.inc && at.seq >= stamp.seq {
             at.seq += 1;
         }
     };
     for (index, record) in records.iter_mut().enumerate() {
-        if index > planted {
+        if index > planted_index {
             shift(&mut record.at);
         }
         if let Some(cause) = &mut record.cause {

@@ -11,15 +11,15 @@ pub struct PlatformLimits {
 
 /// Returns the limitations of the given operating system, named as in [`std::env::consts::OS`]. Linux has none.
 pub fn platform_limits(os: &str) -> Option<PlatformLimits> {
-    const CONTAINER: &str = "for the full feature set, open this folder in its dev container (Docker and VS Code), or \
+    const CONTAINER_HINT: &str = "for the full feature set, open this folder in its dev container (Docker and VS Code), or \
         use a Linux virtual machine. See labs/PLATFORMS.md.";
-    const WSL: &str = "for the full feature set, run `wsl --install`, then clone the course inside WSL and install Rust \
+    const WSL_HINT: &str = "for the full feature set, run `wsl --install`, then clone the course inside WSL and install Rust \
         there. See labs/PLATFORMS.md.";
     let (system, remedy) = match os {
         "linux" => return None,
-        "macos" => ("macOS", CONTAINER),
-        "windows" => ("Windows", WSL),
-        other => (other, CONTAINER),
+        "macos" => ("macOS", CONTAINER_HINT),
+        "windows" => ("Windows", WSL_HINT),
+        other => (other, CONTAINER_HINT),
     };
     let missing = format!(
         "The labs are tested only on Linux. On {system}, infinite loops and stack overflows are reported without a \

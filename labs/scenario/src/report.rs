@@ -52,16 +52,16 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
         append_row(&mut out, label, text);
     }
     let width = WIDTH - INDENT.len();
-    let events = event_table::story(run, failure, width)
+    let events = event_table::render_shard_history(run, failure, width)
         .unwrap_or_else(|| event_table::render(run, &failure.focus, width));
     if !events.is_empty() {
         out.push_str(&format!("\n{}\n", textwrap::indent(events.trim_end_matches('\n'), INDENT)));
     }
     out.push('\n');
-    let prints = event_table::print_positions(&run.records).count();
-    if prints > event_table::MAX_PRINTS {
+    let print_count = event_table::print_positions(&run.records).count();
+    if print_count > event_table::MAX_PRINTS {
         let text = format!(
-            "The code printed {prints} lines. The last few are shown above; the trace contains all of them."
+            "The code printed {print_count} lines. The last few are shown above; the trace contains all of them."
         );
         append_row(&mut out, "printed", &text);
     }
@@ -172,9 +172,9 @@ pub(crate) fn render_no_run(scenario: &Scenario, seed: u64, error: &GuardError) 
 
 /// Appends a label, with its text wrapped in a column next to it.
 fn append_row(out: &mut String, label: &str, text: &str) {
-    let first = format!("  {label:<width$}", width = LABEL_WIDTH - 2);
-    let rest = " ".repeat(LABEL_WIDTH);
-    let options = textwrap::Options::new(WIDTH).initial_indent(&first).subsequent_indent(&rest);
+    let first_prefix = format!("  {label:<width$}", width = LABEL_WIDTH - 2);
+    let indent = " ".repeat(LABEL_WIDTH);
+    let options = textwrap::Options::new(WIDTH).initial_indent(&first_prefix).subsequent_indent(&indent);
     // Words such as `pre-candidate` and `lab2a-7.jsonl` are not split.
     let options = options.word_splitter(textwrap::WordSplitter::NoHyphenation);
     out.push_str(&textwrap::fill(text, options));

@@ -7,18 +7,18 @@ use labrpc_interpose::Stuck;
 use std::sync::{PoisonError, RwLock};
 
 /// Held for reading by normal runs, and for writing by a run that must execute alone.
-static EXCLUSIVE: RwLock<()> = RwLock::new(());
+static RUN_LOCK: RwLock<()> = RwLock::new(());
 
 /// Runs the scenario once. If the run hits a real-time limit, it is retried alone, since concurrent runs could have
 /// held a lock or kept the machine busy.
 pub(crate) fn run(scenario: &Scenario, seed: u64) -> Result<Run, GuardError> {
-    let shared = EXCLUSIVE.read().unwrap_or_else(PoisonError::into_inner);
+    let read_guard = RUN_LOCK.read().unwrap_or_else(PoisonError::into_inner);
     let first = attempt(scenario, seed, false);
-    drop(shared);
+    drop(read_guard);
     if !hit_real_time_limit(&first) {
         return first;
     }
-    let _exclusive = EXCLUSIVE.write().unwrap_or_else(PoisonError::into_inner);
+    let _exclusive = RUN_LOCK.write().unwrap_or_else(PoisonError::into_inner);
     attempt(scenario, seed, true)
 }
 
@@ -39,7 +39,7 @@ fn attempt(scenario: &Scenario, seed: u64, full_limits: bool) -> Result<Run, Gua
     let Scenario { name, rules, .. } = *scenario;
     guard::guard_run(scenario.name, seed, full_limits, move || {
         world::REQUIRED_RULES.set(Some(rules));
-        world::RUNNING.set(Some(name));
+        world::CURRENT_SCENARIO.set(Some(name));
         thread_plan::set(plan);
         output::set_repeating(is_repeating);
         run(seed)

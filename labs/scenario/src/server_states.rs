@@ -17,8 +17,9 @@ pub(crate) fn lines(run: &Run, focus: &Focus) -> Vec<String> {
     }
     if run.records.iter().any(|record| matches!(record.event, Event::Published { .. })) {
         // Such a run ends where its violation is certain, which for a missing event is long after the witness.
-        let line = |server: &Server| Some(format!("{server}  {}", last_published(&run.records, *server)?));
-        return run.header.servers.iter().filter_map(line).collect();
+        let format_line =
+            |server: &Server| Some(format!("{server}  {}", last_published(&run.records, *server)?));
+        return run.header.servers.iter().filter_map(format_line).collect();
     }
     let (scripted, real): (Vec<Server>, Vec<Server>) =
         run.header.servers.iter().partition(|server| run.header.scripted.contains(server));

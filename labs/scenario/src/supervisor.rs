@@ -20,22 +20,22 @@ use std::sync::OnceLock;
 /// The exit code when any test fails.
 pub(crate) const FAILURE_EXIT_CODE: u8 = 101;
 /// Environment variable that passes the parent's process ID to the child.
-const PARENT_PID: &str = "RAFTLAB_SUPERVISOR";
+const PARENT_PID_VAR: &str = "RAFTLAB_SUPERVISOR";
 /// Number of printed lines to show if the program exits early.
 const MAX_PRINTED_LINES: usize = 20;
 /// The pipe to the parent process.
 static PARENT_PIPE: OnceLock<File> = OnceLock::new();
 
-/// Calls `tests` in a child process and returns its exit code. If the child cannot be started, the tests run in this
+/// Calls `run_tests` in a child process and returns its exit code. If the child cannot be started, the tests run in this
 /// process.
-pub(crate) fn supervise(tests: impl FnOnce() -> u8) -> u8 {
-    if std::env::var(PARENT_PID).is_ok_and(|pid| Some(pid) == parent_pid()) {
+pub(crate) fn supervise(run_tests: impl FnOnce() -> u8) -> u8 {
+    if std::env::var(PARENT_PID_VAR).is_ok_and(|pid| Some(pid) == parent_pid()) {
         connect();
-        let code = tests();
+        let code = run_tests();
         report_end();
         return code;
     }
-    if is_debugged() { tests() } else { run_child().unwrap_or_else(tests) }
+    if is_debugged() { run_tests() } else { run_child().unwrap_or_else(run_tests) }
 }
 
 /// Returns whether a debugger is attached to this process, since it would not follow the child. Only Linux can detect
@@ -70,26 +70,26 @@ fn run_child() -> Option<u8> {
     let mut command = Command::new(std::env::current_exe().ok()?);
     command
         .args(std::env::args_os().skip(1))
-        .env(PARENT_PID, std::process::id().to_string())
+        .env(PARENT_PID_VAR, std::process::id().to_string())
         .stdin(Stdio::from(writer));
-    let mut tests = command.spawn().ok()?;
+    let mut child = command.spawn().ok()?;
     // The command holds the other end of the pipe, which would otherwise never close.
     drop(command);
     let mut running = BTreeSet::new();
-    let mut printed = VecDeque::new();
+    let mut printed_lines = VecDeque::new();
     let mut has_ended = false;
     for line in BufReader::new(reader).lines().map_while(Result::ok) {
         match line.split_at_checked(1) {
             Some(("+", run)) => drop(running.insert(run.to_owned())),
             Some(("-", run)) => drop(running.remove(run)),
             Some(("=", text)) => {
-                printed.push_back(text.to_owned());
-                printed.drain(..printed.len().saturating_sub(MAX_PRINTED_LINES));
+                printed_lines.push_back(text.to_owned());
+                printed_lines.drain(..printed_lines.len().saturating_sub(MAX_PRINTED_LINES));
             }
             _ => has_ended = true,
         }
     }
-    let status = tests.wait().ok()?;
+    let status = child.wait().ok()?;
     if has_ended && let Some(code) = status.code() {
         return Some(u8::try_from(code).unwrap_or(FAILURE_EXIT_CODE));
     }
@@ -99,9 +99,9 @@ fn run_child() -> Option<u8> {
         "\nerror: the test program ended early{suffix} ({status}). Tests without a result did not pass. The whole \
          program was terminated, either by the code under test or externally."
     );
-    if !printed.is_empty() {
+    if !printed_lines.is_empty() {
         eprintln!("Last lines printed by the code:");
-        printed.iter().for_each(|line| eprintln!("  {line}"));
+        printed_lines.iter().for_each(|line| eprintln!("  {line}"));
     }
     Some(FAILURE_EXIT_CODE)
 }
@@ -117,7 +117,7 @@ fn report(line: &str) {
 
 /// Exits if the parent was killed, which means that the tests should stop.
 pub(crate) fn exit_with_parent() {
-    if PARENT_PIPE.get().is_some() && std::env::var(PARENT_PID).ok() != parent_pid() {
+    if PARENT_PIPE.get().is_some() && std::env::var(PARENT_PID_VAR).ok() != parent_pid() {
         labrpc_interpose::end_program(FAILURE_EXIT_CODE);
     }
 }

@@ -1,7 +1,7 @@
 //! The machine-mode commands that use a target's [`Tools`]: `play`, `retell`, `cores`, `bounds` and `explore`.
 
 use crate::guard::{self, GuardError, GuardOptions};
-use crate::judged_run::{Traces, judge_finished_run};
+use crate::judged_run::{TracePolicy, judge_finished_run};
 use crate::line::{ExplorationProgress, ExploredLine, Line, PresetLine, RunLine};
 use crate::output::print;
 use crate::scenario::{Ending, Run, Scenario};
@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 /// The start of a counterexample's script.
-const COUNTEREXAMPLE: &str = "# A shortest history that breaks ";
+const COUNTEREXAMPLE_HEADER: &str = "# A shortest history that breaks ";
 /// The source cited for every script's implicit expectation that its next step is possible.
 const STEP_SOURCE: &str = "the script";
 
@@ -41,10 +41,10 @@ pub(crate) fn play(tools: Option<&Tools>, arguments: &[String]) -> anyhow::Resul
     let file = PathBuf::from(file.context("play needs --script FILE")?);
     let text = tracecheck::text::read(&file).with_context(|| format!("cannot read {}", file.display()))?;
     let traces = match trace {
-        Some(trace) => Traces::File(PathBuf::from(trace)),
-        None => Traces::Failing(trace_file::directory()),
+        Some(trace) => TracePolicy::File(PathBuf::from(trace)),
+        None => TracePolicy::Failing(trace_file::directory()),
     };
-    let is_counterexample = text.starts_with(COUNTEREXAMPLE);
+    let is_counterexample = text.starts_with(COUNTEREXAMPLE_HEADER);
     let options = GuardOptions { name: "a script", seed: None, memory: guard::MAX_MEMORY, full_limits: true };
     let run = guard::guard(options, move || play(&text), Ok).unwrap_or_else(|error| Err(no_run_error(error)));
     let run = run.with_context(|| file.display().to_string())?;
@@ -111,9 +111,9 @@ pub(crate) fn explore(tools: Option<&Tools>, arguments: &[String]) -> anyhow::Re
         Err((reached, on_stuck)) => return print(&Line::Explored(stuck_line(&bounds, reached, &on_stuck))),
     };
     // Counterexamples for different bounds go in different files.
-    let numbers = || exploration.bounds.replace('=', "").replace(' ', "-");
+    let format_bounds = || exploration.bounds.replace('=', "").replace(' ', "-");
     let file =
-        if bounds == exploration.name { bounds } else { format!("{}-{}", exploration.name, numbers()) };
+        if bounds == exploration.name { bounds } else { format!("{}-{}", exploration.name, format_bounds()) };
     print(&Line::Explored(explored_line(exploration, &directory, &file)?))
 }
 
@@ -124,29 +124,28 @@ fn search(
     digest: bool,
 ) -> anyhow::Result<Result<Exploration, (ExplorationProgress, StuckThread)>> {
     let latest = Arc::new(Mutex::new(ExplorationProgress::default()));
-    let last = latest.clone();
+    let shared_progress = latest.clone();
     let run_search = move || {
-        let mut progress = |reached: &ExplorationProgress| {
+        let mut on_progress = |reached: &ExplorationProgress| {
             labrpc_sim::report_progress();
-            last.lock().unwrap_or_else(PoisonError::into_inner).clone_from(reached);
+            shared_progress.lock().unwrap_or_else(PoisonError::into_inner).clone_from(reached);
             // If the output is closed, printing the result fails too, and that error is reported.
             let _ = print(&Line::Reached(reached.clone()));
         };
-        explore(&bounds, digest, &mut progress).map(Ok)
+        explore(&bounds, digest, &mut on_progress).map(Ok)
     };
     // Millions of states may need all of the machine's memory.
     let options = GuardOptions { name: "explore", seed: None, memory: usize::MAX, full_limits: true };
     // The code may get stuck while a counterexample is being played.
     let from_saved = |run: Run| match run.ending {
-        Ending::Stuck(on_stuck) => Ok(Err(on_stuck)),
+        Ending::Stuck(stuck) => Ok(Err(stuck)),
         _ => bail!("the counterexample script did not finish"),
     };
     // The stuck thread may hold this lock.
-    let with_progress =
-        |on_stuck| (latest.try_lock().map(|reached| reached.clone()).unwrap_or_default(), on_stuck);
+    let with_progress = |stuck| (latest.try_lock().map(|reached| reached.clone()).unwrap_or_default(), stuck);
     match guard::guard(options, run_search, from_saved) {
         Ok(exploration) => Ok(exploration?.map_err(with_progress)),
-        Err(GuardError::Stuck(on_stuck)) => Ok(Err(with_progress(on_stuck))),
+        Err(GuardError::Stuck(stuck)) => Ok(Err(with_progress(stuck))),
         Err(error) => Err(no_run_error(error)),
     }
 }
@@ -165,12 +164,12 @@ fn no_run_error(error: GuardError) -> anyhow::Error {
 }
 
 /// Returns the result of an exploration in which the code under test got stuck.
-fn stuck_line(bounds: &str, reached: ExplorationProgress, on_stuck: &StuckThread) -> ExploredLine {
-    let message = format!("{} {}", on_stuck.message(), on_stuck.remedy());
+fn stuck_line(bounds: &str, progress: ExplorationProgress, stuck: &StuckThread) -> ExploredLine {
+    let message = format!("{} {}", stuck.message(), stuck.remedy());
     ExploredLine {
         name: bounds.to_owned(),
         bounds: bounds.to_owned(),
-        reached,
+        reached: progress,
         broken: Some(format!("termination (the handout): {}", message.trim_end_matches('.'))),
         ..ExploredLine::default()
     }
@@ -193,13 +192,13 @@ fn explored_line(exploration: Exploration, directory: &Path, file: &str) -> anyh
             let trace = directory.join(format!("{file}.jsonl"));
             let file = directory.join(format!("{file}.script"));
             let header = format!(
-                "{COUNTEREXAMPLE}{property} ({source}):\n# {sentence}.\n# To play it again: cargo labs play \
+                "{COUNTEREXAMPLE_HEADER}{property} ({source}):\n# {sentence}.\n# To play it again: cargo labs play \
                  FILE\n"
             );
-            let written =
+            let write_result =
                 std::fs::create_dir_all(directory).and_then(|()| std::fs::write(&file, header + &script));
-            written.with_context(|| format!("cannot write the counterexample to {}", file.display()))?;
-            let run = judge(&file, *run, &Traces::File(trace));
+            write_result.with_context(|| format!("cannot write the counterexample to {}", file.display()))?;
+            let run = judge(&file, *run, &TracePolicy::File(trace));
             line.broken = Some(format!("{property} ({source}): {sentence}"));
             line.script = Some(trace_file::display(&file));
             line.trace = run.trace;
@@ -210,7 +209,7 @@ fn explored_line(exploration: Exploration, directory: &Path, file: &str) -> anyh
 }
 
 /// Judges a script's run in the same way as a scenario's.
-fn judge(file: &Path, run: Run, traces: &Traces) -> RunLine {
+fn judge(file: &Path, run: Run, traces: &TracePolicy) -> RunLine {
     let name =
         file.file_stem().map_or_else(|| "script".to_owned(), |stem| stem.to_string_lossy().into_owned());
     let command = format!("cargo labs play {}", shell_word(&trace_file::display(file)));

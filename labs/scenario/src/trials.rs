@@ -1,6 +1,6 @@
 //! The default mode: every scenario is a test for `cargo test` and cargo-nextest.
 
-use crate::judged_run::{JudgedRun, Repeat, Traces, run_and_judge};
+use crate::judged_run::{JudgedRun, RepeatPolicy, TracePolicy, run_and_judge};
 use crate::last_result::{self, LastResult, SEEDS};
 use crate::line::RunVerdict;
 use crate::scenario::Scenario;
@@ -46,11 +46,11 @@ impl Seeds {
     /// Returns whether to repeat a passing run. Only the first seed is repeated, because code that reads a clock is
     /// nondeterministic whatever the seed. Scripts are not repeated: some spend seconds exploring, and the lab's other
     /// scenarios run the same code.
-    pub(crate) fn repeat(self, scenario: &Scenario, seed: u64) -> Repeat {
+    pub(crate) fn repeat(self, scenario: &Scenario, seed: u64) -> RepeatPolicy {
         if scenario.seeded && *self.for_scenario(scenario).start() == seed {
-            Repeat::All
+            RepeatPolicy::All
         } else {
-            Repeat::Failing
+            RepeatPolicy::Failing
         }
     }
 }
@@ -88,14 +88,13 @@ pub(crate) fn main(arguments: &Arguments, scenarios: &[Scenario], extra_tests: V
             return 2;
         }
     };
-    let failure = |error: anyhow::Error| Failed::from(format!("{error:#}"));
-    let scenarios = scenarios
-        .iter()
-        .copied()
-        .map(|scenario| Trial::test(scenario.name, move || first_failure(&scenario, seeds).map_err(failure)));
+    let to_failure = |error: anyhow::Error| Failed::from(format!("{error:#}"));
+    let scenarios = scenarios.iter().copied().map(|scenario| {
+        Trial::test(scenario.name, move || first_failure(&scenario, seeds).map_err(to_failure))
+    });
     let extra_tests = extra_tests.into_iter().map(|(name, test)| {
         let label = name.clone();
-        Trial::test(name, move || supervisor::track_test(&label, None, test).map_err(failure))
+        Trial::test(name, move || supervisor::track_test(&label, None, test).map_err(to_failure))
     });
     let results = libtest_mimic::run(arguments, scenarios.chain(extra_tests).collect());
     if results.has_failed() { FAILURE_EXIT_CODE } else { 0 }
@@ -103,7 +102,7 @@ pub(crate) fn main(arguments: &Arguments, scenarios: &[Scenario], extra_tests: V
 
 /// Runs the scenario with each seed until one fails, and returns the failure report.
 fn first_failure(scenario: &Scenario, seeds: Seeds) -> anyhow::Result<()> {
-    let traces = Traces::Failing(trace_file::directory());
+    let traces = TracePolicy::Failing(trace_file::directory());
     for seed in seeds.for_scenario(scenario) {
         let run = || run_and_judge(scenario, seed, seeds.repeat(scenario, seed), &traces);
         let judged_run = supervisor::track_test(scenario.name, Some(seed), run);
@@ -120,9 +119,9 @@ fn first_failure(scenario: &Scenario, seeds: Seeds) -> anyhow::Result<()> {
 }
 
 /// Saves the scenario's result for `cargo labs progress`.
-fn save_result(scenario: &Scenario, failed: Option<u64>) {
+fn save_result(scenario: &Scenario, failed_seed: Option<u64>) {
     let built_ms = std::env::current_exe().map_or(0, |program| last_result::built_ms(&program));
-    let last = LastResult { scenario: scenario.name.to_owned(), failed, built_ms };
+    let last = LastResult { scenario: scenario.name.to_owned(), failed: failed_seed, built_ms };
     // The test result stands even if it cannot be saved.
     let _ = last.save(&trace_file::directory());
 }
@@ -138,8 +137,8 @@ fn write_hash(scenario: &Scenario, seed: u64, judged_run: &JudgedRun) -> anyhow:
     let line = format!("{} {seed} {} {hash:032x}\n", scenario.name, run.records.len());
     let file = OpenOptions::new().create(true).append(true).open(&path);
     // Use a single write per line so that lines from different tests do not interleave.
-    let written = file.and_then(|mut file| file.write_all(line.as_bytes()));
-    written.map_err(|error| {
+    let write_result = file.and_then(|mut file| file.write_all(line.as_bytes()));
+    write_result.map_err(|error| {
         let path = Path::new(&path).display();
         anyhow!(
 "cannot write to {path} (set in RAFTLAB_HASHES): {error}. Choose another file or unset the variable."

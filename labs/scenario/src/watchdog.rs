@@ -105,8 +105,8 @@ pub(crate) fn read_environment() -> anyhow::Result<()> {
     if let Some(max_virtual_time) = env_number("RAFTLAB_LONGEST", "seconds", 60)? {
         with_table(|table| table.max_virtual_time = Duration::from_secs(max_virtual_time));
     }
-    if let Some(turn) = env_number("RAFTLAB_TURN", "milliseconds", 3_000)? {
-        with_table(|table| table.turn = Duration::from_millis(turn));
+    if let Some(turn_ms) = env_number("RAFTLAB_TURN", "milliseconds", 3_000)? {
+        with_table(|table| table.turn = Duration::from_millis(turn_ms));
     }
     Ok(())
 }
@@ -127,8 +127,8 @@ pub(crate) fn max_turn_cpu(full_limits: bool) -> Duration {
     turn_limit(with_table(|table| table.turn), full_limits)
 }
 
-fn turn_limit(turn: Duration, full_limits: bool) -> Duration {
-    if !full_limits && endless_loops::is_any_known() { turn.min(MAX_TURN_CPU_IF_KNOWN) } else { turn }
+fn turn_limit(max_cpu: Duration, full_limits: bool) -> Duration {
+    if !full_limits && endless_loops::is_any_known() { max_cpu.min(MAX_TURN_CPU_IF_KNOWN) } else { max_cpu }
 }
 
 /// Returns the real-time timeout for responses from a server's process. It is slightly shorter than the limit for idle
@@ -177,7 +177,7 @@ pub(crate) fn watch(subject: WatchedRun) -> WatchGuard {
 }
 
 impl ActiveRun {
-    fn check(&mut self, turn: Duration, max_idle_time: Duration) {
+    fn check(&mut self, max_cpu: Duration, max_idle_time: Duration) {
         let WatchedRun { name, seed, full_limits, turns, monitor, give_up } = &self.subject;
         let elapsed = self.started_at.elapsed();
         if let Some(seed) = seed
@@ -195,14 +195,14 @@ impl ActiveRun {
         }
         let in_turn = turns % 2 == 1;
 
-        let (turn, max_idle_time) = if in_turn {
-            (turn_limit(turn, *full_limits), max_idle_time)
+        let (max_cpu, max_idle_time) = if in_turn {
+            (turn_limit(max_cpu, *full_limits), max_idle_time)
         } else {
-            (turn * CPU_FACTOR_BETWEEN_TURNS, max_idle_time * IDLE_FACTOR_BETWEEN_TURNS)
+            (max_cpu * CPU_FACTOR_BETWEEN_TURNS, max_idle_time * IDLE_FACTOR_BETWEEN_TURNS)
         };
         let cpu_used = cpu_time.map(|cpu_time| cpu_time.saturating_sub(cpu_before));
         if let Some(monitor) = monitor
-            && cpu_used.is_some_and(|cpu_used| cpu_used >= turn)
+            && cpu_used.is_some_and(|cpu_used| cpu_used >= max_cpu)
         {
             // The thread then reports itself as stuck.
             monitor.stop_loop();
@@ -219,11 +219,11 @@ impl ActiveRun {
 fn report(name: &str, seed: u64, elapsed: Duration) {
     let mut out = std::io::stderr().lock();
     // Clears the progress bar from the terminal's last line. It is redrawn later.
-    let clear = if out.is_terminal() { "\r\x1b[K" } else { "" };
+    let clear_line = if out.is_terminal() { "\r\x1b[K" } else { "" };
     // If standard error is closed, there is nowhere to report it.
     let _ = writeln!(
         out,
-        "{clear}{name}, seed {seed} has been running for {} s; press Ctrl-C to stop",
+        "{clear_line}{name}, seed {seed} has been running for {} s; press Ctrl-C to stop",
         elapsed.as_secs()
     );
 }

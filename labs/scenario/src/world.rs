@@ -30,24 +30,24 @@ thread_local! {
     /// The rules that this thread's scenario is about. A forgotten trace event fails only the scenarios that name its rule;
     /// otherwise it would cost nearly all points of a lab whose service works.
     pub(crate) static REQUIRED_RULES: Cell<Option<&'static [&'static str]>> = const { Cell::new(None) };
-    pub(crate) static RUNNING: Cell<Option<&'static str>> = const { Cell::new(None) };
+    pub(crate) static CURRENT_SCENARIO: Cell<Option<&'static str>> = const { Cell::new(None) };
 }
 
 /// Returns the name of the scenario that this thread is running, for a `run` function that serves several.
 pub fn running() -> Option<&'static str> {
-    RUNNING.get()
+    CURRENT_SCENARIO.get()
 }
 
-/// Runs `main` in a world that a judge observes. `count` receives every record before the judge does.
+/// Runs `main` in a world that a judge observes. `on_record` receives every record before the judge does.
 ///
 /// # Panics
 /// Panics if something outlives its world, which is a bug in the kit.
-pub fn judged<F, T>(setting: Setting, count: impl FnMut(&Record) + 'static, main: F) -> Run
+pub fn judged<F, T>(setting: Setting, on_record: impl FnMut(&Record) + 'static, main: F) -> Run
 where
     F: FnOnce(Sim) -> T + 'static,
     T: Future<Output = ScenarioResult> + 'static,
 {
-    judged_boxed(setting, Box::new(count), Box::new(|sim| Box::pin(main(sim))))
+    judged_boxed(setting, Box::new(on_record), Box::new(|sim| Box::pin(main(sim))))
 }
 
 /// A running scenario. Functions that take it, instead of a generic future, are compiled once and not once per scenario.
@@ -55,7 +55,7 @@ pub type ScenarioFuture = Pin<Box<dyn Future<Output = ScenarioResult>>>;
 
 fn judged_boxed(
     setting: Setting,
-    mut count: Box<dyn FnMut(&Record)>,
+    mut on_record: Box<dyn FnMut(&Record)>,
     main: Box<dyn FnOnce(Sim) -> ScenarioFuture>,
 ) -> Run {
     let Setting { header, link, options, without } = setting;
@@ -73,7 +73,7 @@ fn judged_boxed(
     let shared_violation = violation.clone();
     let shared_header = header.clone();
     sim.watch(move |record: &Record| {
-        count(record);
+        on_record(record);
         if let Event::Printed { by, line } = &record.event {
             output::show(&shared_header, record.t_ns, *by, line);
         }
@@ -116,8 +116,9 @@ const MAX_LAST_INSTANT_RECORDS: usize = 1_000;
 fn salvage_run(sim: &Sim, judge: &RefCell<Judge>, header: Header) -> Option<Run> {
     let mut records = sim.salvage()?.records;
     // An infinite loop may have created millions of records.
-    let instant = records.last().map_or(0, |last| records.partition_point(|record| record.t_ns < last.t_ns));
-    records.truncate(instant + MAX_LAST_INSTANT_RECORDS);
+    let last_instant_start =
+        records.last().map_or(0, |last| records.partition_point(|record| record.t_ns < last.t_ns));
+    records.truncate(last_instant_start + MAX_LAST_INSTANT_RECORDS);
     let judge = std::mem::replace(&mut *judge.try_borrow_mut().ok()?, Judge::new(&header));
     let counters = sim.counters();
     Some(Run {

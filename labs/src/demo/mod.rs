@@ -138,11 +138,11 @@ fn show(pages: &[String], pause: Pause) -> io::Result<()> {
             return Ok(());
         }
         let separator = if index > 0 { "\n" } else { "" };
-        let written = out.write_all(format!("{separator}{page}").as_bytes()).and_then(|()| out.flush());
-        match written {
+        let write_result = out.write_all(format!("{separator}{page}").as_bytes()).and_then(|()| out.flush());
+        match write_result {
             // The reader closed the pipe, for example `head`.
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(()),
-            written => written?,
+            write_result => write_result?,
         }
     }
     Ok(())

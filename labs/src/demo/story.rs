@@ -95,12 +95,12 @@ fn parse_header(block: &[&str]) -> anyhow::Result<Story> {
     let mut lines = block.iter().filter_map(|line| line.strip_prefix('#')).map(str::trim);
     let title = lines.next().context("the script has no title")?.to_owned();
     let mut fields: BTreeMap<&str, String> = BTreeMap::new();
-    let mut last = None;
+    let mut last_key = None;
     for line in lines {
-        match (line.split_once(": ").filter(|(key, _)| HEADER_KEYS.contains(key)), last) {
+        match (line.split_once(": ").filter(|(key, _)| HEADER_KEYS.contains(key)), last_key) {
             (Some((key, value)), _) => {
                 fields.insert(key, value.to_owned());
-                last = Some(key);
+                last_key = Some(key);
             }
             // A value may continue on the next line.
             (None, Some(key)) => fields.entry(key).or_default().push_str(&format!(" {line}")),
@@ -109,18 +109,18 @@ fn parse_header(block: &[&str]) -> anyhow::Result<Story> {
     }
     let mode = fields.remove("mode");
     let ignored_rule = fields.remove("without");
-    let mut field =
+    let mut take_field =
         |key: &str| fields.remove(key).with_context(|| format!("the script header has no `{key}`"));
     Ok(Story {
         title,
-        rule: field("rule")?,
-        bug: field("wrong")?,
+        rule: take_field("rule")?,
+        bug: take_field("wrong")?,
         bug_source: mode
-            .map_or_else(|| field("mutant").map(BugSource::Mutant), |mode| Ok(BugSource::Mode(mode)))?,
+            .map_or_else(|| take_field("mutant").map(BugSource::Mutant), |mode| Ok(BugSource::Mode(mode)))?,
         ignored_rule,
-        consequences: field("harm")?,
-        paper_section: field("paper")?,
-        lab: field("lab")?,
+        consequences: take_field("harm")?,
+        paper_section: take_field("paper")?,
+        lab: take_field("lab")?,
         scenes: Vec::new(),
     })
 }

@@ -85,7 +85,7 @@ impl Demo<'_> {
             if lines.start > self.broken_rule.line {
                 break;
             }
-            pages.push(run.scene(number, lines, scene));
+            pages.push(run.render_scene(number, lines, scene));
         }
     }
 
@@ -124,7 +124,7 @@ impl Demo<'_> {
             if lines.end <= common_lines {
                 run.skip(lines);
             } else {
-                pages.push(run.scene(number, lines, scene));
+                pages.push(run.render_scene(number, lines, scene));
             }
         }
     }
@@ -179,14 +179,15 @@ impl Demo<'_> {
         out.push_str(&labeled_paragraph("faulty", &faulty_summary));
         let obligation_count: u64 =
             correct.verdicts.iter().filter_map(|(_, verdict)| obligations(verdict)).sum();
-        let rules = correct.verdicts.iter().filter(|(_, verdict)| obligations(verdict).is_some()).count();
+        let rule_count =
+            correct.verdicts.iter().filter(|(_, verdict)| obligations(verdict).is_some()).count();
         let frequency = match correct.verdicts.get(id).and_then(obligations) {
             Some(1) => "once".to_owned(),
             Some(count) => format!("{count} times"),
             None => "never exercised".to_owned(),
         };
         let correct_summary = format!(
-            "satisfied {id} ({frequency}) and every other rule to the end: {obligation_count} obligations of {rules} rules in {} \
+            "satisfied {id} ({frequency}) and every other rule to the end: {obligation_count} obligations of {rule_count} rules in {} \
              events",
             correct.event_count()
         );
@@ -261,7 +262,7 @@ impl<'a> Run<'a> {
     }
 
     /// Renders a scene: the narration, each line with its effects, and the resulting state of every server.
-    fn scene(&mut self, number: usize, lines: Range<usize>, scene: &Scene) -> String {
+    fn render_scene(&mut self, number: usize, lines: Range<usize>, scene: &Scene) -> String {
         let demo = self.demo;
         let title = format!("{} implementation, scene {number} of {}", self.name, demo.story.scenes.len());
         let mut out = format!("{}\n\n", demo.heading(&title));
@@ -281,7 +282,7 @@ impl<'a> Run<'a> {
         for (index, line) in lines.zip(&scene.lines) {
             let records = self.recording.lines.get(index).map_or(&[][..], Vec::as_slice);
             out.push_str(&format!("{index:>2}  {}\n", demo.bold(&line.text)));
-            self.line(line, records, &table, &mut out);
+            self.render_line(line, records, &table, &mut out);
             if self.name == "correct" && index == demo.broken_rule.line {
                 out.push_str(&demo.comparison());
                 out.push_str(if index + 1 < end { "\n" } else { "" });
@@ -296,7 +297,7 @@ impl<'a> Run<'a> {
         out
     }
 
-    fn line(&mut self, line: &Line, records: &[Record], table: &Table<'_>, out: &mut String) {
+    fn render_line(&mut self, line: &Line, records: &[Record], table: &Table<'_>, out: &mut String) {
         let mut rows = String::new();
         records_to_show(line.verb(), records).for_each(|record| table.row(record, &mut rows));
         records.iter().for_each(|record| self.views.update(record));

@@ -9,7 +9,7 @@ struct ServerView {
     up: bool,
     state: Option<State>,
     /// The last index covered by its snapshot; 0 without a snapshot.
-    base: Index,
+    snapshot_index: Index,
     /// The terms of the entries after the snapshot.
     log: Vec<Term>,
     /// The durable term and vote.
@@ -43,7 +43,8 @@ impl ClusterView {
         }
         let Some(view) = record.server().and_then(|server| self.servers.get_mut(&server)) else { return };
         view.state = record.state.or(view.state);
-        let terms = |entries: &[EntryId]| entries.iter().map(|EntryId(_, term, _)| *term).collect::<Vec<_>>();
+        let terms_of =
+            |entries: &[EntryId]| entries.iter().map(|EntryId(_, term, _)| *term).collect::<Vec<_>>();
         match &record.event {
             Event::ServerStart { .. } => {
                 *view =
@@ -51,19 +52,19 @@ impl ClusterView {
             }
             Event::Restored { term, voted_for, snap_index, entries, .. } => {
                 view.disk = (*term, *voted_for);
-                view.base = *snap_index;
-                view.log = terms(entries);
+                view.snapshot_index = *snap_index;
+                view.log = terms_of(entries);
             }
-            Event::LogWrite { from, entries, .. } if *from > view.base => {
-                let kept_count = usize::try_from(from - view.base - 1).unwrap_or(usize::MAX);
+            Event::LogWrite { from, entries, .. } if *from > view.snapshot_index => {
+                let kept_count = usize::try_from(from - view.snapshot_index - 1).unwrap_or(usize::MAX);
                 view.log.truncate(kept_count);
-                view.log.extend(terms(entries));
+                view.log.extend(terms_of(entries));
             }
-            Event::LogCompact { upto } if *upto > view.base => {
+            Event::LogCompact { upto } if *upto > view.snapshot_index => {
                 let compacted_count =
-                    usize::try_from(upto - view.base).unwrap_or(usize::MAX).min(view.log.len());
+                    usize::try_from(upto - view.snapshot_index).unwrap_or(usize::MAX).min(view.log.len());
                 view.log.drain(..compacted_count);
-                view.base = *upto;
+                view.snapshot_index = *upto;
             }
             Event::Durable { term, voted_for, .. } => view.disk = (*term, *voted_for),
             _ => {}
@@ -72,7 +73,7 @@ impl ClusterView {
 
     /// Returns one line for each server. Logs and disks are omitted if no server has any.
     pub fn lines(&self) -> Vec<String> {
-        let show_logs = self.servers.values().any(|view| view.base > 0 || !view.log.is_empty());
+        let show_logs = self.servers.values().any(|view| view.snapshot_index > 0 || !view.log.is_empty());
         let line = |(server, view): (&Server, &ServerView)| {
             let mut line = format!("{:<4}{}", server.to_string(), self.describe(*server, view, show_logs));
             if self.is_durable && !self.scripted.contains(server) {
@@ -87,13 +88,13 @@ impl ClusterView {
     /// Describes the state of a server in one line.
     pub fn describe_server(&self, server: Server) -> String {
         self.servers.get(&server).map_or(String::new(), |view| {
-            let words = self.describe(server, view, view.base > 0 || !view.log.is_empty());
-            let words = words.split_whitespace().collect::<Vec<_>>().join(" ");
+            let description = self.describe(server, view, view.snapshot_index > 0 || !view.log.is_empty());
+            let description = description.split_whitespace().collect::<Vec<_>>().join(" ");
             if self.is_durable && !self.scripted.contains(&server) {
                 let (term, vote) = view.disk;
-                return format!("{words}, and its disk holds t{term} vote {}", name(vote));
+                return format!("{description}, and its disk holds t{term} vote {}", name(vote));
             }
-            words
+            description
         })
     }
 
@@ -113,7 +114,8 @@ impl ClusterView {
         }
         line.push_str(&format!("vote {:<4}", name(state.voted_for)));
         if show_logs {
-            let snapshot = if view.base > 0 { format!(" [{}]", view.base) } else { String::new() };
+            let snapshot =
+                if view.snapshot_index > 0 { format!(" [{}]", view.snapshot_index) } else { String::new() };
             let terms: String = view.log.iter().map(|term| format!(" {term}")).collect();
             let log = format!("{snapshot}{terms}");
             let log = if log.is_empty() { " -" } else { &log };

@@ -19,15 +19,15 @@ pub struct Setting {
 
 /// Returns the settings that apply to builds in `root`, from the environment and from cargo's configuration files.
 pub(super) fn find(root: &Path, environment: impl Fn(&str) -> Option<String>) -> Vec<Setting> {
-    let variable = |name: &str| {
+    let read_variable = |name: &str| {
         let value = environment(name)?.replace('\u{1f}', " ");
         let value = value.trim().to_owned();
         (!value.is_empty()).then(|| Setting { name: name.to_owned(), value, file: None })
     };
     let mut settings: Vec<Setting> =
-        ["CARGO_ENCODED_RUSTFLAGS", "RUSTFLAGS"].into_iter().filter_map(variable).take(1).collect();
+        ["CARGO_ENCODED_RUSTFLAGS", "RUSTFLAGS"].into_iter().filter_map(read_variable).take(1).collect();
     let flags_are_set = !settings.is_empty();
-    settings.extend(variable("CARGO_BUILD_TARGET"));
+    settings.extend(read_variable("CARGO_BUILD_TARGET"));
     let home = environment("CARGO_HOME").map(PathBuf::from);
     let home = home.or_else(|| std::env::home_dir().map(|home| home.join(".cargo")));
     // Cargo's home may be one of the folders above `root`.
@@ -40,8 +40,8 @@ pub(super) fn find(root: &Path, environment: impl Fn(&str) -> Option<String>) ->
         let text = tracecheck::text::read(&file).unwrap_or_default();
         let file_settings = settings_in(&text).into_iter();
         let applies = |(name, _): &(String, String)| !(flags_are_set && name.ends_with("rustflags"));
-        let setting = |(name, value)| Setting { name, value, file: Some(file.clone()) };
-        settings.extend(file_settings.filter(applies).map(setting));
+        let to_setting = |(name, value)| Setting { name, value, file: Some(file.clone()) };
+        settings.extend(file_settings.filter(applies).map(to_setting));
     }
     settings
 }

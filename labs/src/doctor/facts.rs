@@ -99,15 +99,15 @@ impl Facts {
     pub fn gather(build: bool) -> Facts {
         let workspace = Workspace::current();
         let root = workspace.as_ref().ok().map(|workspace| workspace.root.as_path());
-        let tool = |variable: &str, name: &str| {
+        let tool_version = |variable: &str, name: &str| {
             version(std::env::var_os(variable).as_deref().unwrap_or_else(|| name.as_ref()))
         };
         let target = root.map(targets::directory);
         let disk = target.clone().and_then(|directory| {
             // Before the first build the directory does not exist, but its nearest existing ancestor is on the same
             // disk.
-            let existing = directory.ancestors().find(|folder| folder.is_dir())?;
-            let free = fs4::available_space(existing).ok()?;
+            let existing_dir = directory.ancestors().find(|folder| folder.is_dir())?;
+            let free = fs4::available_space(existing_dir).ok()?;
             Some((directory, free))
         });
         let terminal = std::io::stdout().is_terminal().then(|| Terminal {
@@ -116,8 +116,8 @@ impl Facts {
         });
         Facts {
             os: Some(std::env::consts::OS),
-            rustc: tool("RUSTC", "rustc"),
-            cargo: tool("CARGO", "cargo"),
+            rustc: tool_version("RUSTC", "rustc"),
+            cargo: tool_version("CARGO", "cargo"),
             min_rust_version: root.and_then(min_rust_version),
             cores: std::thread::available_parallelism().ok().map(usize::from),
             memory: memory(),

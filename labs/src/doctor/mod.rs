@@ -94,7 +94,7 @@ pub fn render(lines: &[Line]) -> String {
 }
 
 fn summary(failures: usize, warning_count: usize) -> String {
-    let problems = |count: usize| match count {
+    let format_problems = |count: usize| match count {
         1 => "1 problem is".to_owned(),
         count => format!("{count} problems are"),
     };
@@ -105,6 +105,6 @@ fn summary(failures: usize, warning_count: usize) -> String {
     };
     match failures {
         0 => format!("This machine is ready for the labs.{warnings}"),
-        failures => format!("The labs cannot run here until {} fixed.{warnings}", problems(failures)),
+        failures => format!("The labs cannot run here until {} fixed.{warnings}", format_problems(failures)),
     }
 }

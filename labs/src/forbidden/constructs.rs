@@ -27,7 +27,7 @@ const LINKER_ATTRIBUTES: &[&str] = &[
     "no_main",
     "no_std",
 ];
-const USE_ORDINARY_RUST: &str = "ordinary Rust is enough here";
+const ORDINARY_RUST_HINT: &str = "ordinary Rust is enough here";
 
 pub(super) fn scan(tokens: &TokenStream, findings: &mut Findings) {
     let mut traits = Traits::default();
@@ -38,7 +38,7 @@ pub(super) fn scan(tokens: &TokenStream, findings: &mut Findings) {
                 "`dyn {name}` sets an associated type of a blanket-implemented trait, which allows conversion \
                  between arbitrary types"
             );
-            findings.forbid(*span, problem, USE_ORDINARY_RUST);
+            findings.forbid(*span, problem, ORDINARY_RUST_HINT);
         }
     }
 }
@@ -86,7 +86,7 @@ fn check_keyword(
     match word.to_string().as_str() {
         "unsafe" => {
             let problem = "`unsafe` can change any memory, including memory used by the tests";
-            findings.forbid(span, problem, USE_ORDINARY_RUST);
+            findings.forbid(span, problem, ORDINARY_RUST_HINT);
         }
         "extern" => {
             findings.forbid(span, "`extern` calls code outside Rust or renames a crate", "import with `use`")
@@ -121,11 +121,12 @@ fn check_keyword(
 
 /// Returns the trait's name if this is a blanket impl: `impl<T: …> Name<…> for T`.
 fn blanket_impl_trait(rest: &[TokenTree]) -> Option<String> {
-    let body = rest.iter().position(
+    let body_index = rest.iter().position(
         |token| matches!(token, TokenTree::Group(group) if group.delimiter() == Delimiter::Brace),
     )?;
     let word = |token: &TokenTree| if let TokenTree::Ident(word) = token { Some(unraw(word)) } else { None };
-    let for_index = rest[..body].iter().position(|token| word(token).is_some_and(|word| word == "for"))?;
+    let for_index =
+        rest[..body_index].iter().position(|token| word(token).is_some_and(|word| word == "for"))?;
     let subject = word(rest.get(for_index + 1)?)?;
     let mut depth = 0;
     let mut end_of_parameters = 0;
@@ -143,15 +144,15 @@ fn blanket_impl_trait(rest: &[TokenTree]) -> Option<String> {
 
 /// Returns whether a `static` is a constant table: not `mut`, and made of plain values.
 fn is_constant_table(rest: &[TokenTree]) -> bool {
-    let kind = rest.iter().take_while(|token| !is_punct(Some(token), '=')).skip(1);
-    fn plain_type(token: &TokenTree) -> bool {
+    let type_tokens = rest.iter().take_while(|token| !is_punct(Some(token), '=')).skip(1);
+    fn is_plain_type(token: &TokenTree) -> bool {
         match token {
             TokenTree::Ident(word) => IMMUTABLE_TYPES.iter().any(|name| word == name),
-            TokenTree::Group(group) => group.stream().into_iter().all(|token| plain_type(&token)),
+            TokenTree::Group(group) => group.stream().into_iter().all(|token| is_plain_type(&token)),
             TokenTree::Punct(_) | TokenTree::Literal(_) => true,
         }
     }
-    is_punct(rest.get(1), ':') && !is_path_separator(&rest[1..]) && kind.clone().all(plain_type)
+    is_punct(rest.get(1), ':') && !is_path_separator(&rest[1..]) && type_tokens.clone().all(is_plain_type)
 }
 
 /// Finds `&'a &'b`, with or without `mut`.

@@ -7,8 +7,8 @@ pub(super) struct Entry {
     pub(super) advice: &'static str,
 }
 
-const LEAVE_TO_KIT: &str = "leave it to the kit";
-const STORE_IN_SERVER: &str = "store it in the server, which is passed to every function";
+const LEAVE_TO_KIT_HINT: &str = "leave it to the kit";
+const STORE_IN_SERVER_HINT: &str = "store it in the server, which is passed to every function";
 
 /// `core` and `alloc` count as `std`. Macros end with `!`.
 pub(super) const FORBIDDEN: &[Entry] = &[
@@ -47,7 +47,7 @@ pub(super) const FORBIDDEN: &[Entry] = &[
     Entry {
         paths: &["std::thread_local!", "thread_local!", "tokio::task_local!", "tokio::task::LocalKey"],
         problem: "creates state that all servers share",
-        advice: STORE_IN_SERVER,
+        advice: STORE_IN_SERVER_HINT,
     },
     Entry {
         paths: &["std::env", "std::env!", "std::option_env!", "env!", "option_env!"],
@@ -103,12 +103,12 @@ pub(super) const FORBIDDEN: &[Entry] = &[
             "tracing::Subscriber",
         ],
         problem: "writes or diverts the trace used to judge the run",
-        advice: LEAVE_TO_KIT,
+        advice: LEAVE_TO_KIT_HINT,
     },
     Entry {
         paths: &["tokio::world", "tokio::inner"],
         problem: "changes which server a task belongs to",
-        advice: LEAVE_TO_KIT,
+        advice: LEAVE_TO_KIT_HINT,
     },
 ];
 

@@ -40,9 +40,9 @@ fn check_calls(names: &Names, tokens: &TokenStream, joins_paths: bool, findings:
                     && is_punct(Some(punct), '!')
                     && names.defined_names.contains(&unraw(name)) =>
             {
-                let mut words = Vec::new();
-                collect_idents(&group.stream(), &mut words);
-                check_pairs(names, &words, findings);
+                let mut idents = Vec::new();
+                collect_idents(&group.stream(), &mut idents);
+                check_pairs(names, &idents, findings);
             }
             [.., punct] if is_punct(Some(punct), '#') && group.delimiter() == Delimiter::Bracket => {
                 check_attribute_strings(names, group.stream(), findings)
@@ -52,20 +52,20 @@ fn check_calls(names: &Names, tokens: &TokenStream, joins_paths: bool, findings:
     }
 }
 
-fn collect_idents(tokens: &TokenStream, words: &mut Vec<Ident>) {
+fn collect_idents(tokens: &TokenStream, idents: &mut Vec<Ident>) {
     for token in tokens.clone() {
         match token {
-            TokenTree::Ident(word) if words.len() < MAX_NAMES => words.push(word),
-            TokenTree::Group(group) => collect_idents(&group.stream(), words),
+            TokenTree::Ident(word) if idents.len() < MAX_NAMES => idents.push(word),
+            TokenTree::Group(group) => collect_idents(&group.stream(), idents),
             _ => {}
         }
     }
 }
 
 /// Checks every pair of names, because the macro may join any two.
-fn check_pairs(names: &Names, words: &[Ident], findings: &mut Findings) {
-    for first in words {
-        for second in words {
+fn check_pairs(names: &Names, idents: &[Ident], findings: &mut Findings) {
+    for first in idents {
+        for second in idents {
             names.check_all(&[unraw(first), unraw(second)], second.span(), findings);
         }
     }

@@ -88,33 +88,33 @@ impl Names {
     fn import(&mut self, tree: &[TokenTree], prefix: &[String], is_public: bool) {
         for branch in tree.split(|token| is_punct(Some(token), ',')) {
             let mut path = prefix.to_vec();
-            let mut renamed = None;
-            let mut last = None;
+            let mut alias = None;
+            let mut last_span = None;
             let mut is_glob = false;
             let mut after_as = false;
             for token in branch {
                 match token {
                     TokenTree::Group(group) if group.delimiter() == Delimiter::Brace => {
                         self.import(&group.stream().into_iter().collect::<Vec<_>>(), &path, is_public);
-                        last = None;
+                        last_span = None;
                     }
                     TokenTree::Ident(word) if word == "as" => after_as = true,
-                    TokenTree::Ident(word) if after_as => renamed = Some(unraw(word)),
+                    TokenTree::Ident(word) if after_as => alias = Some(unraw(word)),
                     TokenTree::Ident(word) => {
-                        last = Some(word.span());
+                        last_span = Some(word.span());
                         // `std::io::{self}` imports `std::io`.
                         if word != "self" || path.is_empty() {
                             path.push(unraw(word));
                         }
                     }
                     TokenTree::Punct(punct) if punct.as_char() == '*' => {
-                        last = Some(punct.span());
+                        last_span = Some(punct.span());
                         is_glob = true;
                     }
                     _ => {}
                 }
             }
-            if let (Some(span), Some(name)) = (last, renamed.or_else(|| path.last().cloned())) {
+            if let (Some(span), Some(name)) = (last_span, alias.or_else(|| path.last().cloned())) {
                 self.imports.push(Import { path, span, name, is_glob, is_public });
             }
         }
@@ -216,8 +216,8 @@ fn as_macro(mut path: Vec<String>) -> Vec<String> {
 }
 
 /// Returns the name without the `r#` prefix of a raw identifier.
-pub(super) fn unraw(word: &Ident) -> String {
-    word.to_string().trim_start_matches("r#").to_owned()
+pub(super) fn unraw(ident: &Ident) -> String {
+    ident.to_string().trim_start_matches("r#").to_owned()
 }
 
 fn name(token: &TokenTree) -> Option<String> {

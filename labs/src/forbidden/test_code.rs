@@ -14,7 +14,7 @@ const BUILTIN_ATTRIBUTES: &[&str] =
 /// Returns the items or statements, excluding those that exist only in tests.
 pub(super) fn strip(tokens: TokenStream) -> TokenStream {
     let tokens: Vec<TokenTree> = tokens.into_iter().collect();
-    let mut kept = Vec::new();
+    let mut output = Vec::new();
     let mut rest = &tokens[..];
     while let Some((token, after)) = rest.split_first() {
         let (attributes, item) = split_attributes(rest);
@@ -25,17 +25,17 @@ pub(super) fn strip(tokens: TokenStream) -> TokenStream {
         } else if builtin_count < attributes.len() {
             // Any other attribute may be a macro.
             let length = rest.len() - item.len() + item_length(item).unwrap_or(item.len());
-            kept.extend_from_slice(&rest[..length]);
+            output.extend_from_slice(&rest[..length]);
             rest = &rest[length..];
         } else if !attributes.is_empty() {
-            kept.extend_from_slice(&rest[..rest.len() - item.len()]);
+            output.extend_from_slice(&rest[..rest.len() - item.len()]);
             rest = item;
         } else {
-            let is_macro_argument = match &kept[..] {
+            let is_macro_argument = match &output[..] {
                 [.., punct, TokenTree::Ident(_)] | [.., punct] => is_punct(Some(punct), '!'),
                 [] => false,
             };
-            kept.push(match token {
+            output.push(match token {
                 TokenTree::Group(group) if is_block(token) && !is_macro_argument => {
                     Group::new(Delimiter::Brace, strip(group.stream())).into()
                 }
@@ -44,7 +44,7 @@ pub(super) fn strip(tokens: TokenStream) -> TokenStream {
             rest = after;
         }
     }
-    kept.into_iter().collect()
+    output.into_iter().collect()
 }
 
 /// Splits the tokens into the leading attributes and the rest.
@@ -99,8 +99,8 @@ fn item_length(tokens: &[TokenTree]) -> Option<usize> {
     };
     let item = &tokens[visibility_length..];
     let is_qualifier = |token: &&TokenTree| is_one_of(token, &["async", "const", "unsafe"]);
-    let kind = &item[item.iter().take_while(is_qualifier).count()..];
-    match (item, kind) {
+    let unqualified_item = &item[item.iter().take_while(is_qualifier).count()..];
+    match (item, unqualified_item) {
         ([first, ..], _) if is_block(first) => Some(visibility_length + 1),
         ([first, ..], _) if is_one_of(first, &["use", "type", "let"]) => length_until(&is_end),
         ([first, _, punct, ..], _)

@@ -171,7 +171,7 @@ impl Topic<'_> {
                 let task = function.location.as_ref()?.task.as_ref()?;
                 Some(format!("Task: {}.", task.trim_end_matches('.')))
             }
-            Topic::Test(test, _) => Some(format!("What it tests: {}", (*test)?.sentence.as_ref()?)),
+            Topic::Test(test, _) => Some(format!("What it tests: {}", (*test)?.description.as_ref()?)),
             Topic::Rule(rule, _) => Some(rule.sentence.to_owned()),
         }
     }

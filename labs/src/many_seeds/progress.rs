@@ -19,13 +19,13 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
-const PROGRESS: &str = "progress.jsonl";
-const LOCK: &str = "lock";
-const REPORT: &str = "report.json";
+const PROGRESS_FILE: &str = "progress.jsonl";
+const LOCK_FILE: &str = "lock";
+const REPORT_FILE: &str = "report.json";
 /// The temporary name of the report while it is being written.
-const UNFINISHED_REPORT: &str = "report.part";
-const TRACES: &str = "traces";
-const SHRUNK: &str = "shrunk";
+const TEMP_REPORT_FILE: &str = "report.part";
+const TRACES_DIR: &str = "traces";
+const SHRUNK_DIR: &str = "shrunk";
 /// The prefix of the copied programs' names.
 const PROGRAM_PREFIX: &str = "program-";
 
@@ -71,20 +71,20 @@ pub struct Batch {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ScenarioProgress {
     /// The next seed to run; `None` if none has been run.
-    pub next: Option<u64>,
+    pub next_seed: Option<u64>,
     /// The totals over the runs.
     pub totals: Totals,
     /// How long the runs took.
-    pub spent: TimeSpent,
+    pub time_spent: TimeSpent,
     /// The failures, by cause.
     pub failures: Vec<Failures>,
 }
 
 impl ScenarioProgress {
     fn add(&mut self, batch: Batch) {
-        self.next = Some(batch.to);
+        self.next_seed = Some(batch.to);
         self.totals.add(&batch.totals);
-        self.spent.add(batch.spent);
+        self.time_spent.add(batch.spent);
         batch.failures.into_iter().for_each(|failures| Failures::merge(&mut self.failures, failures));
     }
 }
@@ -120,7 +120,7 @@ impl Progress {
         if fresh {
             clear(directory).map_err(to_cli_error)?;
         }
-        let path = directory.join(PROGRESS);
+        let path = directory.join(PROGRESS_FILE);
         let mut file =
             OpenOptions::new().create(true).truncate(false).write(true).open(&path).map_err(to_cli_error)?;
         let text = fs::read(&path).map_err(to_cli_error)?;
@@ -140,8 +140,8 @@ impl Progress {
     }
 
     /// Returns the next seed for this scenario; `None` if no seed has been run.
-    pub(super) fn next(&self, scenario: &str) -> Option<u64> {
-        self.scenarios.get(scenario)?.next
+    pub(super) fn next_seed(&self, scenario: &str) -> Option<u64> {
+        self.scenarios.get(scenario)?.next_seed
     }
 
     /// Returns whether this scenario has already failed with this cause.
@@ -166,7 +166,7 @@ impl Progress {
             CliError::failed(format!(
                 "cannot save progress to {}: {error}. Earlier progress is intact: free up some disk space, then run \
                  the command again",
-                self.directory.join(PROGRESS).display()
+                self.directory.join(PROGRESS_FILE).display()
             ))
         })?;
         self.scenarios.entry(batch.scenario.clone()).or_default().add(batch);
@@ -181,7 +181,7 @@ impl Progress {
 
     /// Writes the report atomically.
     pub(super) fn write_report(&self, report: &str) -> anyhow::Result<()> {
-        let temp_path = self.directory.join(UNFINISHED_REPORT);
+        let temp_path = self.directory.join(TEMP_REPORT_FILE);
         let path = self.report_path();
         fs::write(&temp_path, report)
             .and_then(|()| fs::rename(&temp_path, &path))
@@ -190,17 +190,17 @@ impl Progress {
 
     /// Returns the path of the report.
     pub fn report_path(&self) -> PathBuf {
-        self.directory.join(REPORT)
+        self.directory.join(REPORT_FILE)
     }
 
     /// Returns the directory for the traces of failing runs.
     pub(super) fn traces_dir(&self) -> PathBuf {
-        self.directory.join(TRACES)
+        self.directory.join(TRACES_DIR)
     }
 
     /// Returns the directory for shrunk runs.
     pub(super) fn shrunk_dir(&self) -> PathBuf {
-        self.directory.join(SHRUNK)
+        self.directory.join(SHRUNK_DIR)
     }
 
     /// Returns the path of a copied program.
@@ -228,7 +228,7 @@ fn append(file: &mut File, line: &impl Serialize) -> io::Result<()> {
 /// delete a user's files.
 pub(super) fn check_directory(directory: &Path) -> Result<(), CliError> {
     let is_known = |name: &str| {
-        [PROGRESS, LOCK, REPORT, UNFINISHED_REPORT, TRACES, SHRUNK].contains(&name)
+        [PROGRESS_FILE, LOCK_FILE, REPORT_FILE, TEMP_REPORT_FILE, TRACES_DIR, SHRUNK_DIR].contains(&name)
             || name.starts_with(PROGRAM_PREFIX)
     };
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
@@ -254,7 +254,7 @@ fn unusable_dir_error(directory: &Path, error: &io::Error) -> CliError {
 
 /// Acquires the lock; returns `None` if another process holds it.
 fn lock(directory: &Path) -> io::Result<Option<File>> {
-    let file = OpenOptions::new().create(true).truncate(false).write(true).open(directory.join(LOCK))?;
+    let file = OpenOptions::new().create(true).truncate(false).write(true).open(directory.join(LOCK_FILE))?;
     // Fully qualified because newer standard libraries have a method with the same name.
     match fs4::FileExt::try_lock(&file) {
         Ok(()) => Ok(Some(file)),
@@ -265,10 +265,12 @@ fn lock(directory: &Path) -> io::Result<Option<File>> {
 
 /// Deletes all saved files except the lock.
 fn clear(directory: &Path) -> io::Result<()> {
-    for file in [PROGRESS, REPORT] {
+    for file in [PROGRESS_FILE, REPORT_FILE] {
         ignore_missing(fs::remove_file(directory.join(file)))?;
     }
-    [SHRUNK, TRACES].iter().try_for_each(|folder| ignore_missing(fs::remove_dir_all(directory.join(folder))))
+    [SHRUNK_DIR, TRACES_DIR]
+        .iter()
+        .try_for_each(|folder| ignore_missing(fs::remove_dir_all(directory.join(folder))))
 }
 
 fn ignore_missing(result: io::Result<()>) -> io::Result<()> {
@@ -291,14 +293,14 @@ fn read(
     for (number, line) in lines {
         let batch = serde_json::from_slice(line).ok().filter(|batch: &Batch| {
             let next =
-                scenarios.get(&batch.scenario).and_then(|progress| progress.next).unwrap_or(batch.from);
+                scenarios.get(&batch.scenario).and_then(|progress| progress.next_seed).unwrap_or(batch.from);
             batch.from == next && batch.to > batch.from
         });
         let batch = batch.ok_or_else(|| {
             CliError::usage(format!(
                 "line {number} of {} is corrupt, so there is no way to tell which seeds were run: start over with \
                  --fresh",
-                directory.join(PROGRESS).display()
+                directory.join(PROGRESS_FILE).display()
             ))
         })?;
         scenarios.entry(batch.scenario.clone()).or_default().add(batch);

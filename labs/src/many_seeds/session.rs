@@ -151,7 +151,7 @@ impl Session {
 
     /// Returns the number of remaining runs for this scenario.
     fn remaining_runs(&self, scenario: &Listed) -> u64 {
-        match self.progress.next(&scenario.name) {
+        match self.progress.next_seed(&scenario.name) {
             None => self.total_runs(scenario),
             Some(_) if !scenario.seeded => 0,
             Some(next) => self.end.saturating_sub(next),
@@ -231,7 +231,7 @@ impl Session {
 
     /// Returns the first seed of the scenario's next batch.
     fn first_seed(&self, scenario: &Listed) -> u64 {
-        if scenario.seeded { self.progress.next(&scenario.name).unwrap_or(self.from) } else { 0 }
+        if scenario.seeded { self.progress.next_seed(&scenario.name).unwrap_or(self.from) } else { 0 }
     }
 
     /// Runs the next seeds of a scenario.
@@ -276,17 +276,17 @@ impl Session {
     /// Adds a failing run to its batch's failures. Keeps the trace only for the first run with each cause: thousands of
     /// traces would fill the disk, and any run can be replayed.
     fn add_failure(&self, run: &RunLine, failures: &mut Vec<Failures>, bar: &Bar) {
-        let new = Failures::from_run(run);
-        let is_known = failures.iter().any(|known| known.cause == new.cause)
-            || self.progress.has_failed(&new.scenario, &new.cause);
+        let failure = Failures::from_run(run);
+        let is_known = failures.iter().any(|known| known.cause == failure.cause)
+            || self.progress.has_failed(&failure.scenario, &failure.cause);
         if is_known {
             let trace = self.progress.traces_dir().join(format!("{}-{}.jsonl", run.scenario, run.seed));
             // If the trace cannot be deleted, it only wastes disk space.
             let _ = std::fs::remove_file(trace);
         } else {
-            bar.print(&format!("{}, seed {}, failed: {}", run.scenario, run.seed, new.cause));
+            bar.print(&format!("{}, seed {}, failed: {}", run.scenario, run.seed, failure.cause));
         }
-        Failures::merge(failures, new);
+        Failures::merge(failures, failure);
     }
 
     /// Returns the batch for a single run in which the program crashed.
@@ -342,13 +342,13 @@ impl Session {
 
 /// Returns the hash of the programs' contents.
 fn hash(suites: &[Suite]) -> Result<String, CliError> {
-    let mut hash = Xxh3::new();
+    let mut hasher = Xxh3::new();
     for path in suites.iter().map(|suite| suite.binary.path()) {
         let bytes = std::fs::read(path)
             .with_context(|| format!("cannot read the test program {}", path.display()))?;
-        hash.update(&bytes);
+        hasher.update(&bytes);
     }
-    Ok(format!("{:032x}", hash.digest128()))
+    Ok(format!("{:032x}", hasher.digest128()))
 }
 
 fn millis(time: Duration) -> u64 {

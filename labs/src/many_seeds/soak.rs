@@ -176,7 +176,7 @@ impl Report {
         for &Listed { ref name, seeded: seeded_scenarios, .. } in scenarios {
             let scenario_progress = progress.scenario(name);
             totals.add(&scenario_progress.totals);
-            time_spent.add(scenario_progress.spent);
+            time_spent.add(scenario_progress.time_spent);
             failures.extend(scenario_progress.failures);
             let Totals { runs, failed, events, virtual_ns, rpcs, rules, bytes: _ } = scenario_progress.totals;
             let name = name.clone();

@@ -10,7 +10,7 @@ use scenario::shell_word;
 use serde::Serialize;
 
 /// The number of causes described in detail. The rest get only a heading and a replay command.
-const MAX_DESCRIBED: usize = 3;
+const MAX_DETAILED_CAUSES: usize = 3;
 /// The maximum number of causes to list. The report file contains all of them.
 const MAX_CAUSES: usize = 9;
 /// The maximum number of scenarios to list per cause.
@@ -28,11 +28,11 @@ pub(super) fn json(report: &impl Serialize) -> String {
 pub(super) fn failures(groups: &[Group], runs: u64, scenarios: usize, seeds: (u64, u64)) -> String {
     let mut out = format!("{}\n", textwrap::fill(&verdict(groups, runs, scenarios, seeds), 80));
     for (number, group) in (1..).zip(groups.iter().take(MAX_CAUSES)) {
-        if number <= MAX_DESCRIBED {
+        if number <= MAX_DETAILED_CAUSES {
             out.push_str(&format!("\n{}\n", heading(number, group)));
             describe(&mut out, group);
         } else {
-            let blank_line = if number == MAX_DESCRIBED + 1 { "\n" } else { "" };
+            let blank_line = if number == MAX_DETAILED_CAUSES + 1 { "\n" } else { "" };
             out.push_str(&format!("{blank_line}{}\n     {}\n", heading(number, group), group.replay()));
         }
     }

@@ -15,7 +15,7 @@ const TEMPLATE: [(&str, &str); 4] = [
     ("tests/labs/main.rs", include_str!("template/labs.rs")),
 ];
 /// Names that Rust, Cargo or `cargo labs` use for something else.
-const RESERVED: &str = "abstract alloc as async await become box break build const continue core crate deps do dyn else \
+const RESERVED_NAMES: &str = "abstract alloc as async await become box break build const continue core crate deps do dyn else \
     enum examples extern false final fn for gen grade hunt if impl in incremental kit kv lesson let loop macro match mod \
     move mut override priv pub ref return self static std struct super test trait true try type typeof unsafe unsized \
     use virtual where while yield";
@@ -62,7 +62,7 @@ fn check_name(name: &str, lock: &str) -> Option<&'static str> {
         || first.split(|character: char| character.is_ascii_digit()).next() == Some("lab")
     {
         Some("the course's own tests begin with that word")
-    } else if RESERVED.split(' ').any(|word| word == name) {
+    } else if RESERVED_NAMES.split(' ').any(|word| word == name) {
         Some("the name is reserved")
     } else {
         lock.replace('-', "_")
@@ -76,7 +76,7 @@ mod tests {
     use super::check_name;
 
     #[test]
-    fn a_name_must_work_as_a_crate_and_as_a_test_filter() {
+    fn name_must_be_valid_as_crate_and_test_filter() {
         let lock = "name = \"tokio\"\nname = \"raft-wal\"\n";
         for name in ["gossip", "two-phase", "paxos2", "label", "wal"] {
             assert_eq!(check_name(name, lock), None, "{name}");

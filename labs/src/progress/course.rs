@@ -51,7 +51,7 @@ pub struct Test {
     /// Its name.
     pub name: String,
     /// What it tests; `None` before the first build.
-    pub sentence: Option<String>,
+    pub description: Option<String>,
     /// How many points it is worth; `None` before the first build.
     pub points: Option<u32>,
     /// The last result.
@@ -156,7 +156,8 @@ impl Course {
         let target = targets::directory(root);
         let last = LastResult::load_all(&targets::results_directory(&target));
         let scenarios = scenarios(workspace, &target);
-        let provided = std::fs::read_to_string(root.join(student_files::PROVIDED)).unwrap_or_default();
+        let provided =
+            std::fs::read_to_string(root.join(student_files::SOLVED_PARTS_PATH)).unwrap_or_default();
         let parts = list.parts.iter().map(|part| {
             let hints = hint_files::read_part_hints(root, &part.lab)?;
             let progress = PartProgress {
@@ -206,13 +207,13 @@ fn scenarios(workspace: &Workspace, target: &Path) -> BTreeMap<String, (Listed, 
     for binary in built::newest_binaries(workspace, target) {
         let package = binary.directory().strip_prefix(&workspace.root).ok().and_then(Path::to_str);
         let tested_dirs = package.map(fingerprint::tested_dirs).unwrap_or_default();
-        let edited = tested_dirs
+        let modified_ms = tested_dirs
             .iter()
             .map(|folder| last_modified_ms(&workspace.root.join(folder)))
             .max()
             .unwrap_or(0);
         for listed in binary.list().unwrap_or_default() {
-            scenarios.insert(listed.name.clone(), (listed, edited));
+            scenarios.insert(listed.name.clone(), (listed, modified_ms));
         }
     }
     scenarios
@@ -242,7 +243,7 @@ fn read_part_files(root: &Path, part: &Part) -> Result<Vec<(String, String)>, Cl
 /// Returns the functions of a part: first those with hints, in the order of the hints, then those that only have a
 /// marker.
 fn functions(part: &Part, hints: &PartHints, texts: &[(String, String)]) -> Vec<Function> {
-    let function = |name: &String| {
+    let to_function = |name: &String| {
         let locate = |(file, text): &(String, String)| stubs::locate(file, text, &part.lab, name);
         let locations: Vec<Location> = texts.iter().filter_map(locate).collect();
         Function {
@@ -261,7 +262,7 @@ fn functions(part: &Part, hints: &PartHints, texts: &[(String, String)]) -> Vec<
             names.push(name);
         }
     }
-    names.iter().map(function).collect()
+    names.iter().map(to_function).collect()
 }
 
 /// Returns the scored tests of a part. Before the first build, their names come from the hints.
@@ -277,21 +278,21 @@ fn tests(
     if names.is_empty() {
         names = hints.tests.iter().map(|hints| &hints.name).collect();
     }
-    let test = |name: &String| {
-        let (listed, edited) =
-            scenarios.get(name).map_or((None, 0), |(listed, edited)| (Some(listed), *edited));
+    let to_test = |name: &String| {
+        let (listed, modified_ms) =
+            scenarios.get(name).map_or((None, 0), |(listed, modified_ms)| (Some(listed), *modified_ms));
         let last = last.get(name);
         Test {
             name: name.clone(),
-            sentence: listed.map(|listed| listed.sentence.clone()),
+            description: listed.map(|listed| listed.sentence.clone()),
             points: listed.map(|listed| listed.points),
             result: match last {
                 None => Outcome::Unknown,
                 Some(LastResult { failed: None, .. }) => Outcome::Passed,
                 Some(LastResult { failed: Some(seed), .. }) => Outcome::Failed(*seed),
             },
-            is_stale: last.is_some_and(|last| edited > last.built_ms),
+            is_stale: last.is_some_and(|last| modified_ms > last.built_ms),
         }
     };
-    names.into_iter().map(test).collect()
+    names.into_iter().map(to_test).collect()
 }

@@ -58,8 +58,8 @@ fn table(course: &Course) -> String {
     // Points earned and points possible across all parts.
     let mut sum = Some((0, 0));
     for part in &course.parts {
-        let written = part.functions.len() - part.stubs().count();
-        let functions = format!("{written} of {}", part.functions.len());
+        let implemented_count = part.functions.len() - part.stubs().count();
+        let functions = format!("{implemented_count} of {}", part.functions.len());
         let tests = format!("{} of {}", part.passed().count(), part.tests.len());
         let points = part.points();
         sum = sum.zip(points).map(|((earned_points, max_points), (part_earned, part_max))| {
@@ -80,17 +80,17 @@ fn table(course: &Course) -> String {
 }
 
 fn describe_part(out: &mut String, part: &PartProgress) {
-    let mut entry = |label: &str, text: &str| {
+    let mut add_entry = |label: &str, text: &str| {
         if !text.is_empty() {
-            let first = format!("  {label:<width$}", width = INDENT - 2);
-            out.push_str(&format!("{}\n", paragraph(text, &first, &" ".repeat(INDENT))));
+            let prefix = format!("  {label:<width$}", width = INDENT - 2);
+            out.push_str(&format!("{}\n", paragraph(text, &prefix, &" ".repeat(INDENT))));
         }
     };
     let tests = |tests: &mut dyn Iterator<Item = &Test>| list(tests.map(|test| test.name.as_str()));
-    entry("to write", &list(part.stubs().map(|function| function.name.as_str())));
-    entry("failed", &tests(&mut part.failed()));
-    entry("passed", &tests(&mut part.passed()));
-    entry("not run yet", &tests(&mut part.tests.iter().filter(|test| test.result == Outcome::Unknown)));
+    add_entry("to write", &list(part.stubs().map(|function| function.name.as_str())));
+    add_entry("failed", &tests(&mut part.failed()));
+    add_entry("passed", &tests(&mut part.passed()));
+    add_entry("not run yet", &tests(&mut part.tests.iter().filter(|test| test.result == Outcome::Unknown)));
     let stale_count = part.tests.iter().filter(|test| test.is_stale).count();
     if stale_count > 0 {
         let results = match part.passed().count() + part.failed().count() {
@@ -99,7 +99,7 @@ fn describe_part(out: &mut String, part: &PartProgress) {
         };
         let note =
             format!("The code has changed since {results}. To update them, run `cargo labs progress --run`.");
-        entry("note", &note);
+        add_entry("note", &note);
     }
 }
 

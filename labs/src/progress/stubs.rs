@@ -28,10 +28,10 @@ pub fn marked_functions(text: &str, part: &str) -> Vec<String> {
     let marker = format!("// region {part}:");
     let lines: Vec<&str> = text.lines().collect();
     let markers = (0..lines.len()).filter(|index| lines[*index].trim_start().starts_with(&marker));
-    let function = |index: usize| {
+    let function_after = |index: usize| {
         lines[index + 1..].iter().take(MAX_MARKER_DISTANCE).find_map(|line| declared_function(line))
     };
-    markers.filter_map(function).map(str::to_owned).collect()
+    markers.filter_map(function_after).map(str::to_owned).collect()
 }
 
 /// Finds a function of this part in a file: the one with a marker, or else the first with this name.

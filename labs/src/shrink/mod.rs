@@ -70,13 +70,13 @@ pub(crate) fn file_name(test: &str, seed: u64) -> String {
 pub(crate) fn write(schedule: &Schedule, shrunk: &ShrunkLine, path: &Path) -> Result<(), CliError> {
     let text = schedule.to_toml(shrunk, &relative_path(path));
     let parent = path.parent().unwrap_or(Path::new("/"));
-    let written = std::fs::create_dir_all(parent).and_then(|()| {
+    let write_result = std::fs::create_dir_all(parent).and_then(|()| {
         // A full disk must not destroy the file saved for an earlier failure.
         let temp_file = tempfile::NamedTempFile::new_in(parent)?;
         std::fs::write(temp_file.path(), text)?;
         temp_file.persist(path).map(drop).map_err(|error| error.error)
     });
-    written.map_err(|error| {
+    write_result.map_err(|error| {
         CliError::usage(format!(
             "cannot write the shrunk run to {}: {error}. Choose another file with --out",
             path.display()

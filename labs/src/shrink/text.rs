@@ -34,9 +34,9 @@ pub fn changes(shrunk: &ShrunkLine) -> String {
     if before == after {
         return "nothing could be removed".to_owned();
     }
-    let seconds = |size: &RunSize| format!("{:.1} s", size.virtual_ns as f64 / 1e9);
+    let format_seconds = |size: &RunSize| format!("{:.1} s", size.virtual_ns as f64 / 1e9);
     let mut parts = vec![format!("events {} → {}", before.events, after.events)];
-    parts.push(format!("time {} → {}", seconds(before), seconds(after)));
+    parts.push(format!("time {} → {}", format_seconds(before), format_seconds(after)));
     for (label, before, after) in [
         ("faults", before.faults, after.faults),
         ("lost or delayed messages", before.losses, after.losses),
@@ -51,8 +51,9 @@ pub fn changes(shrunk: &ShrunkLine) -> String {
 
 /// Describes what remains in the run, one item per line: at most `max_faults` faults, and the restrictions of the plan.
 pub(crate) fn describe_remaining(shrunk: &ShrunkLine, max_faults: usize) -> Vec<String> {
-    let line = |fault: &scenario::Fault| format!("{:.3} s\u{a0} {}", fault.t_ns as f64 / 1e9, fault.what);
-    let mut lines: Vec<String> = shrunk.faults.iter().take(max_faults).map(line).collect();
+    let format_fault =
+        |fault: &scenario::Fault| format!("{:.3} s\u{a0} {}", fault.t_ns as f64 / 1e9, fault.what);
+    let mut lines: Vec<String> = shrunk.faults.iter().take(max_faults).map(format_fault).collect();
     match shrunk.faults.len() {
         0 => lines.push("no faults".to_owned()),
         count if count > max_faults => lines.push(format!("… and {} more", count - max_faults)),

@@ -24,7 +24,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The server that serves the page.
 pub(super) struct HttpServer {
-    socket: TcpListener,
+    listener: TcpListener,
     address: SocketAddr,
     secret: String,
 }
@@ -39,7 +39,7 @@ pub(super) struct Request {
 /// An HTTP response.
 pub(super) struct Response {
     status: &'static str,
-    kind: &'static str,
+    content_type: &'static str,
     body: Vec<u8>,
 }
 
@@ -51,8 +51,8 @@ impl Request {
 }
 
 impl Response {
-    fn new(status: &'static str, kind: &'static str, body: impl Into<Vec<u8>>) -> Response {
-        Response { status, kind, body: body.into() }
+    fn new(status: &'static str, content_type: &'static str, body: impl Into<Vec<u8>>) -> Response {
+        Response { status, content_type, body: body.into() }
     }
 
     pub(super) fn html(page: String) -> Response {
@@ -82,11 +82,11 @@ impl HttpServer {
         let listen_error = |error| {
             CliError::usage(format!("cannot listen on port {port}: {error}. Choose another port with --port"))
         };
-        let socket = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map_err(listen_error)?;
-        let address = socket.local_addr().map_err(listen_error)?;
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map_err(listen_error)?;
+        let address = listener.local_addr().map_err(listen_error)?;
         // The keys of `RandomState` come from the system's random number generator.
         let random_u64 = || RandomState::new().build_hasher().finish();
-        Ok(HttpServer { socket, address, secret: format!("{:016x}{:016x}", random_u64(), random_u64()) })
+        Ok(HttpServer { listener, address, secret: format!("{:016x}{:016x}", random_u64(), random_u64()) })
     }
 
     pub(super) fn url(&self) -> String {
@@ -99,8 +99,8 @@ impl HttpServer {
         handler: impl Fn(Request) -> Response + Send + Sync + 'static,
     ) -> Result<ExitCode, CliError> {
         let handler = Arc::new(handler);
-        let HttpServer { socket, address, secret } = self;
-        for stream in socket.incoming() {
+        let HttpServer { listener, address, secret } = self;
+        for stream in listener.incoming() {
             // The client has already disconnected.
             let Ok(stream) = stream else { continue };
             let handler = handler.clone();
@@ -130,7 +130,7 @@ fn handle(
         "HTTP/1.1 {}\r\nContent-Type: {}\r\nContent-Length: {}\r\nCache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n\
          Referrer-Policy: no-referrer\r\nConnection: close\r\n\r\n",
         reply.status,
-        reply.kind,
+        reply.content_type,
         reply.body.len()
     );
     stream.write_all(head.as_bytes())?;
@@ -140,7 +140,7 @@ fn handle(
 
 /// Reads a request. Returns `None` if its host or secret is wrong.
 fn read(stream: &mut impl Read, secret: &str, address: SocketAddr) -> io::Result<Option<Request>> {
-    let invalid = |reason: &str| io::Error::new(ErrorKind::InvalidData, reason.to_owned());
+    let invalid_data = |reason: &str| io::Error::new(ErrorKind::InvalidData, reason.to_owned());
     let mut bytes = Vec::new();
     let mut buffer = [0; 4096];
     loop {
@@ -151,10 +151,10 @@ fn read(stream: &mut impl Read, secret: &str, address: SocketAddr) -> io::Result
         bytes.extend_from_slice(&buffer[..count]);
         let mut headers = [httparse::EMPTY_HEADER; 64];
         let mut parsed = httparse::Request::new(&mut headers);
-        let head = parsed.parse(&bytes).map_err(|reason| invalid(&reason.to_string()))?;
+        let head = parsed.parse(&bytes).map_err(|reason| invalid_data(&reason.to_string()))?;
         let httparse::Status::Complete(head) = head else {
             if bytes.len() > MAX_HEAD_BYTES {
-                return Err(invalid("the request head is too long"));
+                return Err(invalid_data("the request head is too long"));
             }
             continue;
         };
@@ -170,12 +170,12 @@ fn read(stream: &mut impl Read, secret: &str, address: SocketAddr) -> io::Result
         let (Some(path), true) = (path, is_local) else { return Ok(None) };
         let length = header("content-length").map_or(Ok(0), str::parse::<usize>);
         let length = length.ok().filter(|length| *length <= MAX_BODY_BYTES);
-        let length = length.ok_or_else(|| invalid("the request body is too long"))?;
+        let length = length.ok_or_else(|| invalid_data("the request body is too long"))?;
         let method = parsed.method.unwrap_or_default().to_owned();
         let path = path.to_owned();
         let mut body = bytes.split_off(head);
-        let rest = length.saturating_sub(body.len());
-        stream.take(rest as u64).read_to_end(&mut body)?;
+        let remaining = length.saturating_sub(body.len());
+        stream.take(remaining as u64).read_to_end(&mut body)?;
         body.truncate(length);
         return Ok(Some(Request { method, path, body }));
     }

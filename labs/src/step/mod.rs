@@ -55,14 +55,14 @@ const BUILD_POLL_TIMEOUT: Duration = Duration::from_secs(20);
 struct CurrentBuild {
     program: Binary,
     /// The number of builds.
-    build: u64,
+    number: u64,
     /// The compiler errors from the last build, if it failed.
     error: Option<String>,
 }
 
 struct Shared {
-    code: Mutex<CurrentBuild>,
-    built: Condvar,
+    current_build: Mutex<CurrentBuild>,
+    build_finished: Condvar,
     session: Session,
     workspace: Workspace,
 }
@@ -122,8 +122,8 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
     // Reports errors in the script here instead of in the browser.
     session.data(&program, &script, None)?;
     let server = HttpServer::open(arguments.port)?;
-    let code = Mutex::new(CurrentBuild { program, build: 0, error: None });
-    let shared = Arc::new(Shared { code, built: Condvar::new(), session, workspace });
+    let current_build = Mutex::new(CurrentBuild { program, number: 0, error: None });
+    let shared = Arc::new(Shared { current_build, build_finished: Condvar::new(), session, workspace });
     if arguments.binary.is_none() {
         let watcher = shared.clone();
         std::thread::spawn(move || watcher.rebuild_after_edits());
@@ -144,13 +144,13 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
 /// Returns the initial configurations that a session can start with: a name, and the script lines that describe the
 /// cluster.
 fn configurations(servers: u8) -> Vec<(&'static str, String)> {
-    let first = |count| (1..=count).map(|number| format!("s{number}")).collect::<Vec<_>>().join(" ");
+    let server_names = |count| (1..=count).map(|number| format!("s{number}")).collect::<Vec<_>>().join(" ");
     // The configuration that a lab 4B script attacks.
     let attack_setup = |servers, voters, mode| {
-        let names = first(servers);
-        format!("servers {names}\nreal {names}\nvoters {}\nreplicate\nmode {mode}", first(voters))
+        let names = server_names(servers);
+        format!("servers {names}\nreal {names}\nvoters {}\nreplicate\nmode {mode}", server_names(voters))
     };
-    let names = first(servers);
+    let names = server_names(servers);
     let base = format!("servers {names}\nreal {names}\ninvariants");
     vec![
         ("elections (lab 2A)", base.clone()),
@@ -274,16 +274,17 @@ struct SaveRequest {
 
 impl Shared {
     fn program(&self) -> (Binary, u64) {
-        let code = self.code.lock().unwrap_or_else(PoisonError::into_inner);
-        (code.program.clone(), code.build)
+        let code = self.current_build.lock().unwrap_or_else(PoisonError::into_inner);
+        (code.program.clone(), code.number)
     }
 
-    fn handle(&self, request: &Request, first: &Script) -> Response {
+    fn handle(&self, request: &Request, initial_script: &Script) -> Response {
         let (program, number) = self.program();
         let response = match (request.method.as_str(), request.path.as_str()) {
-            ("GET", "") => {
-                self.session.data(&program, first, Some(number)).map(|data| Response::html(page(&data, true)))
-            }
+            ("GET", "") => self
+                .session
+                .data(&program, initial_script, Some(number))
+                .map(|data| Response::html(page(&data, true))),
             ("GET", "export") => {
                 let script = self.session.last_script();
                 self.session.data(&program, &script, None).map(|data| Response::html(page(&data, false)))
@@ -308,10 +309,13 @@ impl Shared {
 
     /// Waits for a build newer than the one the page last saw.
     fn wait_for_build(&self, seen: u64) -> serde_json::Value {
-        let code = self.code.lock().unwrap_or_else(PoisonError::into_inner);
-        let result = self.built.wait_timeout_while(code, BUILD_POLL_TIMEOUT, |code| code.build == seen);
-        let (code, _) = result.unwrap_or_else(PoisonError::into_inner);
-        json!({ "build": code.build, "error": code.error })
+        let current_build = self.current_build.lock().unwrap_or_else(PoisonError::into_inner);
+        let result =
+            self.build_finished.wait_timeout_while(current_build, BUILD_POLL_TIMEOUT, |current_build| {
+                current_build.number == seen
+            });
+        let (current_build, _) = result.unwrap_or_else(PoisonError::into_inner);
+        json!({ "build": current_build.number, "error": current_build.error })
     }
 
     /// Rebuilds the code whenever it changes.
@@ -326,9 +330,9 @@ impl Shared {
                 continue;
             }
             sources.settle();
-            let built = build::build(&self.workspace, &tests);
-            let mut code = self.code.lock().unwrap_or_else(PoisonError::into_inner);
-            code.error = match built {
+            let build_result = build::build(&self.workspace, &tests);
+            let mut code = self.current_build.lock().unwrap_or_else(PoisonError::into_inner);
+            code.error = match build_result {
                 Ok(build::Build::Succeeded(mut programs)) => {
                     code.program = programs.pop().unwrap_or_else(|| code.program.clone());
                     None
@@ -336,8 +340,8 @@ impl Shared {
                 Ok(build::Build::Failed(errors)) => Some(errors),
                 Err(error) => Some(error.to_string()),
             };
-            code.build += 1;
-            self.built.notify_all();
+            code.number += 1;
+            self.build_finished.notify_all();
         }
     }
 }

@@ -147,12 +147,12 @@ impl Session {
         })))
     }
 
-    /// Plays a script. The first `known` moments are omitted from the result.
+    /// Plays a script. The first `known_count` moments are omitted from the result.
     pub(super) fn play(
         &self,
         program: &Binary,
         script: &Script,
-        known: usize,
+        known_count: usize,
     ) -> Result<PlayResult, CliError> {
         // The runs share their files, so only one can be played at a time.
         let mut last = self.last_script.lock().unwrap_or_else(PoisonError::into_inner);
@@ -161,7 +161,7 @@ impl Session {
         fs::write(&file, script.text()).with_context(|| format!("cannot write {}", file.display()))?;
         let mut command = program.command("play");
         command.arg("--script").arg(&file).arg("--trace-file").arg(&trace);
-        command.args(["--moments-after", &known.to_string()]);
+        command.args(["--moments-after", &known_count.to_string()]);
         let mut moments = Vec::new();
         let mut result = None;
         let status = program.lines(&mut command, |line| {
@@ -258,9 +258,9 @@ fn printed_lines(records: &[Record]) -> Vec<PrintedLine> {
         }
         _ => None,
     };
-    let mut last: Vec<PrintedLine> = records.iter().rev().filter_map(line).take(MAX_PRINTED_LINES).collect();
-    last.reverse();
-    last
+    let mut lines: Vec<PrintedLine> = records.iter().rev().filter_map(line).take(MAX_PRINTED_LINES).collect();
+    lines.reverse();
+    lines
 }
 
 fn parse_records(text: &str) -> Vec<Record> {
@@ -285,8 +285,8 @@ pub(super) fn save(root: &Path, package: &Path, name: &str, script: &Script) -> 
     if file.exists() {
         return Err(CliError::usage(format!("{shown_path} already exists: choose another name")));
     }
-    let written = fs::create_dir_all(&folder).and_then(|()| fs::write(&file, script.text()));
-    written.with_context(|| format!("cannot write {shown_path}"))?;
+    let write_result = fs::create_dir_all(&folder).and_then(|()| fs::write(&file, script.text()));
+    write_result.with_context(|| format!("cannot write {shown_path}"))?;
     Ok(format!(
         "{shown_path}\n\ncargo test -p raft mine_{name}    run it as a test: every step must be possible, and every rule \
          must hold\ncargo labs step {shown_path}    continue from there"

@@ -15,13 +15,13 @@ use tracecheck::schema::{Event, Node, Record};
 use tracecheck::story::{describe_step, group_states};
 
 /// The first line of a script for the sharded store.
-const HEAD: &str = "shards";
+const HEADER: &str = "shards";
 
 /// Returns the steps of a script for the sharded store, or `None` if this is any other file.
 pub(crate) fn read_script(path: &Path) -> Option<Vec<String>> {
     let text = tracecheck::text::read(path).ok()?;
     let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
-    lines.next()?.eq_ignore_ascii_case(HEAD).then(|| lines.map(str::to_owned).collect())
+    lines.next()?.eq_ignore_ascii_case(HEADER).then(|| lines.map(str::to_owned).collect())
 }
 
 /// Builds the test program of lab 6.
@@ -40,7 +40,7 @@ pub(crate) fn build(workspace: &Workspace) -> Result<Binary, CliError> {
 
 /// Plays the steps, prints what the last one did, and returns whether it passed.
 fn show(program: &Binary, steps: &[String], script: &Path) -> Result<bool, CliError> {
-    let text: String = std::iter::once(HEAD)
+    let text: String = std::iter::once(HEADER)
         .chain(steps.iter().map(String::as_str))
         .map(|line| format!("{line}\n"))
         .collect();
@@ -62,11 +62,14 @@ fn show(program: &Binary, steps: &[String], script: &Path) -> Result<bool, CliEr
         _ => None,
     };
     let is_step = |record: &Record| script_line(record).is_some_and(|line| line.starts_with("> "));
-    let last = &records[records.iter().rposition(is_step).map_or(records.len(), |index| index + 1)..];
-    describe_step(&records, records.len() - last.len()).iter().for_each(|line| println!("  {line}"));
+    let last_step_records =
+        &records[records.iter().rposition(is_step).map_or(records.len(), |index| index + 1)..];
+    describe_step(&records, records.len() - last_step_records.len())
+        .iter()
+        .for_each(|line| println!("  {line}"));
     println!();
     group_states(&records).iter().for_each(|(group, state)| println!("  {group}  {state}"));
-    last.iter().filter_map(script_line).for_each(|line| println!("  {line}"));
+    last_step_records.iter().filter_map(script_line).for_each(|line| println!("  {line}"));
     Ok(true)
 }
 
@@ -111,8 +114,8 @@ pub(super) fn main(workspace: &Workspace, mut steps: Vec<String>) -> Result<Exit
             Err(error) => {
                 // The message for an invalid step ends with the list of steps.
                 let error = error.to_string();
-                let start = if line.trim() == "help" { "The steps" } else { "invalid step" };
-                println!("{}", &error[error.find(start).unwrap_or(0)..]);
+                let prefix = if line.trim() == "help" { "The steps" } else { "invalid step" };
+                println!("{}", &error[error.find(prefix).unwrap_or(0)..]);
                 println!(
                     "  undo, reload, quit                    take back a step; rebuild your code; end the session"
                 );

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 /// The environment variable that holds a launcher command for test programs, one argument per line. It is set to the
 /// grader's sandbox when an instructor examines a student's code.
-const LAUNCHER: &str = "RAFTLAB_LAUNCHER";
+const LAUNCHER_VAR: &str = "RAFTLAB_LAUNCHER";
 
 /// A built test program.
 #[derive(Clone, Debug)]
@@ -30,7 +30,7 @@ pub struct Binary {
     /// Whether the environment contains only `variables`.
     clears_env: bool,
     /// The socket of the process that manages the servers' cores; `None` if they run inside this program.
-    cores: Option<PathBuf>,
+    cores_socket: Option<PathBuf>,
 }
 
 /// What a test program should run.
@@ -86,13 +86,13 @@ pub enum Termination {
     Stopped,
 }
 
-/// Describes a test program crash that occurred while running `request`. `last` describes the last result.
-pub fn describe_crash(request: &Request, last: Option<String>, status: impl std::fmt::Display) -> String {
-    let crash_point = match (&request.names[..], request.seeds, last) {
+/// Describes a test program crash that occurred while running `request`. `last_run` describes the last result.
+pub fn describe_crash(request: &Request, last_run: Option<String>, status: impl std::fmt::Display) -> String {
+    let crash_point = match (&request.names[..], request.seeds, last_run) {
         ([name], Seeds::Only(seed), _) => format!("in {name} with seed {seed}"),
         (_, _, None) => "before its first result".to_owned(),
-        (_, _, Some(last)) if request.jobs == 1 => format!("right after {last}"),
-        (_, _, Some(last)) => format!("some time after {last}"),
+        (_, _, Some(last_run)) if request.jobs == 1 => format!("right after {last_run}"),
+        (_, _, Some(last_run)) => format!("some time after {last_run}"),
     };
     let advice = if request.jobs == 1 { "" } else { ". Use --jobs 1 to find the scenario" };
     format!(
@@ -137,9 +137,9 @@ fn stop(mut child: Child) -> Termination {
 impl Binary {
     /// Creates a handle for the test program at `path`, with `directory` as its working directory.
     pub fn at(path: PathBuf, directory: PathBuf) -> Binary {
-        let launcher = std::env::var_os(LAUNCHER).unwrap_or_default();
+        let launcher = std::env::var_os(LAUNCHER_VAR).unwrap_or_default();
         let launcher = launcher.to_string_lossy().lines().map(OsString::from).collect();
-        Binary { path, directory, variables: Vec::new(), launcher, clears_env: false, cores: None }
+        Binary { path, directory, variables: Vec::new(), launcher, clears_env: false, cores_socket: None }
     }
 
     /// Returns a copy that is started through `launcher`, which receives the program and its arguments as extra
@@ -168,7 +168,7 @@ impl Binary {
     /// (`--raftlab cores`).
     #[must_use]
     pub fn with_cores_at(&self, socket: &Path) -> Binary {
-        Binary { cores: Some(socket.to_owned()), ..self.clone() }
+        Binary { cores_socket: Some(socket.to_owned()), ..self.clone() }
     }
 
     /// Renames the file so that later builds do not overwrite it.
@@ -268,7 +268,7 @@ impl Binary {
         }
         let mut child = command.stdout(Stdio::piped()).spawn().map_err(|error| self.spawn_error(&error))?;
         let mut has_ended = false;
-        let mut last = None;
+        let mut last_run = None;
         let lines = read_lines(child.stdout.take());
         loop {
             let line = match poll_interval {
@@ -287,7 +287,7 @@ impl Binary {
             }
             match message {
                 Some(Line::Run(line)) => {
-                    last = Some(format!("{} with seed {}", line.scenario, line.seed));
+                    last_run = Some(format!("{} with seed {}", line.scenario, line.seed));
                     if !on_result(Some(line)) {
                         return Ok(stop(child));
                     }
@@ -300,7 +300,7 @@ impl Binary {
         if has_ended {
             return Ok(Termination::Finished);
         }
-        Ok(Termination::Crashed(describe_crash(request, last, status)))
+        Ok(Termination::Crashed(describe_crash(request, last_run, status)))
     }
 
     fn run_command(&self, request: &Request) -> Command {
@@ -376,7 +376,7 @@ impl Binary {
         command.current_dir(&self.directory).env("CARGO_MANIFEST_DIR", &self.directory);
         command.envs(self.variables.iter().map(|(variable, value)| (variable, value)));
         command.args(["--raftlab", subcommand]);
-        if let Some(socket) = self.cores.as_ref().filter(|_| subcommand == "run") {
+        if let Some(socket) = self.cores_socket.as_ref().filter(|_| subcommand == "run") {
             command.arg("--cores").arg(socket);
         }
         command.stdin(Stdio::null()).stderr(Stdio::inherit());

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 /// The main source file of every test target with scenarios, relative to its package.
-const MAIN: &str = "tests/labs/main.rs";
+const MAIN_FILE: &str = "tests/labs/main.rs";
 
 /// Returns the newest test program of each package, ordered from newest to oldest.
 pub(crate) fn newest_binaries(workspace: &Workspace, target: &Path) -> Vec<Binary> {
@@ -13,13 +13,13 @@ pub(crate) fn newest_binaries(workspace: &Workspace, target: &Path) -> Vec<Binar
     let mut programs: Vec<(SystemTime, PathBuf, PathBuf)> = entries
         .filter_map(|entry| {
             // Cargo writes the list of a program's sources to a file next to it.
-            let sources = entry.path();
-            let is_list = sources.extension().is_some_and(|extension| extension == "d");
-            if !is_list || !sources.file_name()?.to_str()?.starts_with("labs-") {
+            let dep_file = entry.path();
+            let is_dep_file = dep_file.extension().is_some_and(|extension| extension == "d");
+            if !is_dep_file || !dep_file.file_name()?.to_str()?.starts_with("labs-") {
                 return None;
             }
-            let package = package(&std::fs::read_to_string(&sources).ok()?)?;
-            let program = sources.with_extension(std::env::consts::EXE_EXTENSION);
+            let package = package(&std::fs::read_to_string(&dep_file).ok()?)?;
+            let program = dep_file.with_extension(std::env::consts::EXE_EXTENSION);
             let modified = program.metadata().ok()?.modified().ok()?;
             Some((modified, program, workspace.root.join(package)))
         })
@@ -37,6 +37,7 @@ pub(crate) fn newest_binaries(workspace: &Workspace, target: &Path) -> Vec<Binar
 /// Infers a program's package from its list of source files. Returns the package's path relative to the workspace root.
 fn package(sources: &str) -> Option<String> {
     let normalized = sources.replace('\\', "/");
-    let main = normalized.split_whitespace().find(|word| word.ends_with(MAIN) && !word.ends_with(':'))?;
-    Some(main.strip_suffix(MAIN)?.trim_end_matches('/').to_owned())
+    let main =
+        normalized.split_whitespace().find(|word| word.ends_with(MAIN_FILE) && !word.ends_with(':'))?;
+    Some(main.strip_suffix(MAIN_FILE)?.trim_end_matches('/').to_owned())
 }

@@ -159,12 +159,12 @@ impl Workspace {
         let output = command.output().map_err(cargo_spawn_error)?;
         let metadata: Value = serde_json::from_slice(&output.stdout).map_err(|_| unreadable_error())?;
         let packages = metadata["packages"].as_array().into_iter().flatten();
-        let with_scenarios = packages.filter(|package| {
+        let scenario_packages = packages.filter(|package| {
             let mut targets = package["targets"].as_array().into_iter().flatten();
             targets.any(|target| target["name"] == TARGET && target["kind"][0] == "test")
         });
         let mut names: Vec<String> =
-            with_scenarios.filter_map(|package| package["name"].as_str()).map(str::to_owned).collect();
+            scenario_packages.filter_map(|package| package["name"].as_str()).map(str::to_owned).collect();
         names.sort();
         let owners: Vec<Vec<String>> =
             tests.iter().map(|test| packages_with_part(&self.root, test)).collect();

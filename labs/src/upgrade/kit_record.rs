@@ -16,11 +16,11 @@ use xxhash_rust::xxh3::xxh3_128;
 /// The path of the record, relative to the root of the starter.
 pub const PATH: &str = "labs/kit.toml";
 /// The folder for a starter's vendored crates.
-pub const VENDOR: &str = "vendor/";
+pub const VENDOR_DIR: &str = "vendor/";
 
 /// The format version that this code reads and writes.
 const FORMAT_VERSION: i64 = 1;
-const HEAD: &str = "\
+const HEADER: &str = "\
 # The files of this starter as it was handed out. `cargo labs upgrade` uses this record to find your changes, and
 # rewrites it. Do not edit it.
 
@@ -45,7 +45,7 @@ pub fn hash(bytes: &[u8]) -> String {
 impl KitRecord {
     /// Creates the record of these files, which include the solutions of the parts in `solved`.
     pub fn from_files(files: &Files, solved: Vec<String>) -> KitRecord {
-        let recorded = files.iter().filter(|(path, _)| *path != PATH && !path.starts_with(VENDOR));
+        let recorded = files.iter().filter(|(path, _)| *path != PATH && !path.starts_with(VENDOR_DIR));
         let files = recorded.map(|(path, bytes)| (path.clone(), hash(bytes))).collect();
         KitRecord { format: FORMAT_VERSION, solved, files }
     }
@@ -65,6 +65,6 @@ impl KitRecord {
 
     /// Serializes the record.
     pub fn to_text(&self) -> String {
-        format!("{HEAD}{}", toml_edit::ser::to_string(self).expect("strings and numbers always serialize"))
+        format!("{HEADER}{}", toml_edit::ser::to_string(self).expect("strings and numbers always serialize"))
     }
 }

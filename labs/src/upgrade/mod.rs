@@ -91,17 +91,17 @@ fn fetch_starter(starter: &str) -> Result<(Option<TempDir>, PathBuf), CliError> 
 fn read_tree(root: &Path, record: &str, new: &Files) -> anyhow::Result<Starter> {
     let old = KitRecord::parse(record)
         .map_err(|error| anyhow!("cannot be upgraded: its {} {error}", kit_record::PATH))?;
-    let crates = files::paths_below(&root.join(kit_record::VENDOR)).unwrap_or_default();
-    let crates = crates.into_iter().map(|path| format!("{}{path}", kit_record::VENDOR));
+    let crates = files::paths_below(&root.join(kit_record::VENDOR_DIR)).unwrap_or_default();
+    let crates = crates.into_iter().map(|path| format!("{}{path}", kit_record::VENDOR_DIR));
     let paths: BTreeSet<String> = old.files.keys().chain(new.keys()).cloned().chain(crates).collect();
     Starter::from_files(files::read(root, paths)?)
 }
 
 /// Rejects an upgrade that would replace uncommitted changes.
 fn reject_uncommitted(git: &Git, current: &Files, plan: &Plan) -> Result<(), CliError> {
-    let paths = |arguments: &[&str]| git.paths(arguments).map(BTreeSet::from_iter);
-    let tracked = paths(&["ls-files", "-z"])?;
-    let changed = paths(&["diff", "--name-only", "--relative", "-z", "HEAD"])?;
+    let git_paths = |arguments: &[&str]| git.paths(arguments).map(BTreeSet::from_iter);
+    let tracked = git_paths(&["ls-files", "-z"])?;
+    let changed = git_paths(&["diff", "--name-only", "--relative", "-z", "HEAD"])?;
     let is_uncommitted =
         |path: &&String| current.contains_key(*path) && (!tracked.contains(*path) || changed.contains(*path));
     let uncommitted: Vec<&str> = plan.changes.keys().filter(is_uncommitted).map(String::as_str).collect();
@@ -121,14 +121,14 @@ fn commit(root: &Path, git: &Git, current: &Files, plan: &Plan) -> Result<(), Cl
     let has_identity = git.run(&["var", "GIT_COMMITTER_IDENT"]).is_ok();
     let git = if has_identity { git.clone() } else { git.clone().as_kit() };
     let stage = || git.run_with_paths(&["update-index", "--add", "--remove", "-z", "--stdin"], &paths);
-    let committed = write(root, plan.changes.iter().map(|(path, text)| (path, text.as_ref())))
+    let commit_result = write(root, plan.changes.iter().map(|(path, text)| (path, text.as_ref())))
         .and_then(|()| stage())
         .and_then(|_| {
-            let paths_from_input = ["--pathspec-from-file=-", "--pathspec-file-nul"];
+            let pathspec_args = ["--pathspec-from-file=-", "--pathspec-file-nul"];
             let commit = ["commit", "--quiet", "--no-gpg-sign", "-m", "Upgrade the labs' kit", "--only"];
-            git.run_with_paths(&[&commit[..], &paths_from_input[..]].concat(), &paths)
+            git.run_with_paths(&[&commit[..], &pathspec_args[..]].concat(), &paths)
         });
-    let Err(error) = committed else { return Ok(()) };
+    let Err(error) = commit_result else { return Ok(()) };
     let rollback =
         write(root, plan.changes.keys().map(|path| (path, current.get(path)))).and_then(|()| stage());
     Err(CliError::failed(match rollback {

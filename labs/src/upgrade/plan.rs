@@ -13,7 +13,7 @@ use anyhow::{Context, anyhow, ensure};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A kit file that cargo modifies and can always regenerate.
-const LOCK: &str = "Cargo.lock";
+const LOCK_FILE: &str = "Cargo.lock";
 
 /// A starter, or a student's tree that was created from one.
 #[derive(Clone, Debug)]
@@ -32,13 +32,13 @@ impl Starter {
     /// # Errors
     /// On error, returns a phrase to follow the starter's name, for example "is not a starter: …".
     pub fn from_files(files: Files) -> anyhow::Result<Starter> {
-        let text = |path: &str| {
+        let read_text = |path: &str| {
             let bytes = files.get(path).with_context(|| format!("is not a starter: it has no {path}"))?;
             anyhow::Ok(String::from_utf8_lossy(bytes).into_owned())
         };
-        let record = KitRecord::parse(&text(kit_record::PATH)?)
+        let record = KitRecord::parse(&read_text(kit_record::PATH)?)
             .map_err(|error| anyhow!("cannot be used: its {} {error}", kit_record::PATH))?;
-        let list = StudentFiles::parse(&text(student_files::PATH)?).context("cannot be used")?;
+        let list = StudentFiles::parse(&read_text(student_files::PATH)?).context("cannot be used")?;
         Ok(Starter { files, record, list })
     }
 
@@ -91,7 +91,7 @@ pub fn plan(local: &Starter, new: &Starter, requested: &[String]) -> anyhow::Res
     let new_solutions: Vec<&String> =
         new.record.solved.iter().filter(|lab| !local.record.solved.contains(lab)).collect();
     // Solutions are installed only on request, even in files that were never edited.
-    let with_solution = new.files_of(|lab| new_solutions.contains(&lab));
+    let solution_files = new.files_of(|lab| new_solutions.contains(&lab));
     let student_files: BTreeSet<&str> = new.list.files().into_iter().chain(local.list.files()).collect();
     // Computed from the current files, because the starter may have been edited after it was created.
     let record = KitRecord::from_files(&new.files, new.record.solved.clone());
@@ -110,7 +110,7 @@ pub fn plan(local: &Starter, new: &Starter, requested: &[String]) -> anyhow::Res
             plan.adopted_solutions.push(path.clone());
             Decision::Write
         } else if student_files.contains(path.as_str()) {
-            let is_replaceable = current.is_none() || !(is_edited || with_solution.contains(path.as_str()));
+            let is_replaceable = current.is_none() || !(is_edited || solution_files.contains(path.as_str()));
             if is_replaceable && incoming.is_some() { Decision::Write } else { Decision::Keep }
         } else {
             decide_for_kit(path, old_hash, new_hash, is_edited && current.is_some())
@@ -140,11 +140,11 @@ pub fn plan(local: &Starter, new: &Starter, requested: &[String]) -> anyhow::Res
 /// new kit.
 fn decide_for_kit(path: &str, old: Option<&String>, new: Option<&String>, is_edited: bool) -> Decision {
     match (old, new) {
-        _ if path.starts_with(kit_record::VENDOR) => Decision::Write,
+        _ if path.starts_with(kit_record::VENDOR_DIR) => Decision::Write,
         // The file has never been part of a kit, so it is the student's own.
         (None, None) => Decision::Keep,
-        _ if path == LOCK && old == new => Decision::Keep,
-        _ if path == LOCK => Decision::Write,
+        _ if path == LOCK_FILE && old == new => Decision::Keep,
+        _ if path == LOCK_FILE => Decision::Write,
         _ if old == new => Decision::KeepEdited,
         _ if is_edited => Decision::Overwrite,
         _ => Decision::Write,
@@ -167,12 +167,13 @@ fn check_released(new: &Starter, requested: &[String]) -> anyhow::Result<()> {
 
 /// Finds items that the new kit needs but the student's files lack.
 fn find_missing_items(local: &Starter, new: &Starter, plan: &Plan) -> BTreeMap<String, Vec<String>> {
-    let interface = |files: &Files, path: &str| {
+    let interface_of = |files: &Files, path: &str| {
         files.get(path).and_then(|bytes| signatures::interface(&String::from_utf8_lossy(bytes)).ok())
     };
     let unchanged_files = new.list.files().into_iter().filter(|path| !plan.changes.contains_key(*path));
     let entries = unchanged_files.filter_map(|path| {
-        let missing = signatures::missing(&interface(&new.files, path)?, &interface(&local.files, path)?);
+        let missing =
+            signatures::missing(&interface_of(&new.files, path)?, &interface_of(&local.files, path)?);
         (!missing.is_empty()).then(|| (path.to_owned(), missing))
     });
     entries.collect()

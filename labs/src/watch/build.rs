@@ -39,8 +39,8 @@ pub fn errors(messages: &str) -> String {
         // An error without a location is just a summary of the others.
         let has_location = message["spans"].as_array().is_some_and(|spans| !spans.is_empty());
         if message["level"] == "error" && has_location {
-            let full = message["rendered"].as_str().unwrap_or_default().trim_end().to_owned();
-            let error = (one_line(&message), full);
+            let rendered = message["rendered"].as_str().unwrap_or_default().trim_end().to_owned();
+            let error = (one_line(&message), rendered);
             if !errors.contains(&error) {
                 errors.push(error);
             }

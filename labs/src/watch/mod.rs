@@ -132,8 +132,9 @@ impl Watch {
 
     /// Prints what changed, how many tests pass, and one failure.
     fn print_results(&mut self, rows: &[Row]) {
-        let with_runs = rows.iter().filter(|row| !row.runs.is_empty());
-        let results: TestResults = with_runs.map(|row| (row.scenario.name.clone(), result_of(row))).collect();
+        let rows_with_runs = rows.iter().filter(|row| !row.runs.is_empty());
+        let results: TestResults =
+            rows_with_runs.map(|row| (row.scenario.name.clone(), result_of(row))).collect();
         let changes = Changes::between(&self.results, &results);
         let passed = results.values().filter(|result| **result == TestResult::Passed).count();
         let is_first_run = !results.keys().any(|name| self.results.contains_key(name));
@@ -143,11 +144,11 @@ impl Watch {
         // In order of interest: a test that has just broken, one that fails for a different reason or gets further, and
         // then any whose failure is not just a stub.
         let by_priority = [&changes.failing, &changes.other_cause, &changes.progressed];
-        let changed = by_priority
+        let changed_failure = by_priority
             .into_iter()
             .find_map(|names| failures.iter().find(|run| names.contains(&run.scenario)))
             .or_else(|| failures.iter().find(|run| results[&run.scenario] != TestResult::NotWritten));
-        match changed.or(failures.first()) {
+        match changed_failure.or(failures.first()) {
             Some(failure) => self.print_failure(failure),
             None if passed == rows.len() => println!("\nFor your next task:\n  cargo labs progress"),
             None => {}

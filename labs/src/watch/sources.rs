@@ -13,7 +13,7 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// The extensions of files that affect the test build. Cargo.lock is excluded, because cargo itself writes it.
 const EXTENSIONS: [&str; 3] = ["rs", "toml", "script"];
 /// Folders that contain no sources of this workspace.
-const IGNORED: [&str; 3] = ["target", "vendor", "node_modules"];
+const IGNORED_DIRS: [&str; 3] = ["target", "vendor", "node_modules"];
 
 /// The modification time and size of each file.
 type Stamps = BTreeMap<PathBuf, (Option<SystemTime>, u64)>;
@@ -71,7 +71,7 @@ fn stamps(root: &Path) -> Stamps {
             let name = entry.file_name();
             let name = name.to_string_lossy();
             let is_source = |extension: &str| EXTENSIONS.contains(&extension);
-            if name.starts_with('.') || IGNORED.contains(&&*name) {
+            if name.starts_with('.') || IGNORED_DIRS.contains(&&*name) {
                 continue;
             }
             // Symbolic links to folders are not followed, because they may form a loop.

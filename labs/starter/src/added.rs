@@ -53,7 +53,7 @@ pub(crate) fn add(files: &mut Files, parts: &[Part], solved: usize, assistants: 
     }
     if solved > 0 {
         let list = labs[..solved].join("\n") + "\n";
-        files.insert(labs::student_files::PROVIDED.to_owned(), list.into_bytes());
+        files.insert(labs::student_files::SOLVED_PARTS_PATH.to_owned(), list.into_bytes());
     }
     let readme = readme(files, parts, solved);
     files.insert("README.md".to_owned(), fill(&readme).into_bytes());

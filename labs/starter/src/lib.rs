@@ -169,7 +169,7 @@ pub fn regions_by_file(
                 }));
                 regions_by_path.insert(path.clone(), regions);
             }
-            Err(error) => problems.push(format!("{path}:{}: {}", error.line, error.sentence)),
+            Err(error) => problems.push(format!("{path}:{}: {}", error.line, error.message)),
         }
     }
     let list_path = student_files::PATH;

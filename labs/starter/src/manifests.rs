@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use toml_edit::{DocumentMut, Item, Table, TableLike};
 
 const MANIFEST: &str = "Cargo.toml";
-const LOCK: &str = "Cargo.lock";
+const LOCK_FILE: &str = "Cargo.lock";
 const CONFIG: &str = ".cargo/config.toml";
 
 /// Removes references to unneeded files, crates and dependencies from the manifests and aliases in `files`. `course`
@@ -56,22 +56,22 @@ pub(crate) fn trim(files: &mut Files, course: &Files) -> anyhow::Result<()> {
 
 /// Returns the third-party crates in the course's lock file that these dependencies do not need.
 fn unused_crates(course: &Files, dependencies: BTreeSet<String>) -> anyhow::Result<BTreeSet<String>> {
-    if !course.contains_key(LOCK) {
+    if !course.contains_key(LOCK_FILE) {
         return Ok(BTreeSet::new());
     }
-    let lock = parse_manifest(course, LOCK)?;
+    let lock = parse_manifest(course, LOCK_FILE)?;
     let packages = lock.get("package").and_then(Item::as_array_of_tables).into_iter().flatten();
     let mut unused: Vec<&Table> = packages.filter(|package| package.contains_key("source")).collect();
-    let name = |package: &Table| package["name"].as_str().unwrap_or_default().to_owned();
+    let name_of = |package: &Table| package["name"].as_str().unwrap_or_default().to_owned();
     let mut needed: Vec<String> = dependencies.into_iter().collect();
     while let Some(next) = needed.pop() {
-        for package in unused.extract_if(.., |package| name(package) == next) {
+        for package in unused.extract_if(.., |package| name_of(package) == next) {
             let entries = package.get("dependencies").and_then(Item::as_array).into_iter().flatten();
             // An entry is a name, followed by a version if there are several.
             needed.extend(entries.filter_map(|entry| Some(entry.as_str()?.split(' ').next()?.to_owned())));
         }
     }
-    Ok(unused.into_iter().map(name).collect())
+    Ok(unused.into_iter().map(name_of).collect())
 }
 
 /// Removes the profile settings for these packages, because cargo would warn about them on every command.
@@ -88,9 +88,9 @@ fn remove_missing_targets(manifest: &mut DocumentMut, package: &str, files: &Fil
     for (kind, folder) in [("test", "tests"), ("example", "examples"), ("bench", "benches")] {
         let Some(targets) = manifest.get_mut(kind).and_then(Item::as_array_of_tables_mut) else { continue };
         targets.retain(|target| {
-            let text = |key: &str| target.get(key).and_then(Item::as_str);
-            let name = text("name").unwrap_or_default();
-            let path = text("path").map(str::to_owned);
+            let get_str = |key: &str| target.get(key).and_then(Item::as_str);
+            let name = get_str("name").unwrap_or_default();
+            let path = get_str("path").map(str::to_owned);
             let candidates = path.map_or_else(
                 || vec![format!("{folder}/{name}.rs"), format!("{folder}/{name}/main.rs")],
                 |path| vec![path],

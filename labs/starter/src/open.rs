@@ -17,14 +17,14 @@ const TEMPLATE: &str = include_str!("../own_core.rs");
 pub(crate) const SERVER: &str = "guided";
 const OWN_SERVER: &str = "own_core";
 /// The header of the student file list.
-const LIST_HEAD: &str =
+const LIST_HEADER: &str =
     "# The files that students own, lab by lab. The upgrade and the grader read this list.\n\n";
 /// The sections of a chapter that walk students through the functions.
 const GUIDED_SECTIONS: [&str; 2] = ["\n## What is provided\n", "\n## In small steps\n"];
 /// The chapter on designing a core.
-const DESIGN: &str = "[your own design](design.md)";
-const BOOK: &str = "labs/book/src/";
-const HINTS: &str = "labs/hints/";
+const DESIGN_LINK: &str = "[your own design](design.md)";
+const BOOK_DIR: &str = "labs/book/src/";
+const HINTS_DIR: &str = "labs/hints/";
 
 /// Converts a guided starter to the open style. Returns its list of students' files.
 ///
@@ -34,7 +34,7 @@ pub fn convert(files: &mut Files) -> anyhow::Result<StudentFiles> {
     let guided_list = StudentFiles::parse(&text(files, student_files::PATH)?)?;
     let open = guided_list.for_open_style();
     let list = toml_edit::ser::to_string_pretty(&open)?;
-    files.insert(student_files::PATH.to_owned(), format!("{LIST_HEAD}{list}").into_bytes());
+    files.insert(student_files::PATH.to_owned(), format!("{LIST_HEADER}{list}").into_bytes());
     let core: Vec<&str> = guided_list.all().flat_map(|part| &part.files).map(String::as_str).collect();
     let core: Vec<&str> = core.into_iter().filter(|file| file.starts_with(CORE_DIR)).collect();
     let functions = functions(files, &core)?;
@@ -52,7 +52,7 @@ pub fn convert(files: &mut Files) -> anyhow::Result<StudentFiles> {
 
 /// Returns the students' file with stubs.
 fn own_core() -> anyhow::Result<String> {
-    let regions = regions::find(TEMPLATE).map_err(|error| anyhow!(error.sentence))?;
+    let regions = regions::find(TEMPLATE).map_err(|error| anyhow!(error.message))?;
     let stubs = regions::replace_bodies(TEMPLATE, &regions, |region, _| regions::stub(region));
     Ok(insert_below_docs(&stubs, ALLOW_IN_FILE))
 }
@@ -63,7 +63,7 @@ fn functions(files: &Files, core: &[&str]) -> anyhow::Result<Vec<String>> {
     let mut functions = Vec::new();
     for path in core {
         let regions =
-            regions::find(&text(files, path)?).map_err(|error| anyhow!("{path}: {}", error.sentence))?;
+            regions::find(&text(files, path)?).map_err(|error| anyhow!("{path}: {}", error.message))?;
         functions.extend(regions.into_iter().map(|region| region.function).filter(|name| name.contains('_')));
     }
     Ok(functions)
@@ -78,38 +78,40 @@ fn convert_handouts(
 ) -> anyhow::Result<()> {
     let is_core_part = |part: &&Part| part.files.iter().all(|file| file.starts_with(CORE_DIR));
     for Part { lab, .. } in guided_list.all().filter(is_core_part) {
-        files.remove(&format!("{HINTS}{lab}.toml"));
-        edit_file(files, &format!("{BOOK}{lab}.md"), |text| {
+        files.remove(&format!("{HINTS_DIR}{lab}.toml"));
+        edit_file(files, &format!("{BOOK_DIR}{lab}.md"), |text| {
             let task = between(text, "\n**You write** ", "\n\n")?;
-            let text = text.replace(task, &format!("\n**You write** `{OWN_CORE}`, to {DESIGN}."));
+            let text = text.replace(task, &format!("\n**You write** `{OWN_CORE}`, to {DESIGN_LINK}."));
             GUIDED_SECTIONS
                 .iter()
                 .try_fold(text, |text, heading| Some(text.replace(between(&text, heading, "\n## ")?, "")))
         })?;
     }
     // The chapter's last step is about Raft's read functions.
-    edit_file(files, &format!("{BOOK}lab3a.md"), |text| {
+    edit_file(files, &format!("{BOOK_DIR}lab3a.md"), |text| {
         Some(text.replace(between(text, "\n### 6. Read without writing\n", "\n## ")?, ""))
     })?;
     // These files map each line of Figure 2 to its function, and list the functions to check when a rule is violated.
-    files.remove(&format!("{BOOK}figure2.md"));
-    files.remove(&format!("{HINTS}rules.toml"));
-    edit_file(files, &format!("{BOOK}SUMMARY.md"), |text| {
+    files.remove(&format!("{BOOK_DIR}figure2.md"));
+    files.remove(&format!("{HINTS_DIR}rules.toml"));
+    edit_file(files, &format!("{BOOK_DIR}SUMMARY.md"), |text| {
         Some(text.replace(between(text, "\n- [Figure 2, line by line]", "\n")?, ""))
     })?;
-    let first = regions::find(TEMPLATE).map_err(|error| anyhow!(error.sentence))?.swap_remove(0);
+    let first = regions::find(TEMPLATE).map_err(|error| anyhow!(error.message))?.swap_remove(0);
     let line = 1 + own_core()?.lines().take_while(|line| !line.contains("not_implemented!")).count();
-    let message =
-        format!("not implemented: {}: {}: {} ({OWN_CORE}:{line})", first.lab, first.function, first.sentence);
-    edit_file(files, &format!("{BOOK}start.md"), |text| {
+    let message = format!(
+        "not implemented: {}: {}: {} ({OWN_CORE}:{line})",
+        first.lab, first.function, first.description
+    );
+    edit_file(files, &format!("{BOOK_DIR}start.md"), |text| {
         let sample = between(text, "\nnot implemented: lab2a: ", "\n```")?;
         Some(text.replace(sample, &format!("\n{}", textwrap::fill(&message, 88))))
     })?;
     for (path, bytes) in files.iter_mut() {
-        if path.starts_with(HINTS) {
+        if path.starts_with(HINTS_DIR) {
             let hints = without_hints_on(functions, &String::from_utf8_lossy(bytes));
             *bytes = hints.with_context(|| path.clone())?.into_bytes();
-        } else if path.starts_with(BOOK) && path.ends_with(".md") {
+        } else if path.starts_with(BOOK_DIR) && path.ends_with(".md") {
             let text = String::from_utf8_lossy(bytes).into_owned();
             *bytes = core.iter().fold(text, |text, file| text.replace(file, OWN_CORE)).into_bytes();
         }
@@ -137,15 +139,15 @@ fn text(files: &Files, path: &str) -> anyhow::Result<String> {
     Ok(String::from_utf8_lossy(bytes).into_owned())
 }
 
-/// Edits a file. `new` returns `None` if it cannot find the text to replace.
-fn edit_file(files: &mut Files, path: &str, new: impl FnOnce(&str) -> Option<String>) -> anyhow::Result<()> {
-    let new = new(&text(files, path)?).with_context(|| {
+/// Edits a file. `edit` returns `None` if it cannot find the text to replace.
+fn edit_file(files: &mut Files, path: &str, edit: impl FnOnce(&str) -> Option<String>) -> anyhow::Result<()> {
+    let edit = edit(&text(files, path)?).with_context(|| {
         format!(
             "cannot adapt {path} to the open style, because the text to replace was not found; see \
             labs/starter/src/open.rs"
         )
     })?;
-    files.insert(path.to_owned(), new.into_bytes());
+    files.insert(path.to_owned(), edit.into_bytes());
     Ok(())
 }
 

@@ -39,9 +39,9 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
                 out.display()
             ))
         })?;
-    let crates = if arguments.vendor { ", with all dependencies" } else { "" };
+    let vendor_note = if arguments.vendor { ", with all dependencies" } else { "" };
     println!(
-        "Created the starter in {}: {count} files{crates}. Its README.md explains the first steps.",
+        "Created the starter in {}: {count} files{vendor_note}. Its README.md explains the first steps.",
         out.display()
     );
     println!("{repository}");
@@ -63,11 +63,11 @@ fn reject_nonempty(directory: &Path) -> Result<(), CliError> {
 /// Rejects a directory in the course's own tree, because the next starter would contain it. The build directory is
 /// allowed.
 fn reject_inside_course(root: &Path, out: &Path) -> Result<(), CliError> {
-    let canonical = |path: &Path| path.canonicalize().ok();
+    let canonicalize = |path: &Path| path.canonicalize().ok();
     let absolute = std::path::absolute(out).unwrap_or_else(|_| out.to_owned());
     // The directory may not exist yet, so its closest existing parent determines where it will be.
-    let existing: Option<PathBuf> = absolute.ancestors().find_map(canonical);
-    let (Some(root), Some(existing)) = (canonical(root), existing) else { return Ok(()) };
+    let existing: Option<PathBuf> = absolute.ancestors().find_map(canonicalize);
+    let (Some(root), Some(existing)) = (canonicalize(root), existing) else { return Ok(()) };
     if !existing.starts_with(&root) || existing.starts_with(root.join("target")) {
         return Ok(());
     }
@@ -109,12 +109,12 @@ fn write(
         vendor::add(&starter)?;
     }
     let mut paths = files::paths_below(out)?;
-    let kit_paths = paths.iter().filter(|path| !path.starts_with(kit_record::VENDOR)).cloned();
-    let written = files::read(out, kit_paths)?;
-    let record = KitRecord::from_files(&written, solved).to_text().into_bytes();
+    let kit_paths = paths.iter().filter(|path| !path.starts_with(kit_record::VENDOR_DIR)).cloned();
+    let kit_files = files::read(out, kit_paths)?;
+    let record = KitRecord::from_files(&kit_files, solved).to_text().into_bytes();
     files::write(&Files::from([(kit_record::PATH.to_owned(), record)]), out)?;
     paths.push(kit_record::PATH.to_owned());
-    Ok((written.len() + 1, commit(course, out, &paths)))
+    Ok((kit_files.len() + 1, commit(course, out, &paths)))
 }
 
 /// Creates a repository with one commit containing these files. Returns a message that describes it, or explains why it
@@ -125,12 +125,12 @@ fn commit(course: &Path, out: &Path, paths: &[String]) -> String {
     let date = Git::at(course).run(&["log", "-1", "--format=%ct"]).ok().and_then(|date| date.parse().ok());
     let git = Git::at(out).as_kit().with_date(date.unwrap_or(FALLBACK_DATE));
     let enclosing_repository = git.run(&["rev-parse", "--show-toplevel"]).ok();
-    let committed = git
+    let commit_result = git
         .run(&["init", "--quiet", "--template="])
         .and_then(|_| git.run(&["symbolic-ref", "HEAD", "refs/heads/main"]))
         .and_then(|_| git.run_with_paths(&["update-index", "--add", "-z", "--stdin"], &paths))
         .and_then(|_| git.run(&["commit", "--quiet", "--no-gpg-sign", "-m", COMMIT_MESSAGE]));
-    match (committed, enclosing_repository) {
+    match (commit_result, enclosing_repository) {
         (Ok(_), None) => "It is a git repository with one commit.".to_owned(),
         (Ok(_), Some(enclosing_repository)) => format!(
             "It is a git repository with one commit.\nnote: it is inside another repository, {enclosing_repository}, which \

@@ -6,7 +6,7 @@
 use labs::files::Files;
 
 /// Folders and files that stay in the course's own tree.
-const COURSE_ONLY: [&str; 12] = [
+const COURSE_ONLY_PATHS: [&str; 12] = [
     "grading/",
     "kvserver/operator/",
     "kvserver/simulation/",
@@ -33,7 +33,8 @@ pub(crate) fn select(course: &Files) -> Files {
     let packages: Vec<&str> = packages.filter(|package| !package.is_empty()).collect();
     let is_selected = |path: &str| {
         let mut relative_paths = packages.iter().filter_map(|package| path.strip_prefix(package));
-        !COURSE_ONLY.iter().any(|prefix| path.starts_with(prefix)) && !relative_paths.any(is_for_developers)
+        !COURSE_ONLY_PATHS.iter().any(|prefix| path.starts_with(prefix))
+            && !relative_paths.any(is_for_developers)
     };
     let selected = course.iter().filter(|(path, _)| is_selected(path)).map(|(path, bytes)| {
         if !path.contains(GRADED_TESTS) || !path.ends_with(".rs") {
@@ -48,10 +49,10 @@ pub(crate) fn select(course: &Files) -> Files {
 
 /// Returns whether only kit developers need this file. The path is relative to its package.
 fn is_for_developers(path: &str) -> bool {
-    let Some(graded) = path.strip_prefix(GRADED_TESTS) else {
+    let Some(graded_path) = path.strip_prefix(GRADED_TESTS) else {
         return ["tests/", "benches/", "examples/"].iter().any(|folder| path.starts_with(folder));
     };
-    graded.ends_with(".golden") || graded.split('/').any(|part| part == "kit" || part == "kit.rs")
+    graded_path.ends_with(".golden") || graded_path.split('/').any(|part| part == "kit" || part == "kit.rs")
 }
 
 /// Turns links to pages that stay in the course's own tree into plain text.

@@ -37,7 +37,7 @@ pub(crate) fn withhold_tests(files: &mut Files, parts: &[Part]) -> anyhow::Resul
                 continue;
             }
             // A part can have tests in addition to its scenarios, which are removed as well.
-            let mut text = text.replace(&format!("{lab}::with_processes(Vec::new())"), "Vec::new()");
+            let mut text = text.replace(&format!("{lab}::with_process_tests(Vec::new())"), "Vec::new()");
             if !text.contains(REASON) {
                 let dead_code = if text.contains("#![allow(dead_code") { "" } else { "dead_code, " };
                 let lines = format!("{REASON}\n#![allow({dead_code}unused_imports, unused_macros)]\n");
@@ -79,15 +79,15 @@ fn with_later_parts(list: &str, count: usize) -> anyhow::Result<String> {
     let mut list: DocumentMut = list.parse().with_context(context)?;
     let parts = list.get_mut("part").and_then(Item::as_array_of_tables_mut);
     let parts = parts.context("it has no parts").with_context(context)?;
-    let released = parts.len().saturating_sub(count);
-    let mut later = ArrayOfTables::new();
-    while let Some(part) = parts.get(released).cloned() {
-        parts.remove(released);
-        later.push(part);
+    let released_count = parts.len().saturating_sub(count);
+    let mut later_parts = ArrayOfTables::new();
+    while let Some(part) = parts.get(released_count).cloned() {
+        parts.remove(released_count);
+        later_parts.push(part);
     }
-    if let Some(first) = later.get_mut(0) {
+    if let Some(first) = later_parts.get_mut(0) {
         first.decor_mut().set_prefix(LATER_PARTS_NOTE);
     }
-    list.insert("later", Item::ArrayOfTables(later));
+    list.insert("later", Item::ArrayOfTables(later_parts));
     Ok(list.to_string())
 }

@@ -48,7 +48,8 @@ pub(crate) fn add(starter: &Workspace) -> anyhow::Result<()> {
         files::write(&Files::from([(path.to_owned(), text.into_bytes())]), &starter.root)?;
     }
     let needed = needed_crates(starter)?;
-    let entries = std::fs::read_dir(starter.root.join(kit_record::VENDOR)).context("cannot read vendor")?;
+    let entries =
+        std::fs::read_dir(starter.root.join(kit_record::VENDOR_DIR)).context("cannot read vendor")?;
     for entry in entries.flatten().filter(|entry| !needed.contains(&*entry.file_name().to_string_lossy())) {
         let path = entry.path();
         keep_manifest_only(&path).with_context(|| format!("cannot empty {}", path.display()))?;
@@ -78,11 +79,11 @@ fn needed_crates(starter: &Workspace) -> anyhow::Result<BTreeSet<String>> {
 /// Removes a crate's files except for its manifest and the checksum that the lock file refers to.
 fn keep_manifest_only(directory: &Path) -> std::io::Result<()> {
     let manifest = std::fs::read(directory.join("Cargo.toml"))?;
-    let list = directory.join(".cargo-checksum.json");
-    let checksums: Value = serde_json::from_slice(&std::fs::read(&list)?)?;
+    let checksum_path = directory.join(".cargo-checksum.json");
+    let checksums: Value = serde_json::from_slice(&std::fs::read(&checksum_path)?)?;
     std::fs::remove_dir_all(directory)?;
     std::fs::create_dir_all(directory.join("src"))?;
     std::fs::write(directory.join("Cargo.toml"), manifest)?;
     std::fs::write(directory.join("src/lib.rs"), "")?;
-    std::fs::write(list, json!({ "files": {}, "package": checksums["package"] }).to_string())
+    std::fs::write(checksum_path, json!({ "files": {}, "package": checksums["package"] }).to_string())
 }

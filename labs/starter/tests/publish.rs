@@ -22,8 +22,8 @@ fn starter(arguments: &[&str], directory: &Path) -> (Option<i32>, String, String
     let mut command = Command::new(env!("CARGO_BIN_EXE_starter"));
     command.arg("starter").args(arguments).current_dir(directory).env("GIT_CONFIG_GLOBAL", "no-such-file");
     let output = command.output().expect("the command starts");
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    (output.status.code(), text(&output.stdout), text(&output.stderr))
+    let to_text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    (output.status.code(), to_text(&output.stdout), to_text(&output.stderr))
 }
 
 fn a_starter_is_one_commit_that_can_be_upgraded() {

@@ -4,13 +4,13 @@ use mutants::regions::{Region, find, replace_bodies, stub};
 
 /// Returns the file with a stub in place of every region.
 fn with_stubs(text: &str) -> String {
-    let regions = find(text).unwrap_or_else(|error| panic!("{}: {}", error.line, error.sentence));
+    let regions = find(text).unwrap_or_else(|error| panic!("{}: {}", error.line, error.message));
     replace_bodies(text, &regions, |region, _| stub(region))
 }
 
 fn error(text: &str) -> (usize, String) {
     let error = find(text).expect_err("the marker is invalid");
-    (error.line, error.sentence)
+    (error.line, error.message)
 }
 
 #[test]

@@ -121,8 +121,11 @@ fn stubs_replace_the_solution_and_nothing_else_changes() {
     // With the two lines removed, the file is still rustfmt-clean: no blank line at the top, and no consecutive blank
     // lines.
     for path in ["raft/src/election.rs", "raft/src/log.rs"] {
-        let deleted = text(&files, path).replace(ALLOW_IN_FILE, "");
-        assert!(!deleted.starts_with('\n') && !deleted.contains("\n\n\n"), "{path}: {deleted:?}");
+        let stripped_text = text(&files, path).replace(ALLOW_IN_FILE, "");
+        assert!(
+            !stripped_text.starts_with('\n') && !stripped_text.contains("\n\n\n"),
+            "{path}: {stripped_text:?}"
+        );
     }
 }
 
@@ -135,9 +138,9 @@ fn solutions_can_be_included_part_by_part() {
     let files = generate(workspace.path(), &solved_handout("lab2b")).expect("a good workspace");
     assert_eq!(text(&files, "raft/src/log.rs"), LOG);
     assert_eq!(text(&files, "raft/src/lib.rs"), format!("//! Raft.\n{WARN_IN_CRATE}\nmod election;\n"));
-    let unknown =
+    let error =
         generate(workspace.path(), &solved_handout("lab9")).expect_err("the part does not exist").to_string();
-    assert_eq!(unknown, "unknown part `lab9`; known parts: lab2a, lab2b");
+    assert_eq!(error, "unknown part `lab9`; known parts: lab2a, lab2b");
 }
 
 /// The README's commands match what was included.
@@ -171,8 +174,11 @@ fn later_parts_have_stubs_but_no_tests() {
         !files.contains_key("raft/tests/labs/scripts/second.script"),
         "a later part's script is included"
     );
-    let later = text(&files, "raft/tests/labs/lab2b.rs");
-    assert!(later.contains("A newer starter adds") && later.contains("Vec::new()"), "{later}");
+    let later_tests = text(&files, "raft/tests/labs/lab2b.rs");
+    assert!(
+        later_tests.contains("A newer starter adds") && later_tests.contains("Vec::new()"),
+        "{later_tests}"
+    );
     assert!(!files.contains_key("raft/tests/labs/lab2b/more.rs"));
     assert!(
         text(&files, "raft/tests/labs/main.rs")
@@ -180,16 +186,17 @@ fn later_parts_have_stubs_but_no_tests() {
     );
     assert!(text(&files, "raft/src/log.rs").contains("not_implemented"));
     let list = StudentFiles::parse(&text(&files, "labs/student-files.toml")).expect("the list is valid");
-    let labs = |parts: &[Part]| parts.iter().map(|part| part.lab.clone()).collect::<Vec<_>>().join(" ");
-    assert_eq!((labs(&list.parts), labs(&list.later)), ("lab2a".to_owned(), "lab2b".to_owned()));
+    let lab_names = |parts: &[Part]| parts.iter().map(|part| part.lab.clone()).collect::<Vec<_>>().join(" ");
+    assert_eq!((lab_names(&list.parts), lab_names(&list.later)), ("lab2a".to_owned(), "lab2b".to_owned()));
     // Student-facing pages mention only files that are in the starter.
     for path in ["README.md", "AGENTS.md", ".github/workflows/labs.yml"] {
         let text = text(&files, path);
         assert!(!text.contains("raft/src/log.rs"), "{path}: {text}");
     }
-    let too_many = Handout { through: Some("lab2a"), solved: Some("lab2b"), ..Handout::default() };
-    let error =
-        generate(workspace.path(), &too_many).expect_err("this solution cannot be included").to_string();
+    let invalid_handout = Handout { through: Some("lab2a"), solved: Some("lab2b"), ..Handout::default() };
+    let error = generate(workspace.path(), &invalid_handout)
+        .expect_err("this solution cannot be included")
+        .to_string();
     let expected = "cannot include the solution to lab2b, because only the parts up to lab2a are included";
     assert_eq!(error, expected);
 }
@@ -268,8 +275,8 @@ fn invalid_markers_and_lists_are_rejected() {
             "raft/src/log.rs:1: invalid marker; expected `// region lab2a: What the student has to write.`",
         ),
     ];
-    for (path, changed, message) in cases {
-        let workspace = workspace(&[(path, changed)]);
+    for (path, contents, message) in cases {
+        let workspace = workspace(&[(path, contents)]);
         assert_eq!(invalid_markers(workspace.path()).expect("the workspace is readable"), [message]);
         let error = generate(workspace.path(), &Handout::default()).expect_err("a marker is invalid");
         assert_eq!(error.to_string(), message);
@@ -311,7 +318,7 @@ fn the_readme_names_the_package_of_tests_in_a_subfolder() {
     let root = course_root();
     let files = generate(root, &solved_handout("lab5")).expect("the course is valid");
     assert!(text(&files, "README.md").contains("cargo test -p kvserver lab6a_01"));
-    assert!(text(&files, labs::student_files::PROVIDED).ends_with("lab4b\nlab5\n"));
+    assert!(text(&files, labs::student_files::SOLVED_PARTS_PATH).ends_with("lab4b\nlab5\n"));
 }
 
 /// Checks the course's own markers and list.
@@ -333,11 +340,14 @@ fn the_open_style_has_only_the_interface() {
     assert_eq!(list.files().into_iter().filter(is_core).collect::<Vec<_>>(), [OWN_CORE]);
     assert!(list.files().iter().all(|file| files.contains_key(*file)));
     // Both servers provide everything that the kit calls.
-    let interface = |files: &Files, path: &str| {
+    let interface_of = |files: &Files, path: &str| {
         signatures::interface(&text(files, path)).expect("the file is valid Rust")
     };
-    let core = interface(&files, OWN_CORE);
-    assert_eq!(signatures::missing(&core, &interface(&guided_starter, "raft/src/core/guided.rs")), [""; 0]);
+    let core = interface_of(&files, OWN_CORE);
+    assert_eq!(
+        signatures::missing(&core, &interface_of(&guided_starter, "raft/src/core/guided.rs")),
+        [""; 0]
+    );
     let course = StudentFiles::load(root).expect("the list is readable");
     let course = course.files().into_iter().filter(is_core);
     let functions =
@@ -361,7 +371,7 @@ fn the_open_style_has_only_the_interface() {
 #[test]
 fn the_workflow_tests_only_implemented_parts() {
     let root = course_root();
-    let implemented = |files: &Files| {
+    let implemented_parts = |files: &Files| {
         let folder = tempfile::tempdir().expect("a temporary directory");
         files::write(files, folder.path()).expect("the folder is writable");
         let course = Course::load(&Workspace { root: folder.path().to_owned(), target_directory: None })
@@ -372,20 +382,20 @@ fn the_workflow_tests_only_implemented_parts() {
     assert!(
         text(&guided_starter, ".github/workflows/labs.yml").contains("$(cargo labs progress --implemented)")
     );
-    assert_eq!(implemented(&guided_starter), "");
+    assert_eq!(implemented_parts(&guided_starter), "");
     guided_starter.extend(files::read(root, ["raft/wal/src/recover.rs".to_owned()]).expect("the solution"));
-    assert_eq!(implemented(&guided_starter), "lab5");
+    assert_eq!(implemented_parts(&guided_starter), "lab5");
 
     let mut open = generate(root, &Handout { style: Style::Open, ..Handout::default() }).expect("a starter");
-    assert_eq!(implemented(&open), "");
+    assert_eq!(implemented_parts(&open), "");
     let stubs = text(&open, OWN_CORE);
-    let written = stubs.replace("\"lab2a: ", "\"");
+    let implemented_core = stubs.replace("\"lab2a: ", "\"");
     for (core, parts) in [
         (stubs.replacen("\"lab2a: ", "\"", 1), ""),
-        (written.clone(), "lab2a"),
-        (written + "// region lab2b: replication\nfn replicate() {}\n", "lab2a lab2b"),
+        (implemented_core.clone(), "lab2a"),
+        (implemented_core + "// region lab2b: replication\nfn replicate() {}\n", "lab2a lab2b"),
     ] {
         open.insert(OWN_CORE.to_owned(), core.into_bytes());
-        assert_eq!(implemented(&open), parts);
+        assert_eq!(implemented_parts(&open), parts);
     }
 }

@@ -97,10 +97,10 @@ fn examples_in_help_texts_use_existing_scenarios() {
 fn help_is_grouped_and_fits_a_terminal() {
     let command = labs::help::command();
     let help = command.clone().render_help().to_string();
-    let position = |name: &str| help.find(&format!("\n  {name:<10}"));
+    let position_of = |name: &str| help.find(&format!("\n  {name:<10}"));
     for subcommand in command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set()) {
         assert!(
-            position(subcommand.get_name()).is_some(),
+            position_of(subcommand.get_name()).is_some(),
             "{} is not in any group:\n{help}",
             subcommand.get_name()
         );
@@ -111,7 +111,10 @@ fn help_is_grouped_and_fits_a_terminal() {
     }
     assert!(help.lines().all(|line| line.chars().count() <= 80), "{help}");
     let instructor_section = help.find("For instructors:");
-    assert!(position("hint") < instructor_section && instructor_section < position("starter"), "{help}");
+    assert!(
+        position_of("hint") < instructor_section && instructor_section < position_of("starter"),
+        "{help}"
+    );
 }
 
 /// Starters do not contain the package that creates starters.
@@ -134,14 +137,14 @@ fn starters_cannot_create_starters() {
 #[test]
 fn a_crash_is_reported_with_advice() {
     use labs::targets::{Request, Seeds, Traces, describe_crash};
-    let request = |names: &[&str], seeds, jobs| Request {
+    let make_request = |names: &[&str], seeds, jobs| Request {
         names: names.iter().map(|name| (*name).to_owned()).collect(),
         seeds,
         jobs,
         traces: Traces::Failing { hashes: true },
     };
     let last = Some("lab2a_01 with seed 3".to_owned());
-    let parallel = request(&["lab2a_01", "lab2a_02"], Seeds::UpTo(10), 4);
+    let parallel = make_request(&["lab2a_01", "lab2a_02"], Seeds::UpTo(10), 4);
     assert!(
         describe_crash(&parallel, last.clone(), "signal: 6")
             .contains(") some time after lab2a_01 with seed 3. ")
@@ -152,7 +155,7 @@ fn a_crash_is_reported_with_advice() {
     assert!(sequential.contains(") right after lab2a_01 with seed 3. ") && !sequential.contains("--jobs"));
     // `replay` has no --jobs option.
     assert_eq!(
-        describe_crash(&request(&["lab2a_01"], Seeds::Only(7), 1), None, "signal: 6"),
+        describe_crash(&make_request(&["lab2a_01"], Seeds::Only(7), 1), None, "signal: 6"),
         "the test program crashed (signal: 6) in lab2a_01 with seed 7. The code probably overflowed the \
          stack, aborted or called exit"
     );

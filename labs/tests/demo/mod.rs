@@ -98,12 +98,12 @@ fn server_views_include_logs_snapshots_and_disks() {
 #[test]
 fn recordings_of_other_scripts_are_rejected() {
     let [other, figure8, ..] = STORIES;
-    let cut = &figure8.correct[..figure8.correct.len() - 400];
+    let truncated_trace = &figure8.correct[..figure8.correct.len() - 400];
     let cases = [
         (StoryFiles { faulty: figure8.correct, ..figure8 }, "the faulty implementation does not break L3"),
         (StoryFiles { correct: figure8.faulty, ..figure8 }, "the correct implementation breaks a rule"),
         (StoryFiles { faulty: other.faulty, ..figure8 }, "the faulty implementation does not break L3"),
-        (StoryFiles { correct: cut, ..figure8 }, "is cut off"),
+        (StoryFiles { correct: truncated_trace, ..figure8 }, "is cut off"),
         (StoryFiles { script: "# title\n# rule: L3\n", ..figure8 }, "the script header has no `wrong`"),
         (StoryFiles { script: "", ..figure8 }, "the script has no title"),
     ];
@@ -151,24 +151,24 @@ fn demos_refer_to_existing_tests_and_mutants() {
 
 #[test]
 fn the_demo_command_runs_end_to_end() {
-    let demo = |arguments: &[&str]| {
+    let run_demo = |arguments: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_labs"));
         let output = command.arg("demo").args(arguments).stdin(Stdio::null()).output().expect("it starts");
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        (output.status.code(), text(&output.stdout), text(&output.stderr))
+        let to_text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        (output.status.code(), to_text(&output.stdout), to_text(&output.stderr))
     };
-    let (code, listed, _) = demo(&[]);
-    let lists_all = STORIES.iter().all(|files| listed.contains(&format!("\n  {:<17}", files.name)));
-    assert!(code == Some(0) && lists_all, "{listed}");
-    let (code, stdout, _) = demo(&["figure8"]);
+    let (code, listing, _) = run_demo(&[]);
+    let lists_all = STORIES.iter().all(|files| listing.contains(&format!("\n  {:<17}", files.name)));
+    assert!(code == Some(0) && lists_all, "{listing}");
+    let (code, stdout, _) = run_demo(&["figure8"]);
     let figure8 = STORIES.iter().find(|files| files.name == "figure8").expect("the story");
     assert_eq!((code, stdout), (Some(0), text(figure8, false)), "waits for a key, or uses colours");
-    let (code, _, stderr) = demo(&["figure9"]);
+    let (code, _, stderr) = run_demo(&["figure9"]);
     assert_eq!((code, stderr.as_str()), (Some(2), "error: unknown demo `figure9`; did you mean figure8?\n"));
-    let (code, _, stderr) = demo(&["x"]);
+    let (code, _, stderr) = run_demo(&["x"]);
     let expected = "error: unknown demo `x`; known demos: one-way-cut, figure8, lost-vote, snapshot, \
         no-joint, no-noop-barrier and early-vote\n";
     assert_eq!((code, stderr.as_str()), (Some(2), expected));
-    let (code, _, stderr) = demo(&["figure8", "--auto", "-1"]);
+    let (code, _, stderr) = run_demo(&["figure8", "--auto", "-1"]);
     assert!(code == Some(2) && stderr.contains("expected a whole number of milliseconds"), "{stderr}");
 }

@@ -136,7 +136,7 @@ fn old_compilers_fail_and_unknown_ones_warn() {
 }
 
 #[test]
-fn code_that_is_held_for_review_is_reported_with_its_location() {
+fn flagged_code_is_reported_with_its_location() {
     let finding = "raft/src/core/election.rs:3:1: `unsafe` can change any memory".to_owned();
     let (health, text) =
         diagnosis_line(&Facts { held_for_review: vec![finding.clone()], ..healthy_facts() }, "your code");
@@ -145,9 +145,12 @@ fn code_that_is_held_for_review_is_reported_with_its_location() {
 
 #[test]
 fn insufficient_resources_warn_or_fail() {
-    let disk =
+    let diagnose_disk =
         |free| diagnosis_line(&Facts { disk: Some((PathBuf::from("t"), free)), ..healthy_facts() }, "disk").0;
-    assert_eq!([disk(5 * GIB), disk(GIB), disk(GIB / 4)], [Health::Ok, Health::Warn, Health::Fail]);
+    assert_eq!(
+        [diagnose_disk(5 * GIB), diagnose_disk(GIB), diagnose_disk(GIB / 4)],
+        [Health::Ok, Health::Warn, Health::Fail]
+    );
     let memory = |available| Some(Memory { total: 4 * GIB, available });
     let memory =
         |available| diagnosis_line(&Facts { memory: memory(available), ..healthy_facts() }, "memory");
@@ -165,20 +168,20 @@ fn insufficient_resources_warn_or_fail() {
 
 #[test]
 fn flags_are_rated_by_their_effect() {
-    let build = |name: &str, value: &str| {
+    let diagnose_build = |name: &str, value: &str| {
         diagnosis_line(&Facts { settings: vec![setting(name, value)], ..healthy_facts() }, "build")
     };
     for value in ["-C panic=abort", "-Cpanic=abort", "--codegen panic=abort -g"] {
-        assert_eq!(build("RUSTFLAGS", value).0, Health::Fail, "{value}");
+        assert_eq!(diagnose_build("RUSTFLAGS", value).0, Health::Fail, "{value}");
     }
     for value in ["-D warnings", "--deny warnings", "-C debug-assertions=off", "-C opt-level=0"] {
-        assert_eq!(build("RUSTFLAGS", value).0, Health::Warn, "{value}");
+        assert_eq!(diagnose_build("RUSTFLAGS", value).0, Health::Warn, "{value}");
     }
     for value in ["-C target-cpu=native", "-C panic=unwind", "-D unused"] {
-        let (health, text) = build("RUSTFLAGS", value);
+        let (health, text) = diagnose_build("RUSTFLAGS", value);
         assert_eq!((health, text.as_str()), (Health::Ok, "RUSTFLAGS: set, but harmless."));
     }
-    let (health, text) = build("CARGO_BUILD_TARGET", "wasm32-wasip1");
+    let (health, text) = diagnose_build("CARGO_BUILD_TARGET", "wasm32-wasip1");
     assert!(health == Health::Warn && text.contains("unset CARGO_BUILD_TARGET"), "{text}");
     let file = Some(PathBuf::from("course/.cargo/config.toml"));
     let setting = Setting { file, ..setting("build.rustflags", "-C panic=abort") };
@@ -208,8 +211,9 @@ fn missing_guarantees_are_listed() {
         let (health, text) = diagnosis_line(&facts, "guarantee");
         assert!(health == Health::Warn && text.starts_with("Unknown: "), "{text}");
         // After a build, the remedy must not suggest building again.
-        let build = matches!(&facts.guarantee, Guarantee::NotBuilt | Guarantee::NoResponse { fresh: false });
-        assert_eq!(text.contains("doctor --build"), build, "{text}");
+        let needs_build =
+            matches!(&facts.guarantee, Guarantee::NotBuilt | Guarantee::NoResponse { fresh: false });
+        assert_eq!(text.contains("doctor --build"), needs_build, "{text}");
     }
 }
 
@@ -272,7 +276,7 @@ fn the_newest_test_program_is_queried() {
     write("a/Cargo.toml", "[package]\nname = \"a\"\n");
     write("a/tests/labs/main.rs", "");
     write("labs/student-files.toml", "[[part]]\nlab = \"lab1\"\nfiles = [\"a/x.rs\"]\n");
-    let program = |name: &str, sources: &str, line: &str| {
+    let write_program = |name: &str, sources: &str, line: &str| {
         let path = deps.join(name);
         let script = format!("#!/bin/sh\n[ \"$1 $2\" = '--raftlab guarantee' ] && echo '{line}'\n");
         crate::write_file(&deps, name, &script);
@@ -281,10 +285,10 @@ fn the_newest_test_program_is_queried() {
     };
     let text = || String::from_utf8_lossy(&doctor(root, &[]).stdout).into_owned();
     let line = Line::Guarantee(full_guarantee("Runs are reproducible."));
-    program("labs-1", "labs/src/main.rs", &line.to_json());
+    write_program("labs-1", "labs/src/main.rs", &line.to_json());
     assert!(text().contains("the test program has not been built yet"), "{}", text());
-    program("labs-2", "a/tests/labs/main.rs a/src/lib.rs", "not a message");
+    write_program("labs-2", "a/tests/labs/main.rs a/src/lib.rs", "not a message");
     assert!(text().contains("the test program does not report whether"), "{}", text());
-    program("labs-3", "a/tests/labs/main.rs a/src/lib.rs", &line.to_json());
+    write_program("labs-3", "a/tests/labs/main.rs a/src/lib.rs", &line.to_json());
     assert!(text().contains("guarantee    ok      Runs are reproducible."), "{}", text());
 }

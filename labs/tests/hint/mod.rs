@@ -39,8 +39,8 @@ fn scenarios(root: &Path) -> BTreeSet<String> {
     let is_name = |word: &&str| {
         let mut parts = word.split('_');
         let lab = parts.next().is_some_and(|part| part.starts_with("lab") && part.len() > 3);
-        let number = parts.next().is_some_and(|part| part.len() == 2 && part.parse::<u8>().is_ok());
-        lab && number && parts.next().is_some() && !word.contains(' ')
+        let has_number = parts.next().is_some_and(|part| part.len() == 2 && part.parse::<u8>().is_ok());
+        lab && has_number && parts.next().is_some() && !word.contains(' ')
     };
     quoted.filter(is_name).map(str::to_owned).collect()
 }
@@ -91,7 +91,7 @@ fn steps(chapter: &str) -> Vec<&str> {
 
 /// The book and `cargo labs hint` must agree on the order of tasks.
 #[test]
-fn functions_come_in_the_order_of_the_books_steps() {
+fn function_order_matches_the_book() {
     let book = "# Lab\n\n- `x`: no\n\n## In small steps\n\n### 1\n\n- `a`, `b`: one\n- `c` and `d`: two\n\n## Then\n\n- `y`: no\n";
     assert_eq!(steps(book), ["a", "b", "c", "d"]);
     let root = workspace().root;
@@ -133,8 +133,8 @@ fn is_unknown_reference(quoted: &str, root: &Path, sources: &str, scenarios: &BT
     if quoted.contains('/') {
         return !root.join(quoted).is_file();
     }
-    let word = quoted.chars().all(|character| character.is_alphanumeric() || character == '_');
-    !word || !(scenarios.contains(quoted) || sources.contains(quoted))
+    let is_identifier = quoted.chars().all(|character| character.is_alphanumeric() || character == '_');
+    !is_identifier || !(scenarios.contains(quoted) || sources.contains(quoted))
 }
 
 #[test]
@@ -187,22 +187,24 @@ fn hints_are_found_by_name() {
     let workspace = workspace();
     let course = Course::load(&workspace).expect("a course");
     let book = HintBook::read(&workspace.root, &course).expect("hints");
-    let name = |query: &str| book.find(query).map(|topic| topic.name()).map_err(|error| error.message);
-    assert_eq!(name("on_vote").as_deref(), Ok("on_vote"));
-    assert_eq!(name("lab2a_02").as_deref(), Ok("lab2a_02_votes_once"));
-    assert_eq!(name("e3").as_deref(), Ok("E3"));
+    let topic_name = |query: &str| book.find(query).map(|topic| topic.name()).map_err(|error| error.message);
+    assert_eq!(topic_name("on_vote").as_deref(), Ok("on_vote"));
+    assert_eq!(topic_name("lab2a_02").as_deref(), Ok("lab2a_02_votes_once"));
+    assert_eq!(topic_name("e3").as_deref(), Ok("E3"));
     // The format of the stub's message.
-    assert_eq!(name("lab3a: read").as_deref(), Ok("lab3a:read"));
+    assert_eq!(topic_name("lab3a: read").as_deref(), Ok("lab3a:read"));
     assert_eq!(
-        name("read").unwrap_err(),
+        topic_name("read").unwrap_err(),
         "2 functions are named `read`: lab1:read, lab3a:read. Choose one of them"
     );
-    assert!(name("lab2a_1").unwrap_err().starts_with("10 tests start with `lab2a_1`: lab2a_10_step_down, "));
+    assert!(
+        topic_name("lab2a_1").unwrap_err().starts_with("10 tests start with `lab2a_1`: lab2a_10_step_down, ")
+    );
     assert_eq!(
-        name("on_vot").unwrap_err(),
+        topic_name("on_vot").unwrap_err(),
         "no hint for `on_vot`; did you mean on_vote, on_vote_now or on_vote_reply?"
     );
-    assert!(name("").unwrap_err().contains("expected a function, a test or a rule"));
+    assert!(topic_name("").unwrap_err().contains("expected a function, a test or a rule"));
 }
 
 #[test]

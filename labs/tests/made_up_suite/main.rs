@@ -43,8 +43,8 @@ fn labs(arguments: &[&str]) -> (Option<i32>, String, String) {
 /// Runs a command. Returns the exit code, standard output and standard error.
 fn output_of(command: &mut Command) -> (Option<i32>, String, String) {
     let output = command.output().expect("the command starts");
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    (output.status.code(), text(&output.stdout), text(&output.stderr))
+    let to_text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    (output.status.code(), to_text(&output.stdout), to_text(&output.stderr))
 }
 
 /// Prepares a `cargo labs` command for the generated suite.

@@ -35,9 +35,9 @@ fn read<T: DeserializeOwned>(directory: &Path) -> T {
 fn soak_report(directory: &Path) -> soak::Report {
     let mut report: soak::Report = read(directory);
     (report.wall_ms, report.cpu_ms) = (0, None);
-    for failing in &mut report.failures {
-        failing.failures.trace = None;
-        failing.failures.report.clear();
+    for failure in &mut report.failures {
+        failure.failures.trace = None;
+        failure.failures.report.clear();
     }
     report
 }
@@ -47,18 +47,18 @@ fn seeds_with_bug() -> Vec<u64> {
 }
 
 fn a_bug_in_one_of_a_thousand_seeds_is_found() {
-    let folder = directory();
-    let (code, stdout, stderr) = run(&["soak", "lab2a", "--format", "json"], folder.path());
+    let dir = directory();
+    let (code, stdout, stderr) = run(&["soak", "lab2a", "--format", "json"], dir.path());
     assert_eq!(code, Some(1), "{stderr}");
-    assert_eq!(stdout, fs::read_to_string(folder.path().join("report.json")).expect("a report"));
-    let report = soak_report(folder.path());
+    assert_eq!(stdout, fs::read_to_string(dir.path().join("report.json")).expect("a report"));
+    let report = soak_report(dir.path());
     let bug = seeds_with_bug();
     assert!((5..20).contains(&bug.len()), "the bug does not occur in about one seed of a thousand");
-    let [failing] = &report.failures[..] else {
+    let [failure] = &report.failures[..] else {
         panic!("not exactly one scenario and cause: {:?}", report.failures)
     };
-    assert_eq!((failing.failures.cause.as_str(), &failing.failures.seeds), ("E1", &bug));
-    assert_eq!(failing.replay, format!("cargo labs replay lab2a_02_one_in_a_thousand {}", bug[0]));
+    assert_eq!((failure.failures.cause.as_str(), &failure.failures.seeds), ("E1", &bug));
+    assert_eq!(failure.replay, format!("cargo labs replay lab2a_02_one_in_a_thousand {}", bug[0]));
     assert_eq!((report.runs, report.failed, report.seeds), (20_001, bug.len() as u64, 10_000));
     let by_name: Vec<_> = report.scenarios.iter().map(|entry| (entry.name.as_str(), entry.runs)).collect();
     let expected =
@@ -67,7 +67,7 @@ fn a_bug_in_one_of_a_thousand_seeds_is_found() {
     let rules: Vec<&str> = report.obligations.iter().map(|entry| entry.rule.as_str()).collect();
     let catalogue: Vec<&str> = tracecheck::rules().iter().map(|info| info.id).collect();
     assert_eq!(rules, catalogue, "rules that were never triggered are missing");
-    let traces = fs::read_dir(folder.path().join("traces")).expect("traces").count();
+    let traces = fs::read_dir(dir.path().join("traces")).expect("traces").count();
     assert_eq!(traces, 1, "not exactly the first failing run has a trace");
 }
 
@@ -75,23 +75,23 @@ fn slow_scenarios_keep_all_jobs_busy() {
     for (arguments, expected) in
         [(["soak", "--jobs=2", "--seeds=32"], [16, 16]), (["stress", "--jobs=4", "--seeds=48"], [16, 32])]
     {
-        let folder = directory();
+        let dir = directory();
         let mut command = command(&arguments);
-        command.args(["lab2a", "--dir", path_text(folder.path())]).env("RAFTLAB_SUITE", "slow-first-seed");
+        command.args(["lab2a", "--dir", path_text(dir.path())]).env("RAFTLAB_SUITE", "slow-first-seed");
         let (code, _, stderr) = output_of(&mut command);
         assert_eq!(code, Some(0), "{stderr}");
-        let progress = fs::read_to_string(folder.path().join("progress.jsonl")).expect("progress is saved");
+        let progress = fs::read_to_string(dir.path().join("progress.jsonl")).expect("progress is saved");
         let batches = progress.lines().filter_map(|line| serde_json::from_str::<Batch>(line).ok());
         assert_eq!(batches.map(|batch| batch.to - batch.from).collect::<Vec<_>>(), expected);
     }
 }
 
 fn failures_are_grouped_and_shrunk() {
-    let folder = directory();
+    let dir = directory();
     let arguments = ["stress", "lab2c", "lab2a_01", "--seeds", "60"];
-    let (code, _, stderr) = run(&arguments, folder.path());
+    let (code, _, stderr) = run(&arguments, dir.path());
     assert_eq!(code, Some(1), "{stderr}");
-    let report: stress::Report = read(folder.path());
+    let report: stress::Report = read(dir.path());
     assert_eq!((report.runs, report.failed, report.not_judged), (180, 50, 0));
     let [rule, expectation] = &report.groups[..] else {
         panic!("not exactly two causes: {:?}", report.groups)
@@ -106,12 +106,12 @@ fn failures_are_grouped_and_shrunk() {
         (shrunk.before.faults, shrunk.after.faults)
     });
     assert_eq!(faults, [(14, 2), (6, 1)]);
-    let file = folder.path().join("shrunk").join(format!("lab2c_01_troubled-{}.toml", rule.seed));
+    let file = dir.path().join("shrunk").join(format!("lab2c_01_troubled-{}.toml", rule.seed));
     assert_eq!(labs::shrink::Schedule::read(&file).expect("a schedule").cause, "E1");
-    let (_, _, stderr) = run(&[&arguments[..], &["--no-shrink"]].concat(), folder.path());
+    let (_, _, stderr) = run(&[&arguments[..], &["--no-shrink"]].concat(), dir.path());
     assert!(stderr.starts_with("All 180 runs are already done."), "{stderr}");
-    assert!(read::<stress::Report>(folder.path()).groups.iter().all(|group| group.shrunk.is_none()));
-    let (code, stdout, _) = run(&["stress", "lab2a_01", "--seeds", "20", "--fresh"], folder.path());
+    assert!(read::<stress::Report>(dir.path()).groups.iter().all(|group| group.shrunk.is_none()));
+    let (code, stdout, _) = run(&["stress", "lab2a_01", "--seeds", "20", "--fresh"], dir.path());
     assert_eq!(code, Some(0));
     assert!(stdout.starts_with("20 runs of 1 scenario (seeds 0 to 19): all passed.\n"), "{stdout}");
     assert!(!file.exists(), "--fresh did not delete the results of the earlier stress");
@@ -122,16 +122,16 @@ fn a_killed_command_can_be_resumed() {
     let uninterrupted_dir = directory();
     let progress = killed_dir.path().join("progress.jsonl");
     let mut command = command(&["soak", "lab2a", "--dir", path_text(killed_dir.path())]);
-    let mut running = command.stderr(Stdio::null()).spawn().expect("the command starts");
-    let lines = || fs::read_to_string(&progress).map_or(0, |text| text.lines().count());
+    let mut child = command.stderr(Stdio::null()).spawn().expect("the command starts");
+    let count_lines = || fs::read_to_string(&progress).map_or(0, |text| text.lines().count());
     let deadline = std::time::Instant::now() + testkit::TIMEOUT;
-    while lines() < 6 {
+    while count_lines() < 6 {
         assert!(std::time::Instant::now() < deadline, "the command makes no progress");
         std::thread::sleep(Duration::from_millis(2));
-        assert!(running.try_wait().expect("a child").is_none(), "it ended before it was killed");
+        assert!(child.try_wait().expect("a child").is_none(), "it ended before it was killed");
     }
-    running.kill().expect("the command is running");
-    running.wait().expect("a child");
+    child.kill().expect("the command is running");
+    child.wait().expect("a child");
     assert!(!killed_dir.path().join("report.json").exists(), "there is a report on unfinished runs");
     // Simulates a kill in the middle of a write.
     let mut torn_progress = fs::read(&progress).expect("progress");
@@ -170,8 +170,8 @@ fn first_overlong_line(text: &str) -> Option<&str> {
 }
 
 fn soak_prints_its_report() {
-    let folder = directory();
-    let (_, stdout, stderr) = run(&["soak", "lab2a_02", "lab2a_03", "--seeds", "4000"], folder.path());
+    let dir = directory();
+    let (_, stdout, stderr) = run(&["soak", "lab2a_02", "lab2a_03", "--seeds", "4000"], dir.path());
     assert!(stderr.contains("\nlab2a_02_one_in_a_thousand, seed 171, failed: E1\n"), "{stderr}");
     assert_eq!(first_overlong_line(&stdout), None);
     let masked_lines = stdout.lines().map(|line| match line.split_whitespace().next() {
@@ -200,9 +200,9 @@ fn soak_prints_its_report() {
 }
 
 fn stress_prints_its_report() {
-    let folder = directory();
+    let dir = directory();
     let (_, stdout, _) =
-        run(&["stress", "lab2c_01", "lab2a_03", "--seeds", "20", "--from", "100"], folder.path());
+        run(&["stress", "lab2c_01", "lab2a_03", "--seeds", "20", "--from", "100"], dir.path());
     assert_eq!(first_overlong_line(&stdout), None);
     let prefix = "21 runs of 2 scenarios (seeds 100 to 119): 10 FAILED (1 cause).
 
@@ -227,14 +227,14 @@ fn stress_prints_its_report() {
 
 /// A crash ends `soak`. `stress` counts it as a run that could not be judged, and continues.
 fn a_crash_is_reported_with_its_seed() {
-    let folder = directory();
-    let (code, _, stderr) = run(&["soak", "lab2b", "--seeds", "200", "--jobs", "3"], folder.path());
+    let dir = directory();
+    let (code, _, stderr) = run(&["soak", "lab2b", "--seeds", "200", "--jobs", "3"], dir.path());
     let expected = "error: the test program crashed (exit status: 3) in lab2b_01_dies with seed 77. ";
     assert!(code == Some(1) && stderr.contains(expected), "{stderr}");
     assert!(stderr.contains(" `cargo labs replay lab2b_01_dies 77`\n"), "{stderr}");
-    let (code, stdout, stderr) = run(&["stress", "lab2b", "--seeds", "100", "--jobs", "3"], folder.path());
+    let (code, stdout, stderr) = run(&["stress", "lab2b", "--seeds", "100", "--jobs", "3"], dir.path());
     assert!(code == Some(1) && stderr.starts_with("Resuming after 77 of 100 runs."), "{stderr}");
-    let report: stress::Report = read(folder.path());
+    let report: stress::Report = read(dir.path());
     assert_eq!((report.runs, report.failed, report.not_judged), (100, 0, 1));
     assert_eq!(report.groups[0].seeds["lab2b_01_dies"], [77]);
     let prefix = "100 runs of 1 scenario (seeds 0 to 99): none failed; 1 COULD NOT BE JUDGED.\n";
@@ -247,21 +247,20 @@ fn a_crash_is_reported_with_its_seed() {
 }
 
 fn mismatched_progress_is_rejected() {
-    let folder = directory();
-    let progress = folder.path().join("progress.jsonl");
+    let dir = directory();
+    let progress = dir.path().join("progress.jsonl");
     let assert_rejected = |arguments: &[&str], expected: &str| {
         let before = fs::read(&progress).expect("progress");
-        let (code, _, stderr) =
-            run(&[&["soak", "lab2a", "--seeds", "20"], arguments].concat(), folder.path());
+        let (code, _, stderr) = run(&[&["soak", "lab2a", "--seeds", "20"], arguments].concat(), dir.path());
         assert!(code == Some(2) && stderr.contains(expected) && stderr.lines().count() == 1, "{stderr}");
         assert_eq!(fs::read(&progress).expect("progress"), before, "the saved progress was changed");
     };
     let other_build = Identity::new("another".to_owned(), 0);
-    let open = Progress::open(folder.path(), other_build, false).expect("a new directory");
+    let open = Progress::open(dir.path(), other_build, false).expect("a new directory");
     assert_rejected(&[], " is in use by another `soak` or `stress` command: wait ");
     drop(open);
     assert_rejected(&[], "belongs to a different build: choose another directory with --dir, or discard");
-    let (code, _, stderr) = run(&["soak", "lab2a", "--seeds", "20", "--fresh"], folder.path());
+    let (code, _, stderr) = run(&["soak", "lab2a", "--seeds", "20", "--fresh"], dir.path());
     assert_eq!(code, Some(0), "{stderr}");
     assert_rejected(&["--from", "7"], "starts with seed 0, not 7: choose another");
     let original = fs::read_to_string(&progress).expect("progress");
@@ -281,16 +280,16 @@ fn mismatched_progress_is_rejected() {
 }
 
 fn usage_errors_are_one_sentence() {
-    let folder = directory();
-    let path = |name: &str| folder.path().join(name);
-    fs::write(path("file"), "").expect("a file");
-    fs::create_dir(path("photos")).expect("a directory");
-    fs::write(path("photos").join("cat.jpg"), "").expect("a file");
-    let last = u64::MAX.to_string();
+    let dir = directory();
+    let path_of = |name: &str| dir.path().join(name);
+    fs::write(path_of("file"), "").expect("a file");
+    fs::create_dir(path_of("photos")).expect("a directory");
+    fs::write(path_of("photos").join("cat.jpg"), "").expect("a file");
+    let max_seed = u64::MAX.to_string();
     let cases: [(&[&str], &str, &str); 7] = [
         (&["soak", "--seeds", "0"], "new", "expected a whole number, 1 or greater, for example --seeds 10"),
         (&["soak", "--from", "x"], "new", "expected a whole number, 0 or greater, for example 7"),
-        (&["soak", "--from", &last], "new", "error: cannot run 10000 seeds from "),
+        (&["soak", "--from", &max_seed], "new", "error: cannot run 10000 seeds from "),
         (&["soak", "lab9"], "new", "error: no test starts with `lab9`; known labs: lab2a, lab2b and lab2c"),
         (&["soak"], "file", "error: cannot save progress in "),
         (
@@ -301,17 +300,17 @@ fn usage_errors_are_one_sentence() {
         (&["stress"], "new", "<TEST>"),
     ];
     for (arguments, directory, expected) in cases {
-        let (code, _, stderr) = run(arguments, &path(directory));
+        let (code, _, stderr) = run(arguments, &path_of(directory));
         assert!(code == Some(2) && stderr.contains(expected), "{arguments:?}: {stderr}");
     }
-    assert!(path("photos").join("cat.jpg").exists());
+    assert!(path_of("photos").join("cat.jpg").exists());
     for (program, expected) in [
         ("gone", "gone: --binary expects the path to a compiled test program\n"),
         ("file", "file is not a test program with scenarios: cannot start the test program "),
     ] {
         let mut labs = std::process::Command::new(env!("CARGO_BIN_EXE_labs"));
         let (code, _, stderr) =
-            crate::output_of(labs.args(["soak", "--binary", program]).current_dir(folder.path()));
+            crate::output_of(labs.args(["soak", "--binary", program]).current_dir(dir.path()));
         assert!(code == Some(2) && stderr.contains(expected), "{stderr}");
     }
 }

@@ -30,23 +30,23 @@ fn replay_file(file: &str) -> (Option<i32>, String, String) {
 fn a_shrunk_run_can_be_replayed() {
     let folder = directory();
     let file = shrunk(folder.path());
-    let written = fs::read_to_string(&file).expect("a file");
-    let schedule = Schedule::parse(&written).expect("a schedule");
+    let contents = fs::read_to_string(&file).expect("a file");
+    let schedule = Schedule::parse(&contents).expect("a schedule");
     assert_eq!((&*schedule.test, schedule.seed, &*schedule.cause), ("lab2c_01_troubled", 3, "E1"));
-    assert!(written.contains("#   left        ") && written.contains("  pause s2\n"), "{written}");
+    assert!(contents.contains("#   left        ") && contents.contains("  pause s2\n"), "{contents}");
     let (code, stdout, _) = replay_file(&file);
     assert_eq!(code, Some(1));
     assert!(stdout.contains(&format!("\n  replay      cargo labs replay {file}\n")), "{stdout}");
     assert!(stdout.lines().last().is_some_and(|line| line.contains("cargo tracecheck log ")), "{stdout}");
     // Without the relevant fault, the run passes.
-    let no_faults = written.replace("faults = [7, 14]", "faults = [7]");
-    assert_ne!(no_faults, written);
+    let no_faults = contents.replace("faults = [7, 14]", "faults = [7]");
+    assert_ne!(no_faults, contents);
     fs::write(&file, &no_faults).expect("it can be written");
     let (code, stdout, _) = replay_file(&file);
     assert_eq!(code, Some(0));
     assert!(stdout.contains("\nThe original failure no longer occurs: "), "{stdout}");
     assert!(stdout.replace('\n', " ").contains("cargo labs replay lab2c_01_troubled 3 "), "{stdout}");
-    fs::write(&file, written.replace("cause = \"E1\"", "cause = \"E4\"")).expect("it can be written");
+    fs::write(&file, contents.replace("cause = \"E1\"", "cause = \"E4\"")).expect("it can be written");
     let (code, stdout, _) = replay_file(&file);
     assert_eq!(code, Some(1));
     assert!(stdout.contains("\nThis failure differs from the original one, which was: "), "{stdout}");
@@ -80,26 +80,26 @@ fn names_may_be_prefixes_and_paths_may_contain_spaces() {
 fn invalid_files_are_rejected() {
     let folder = directory();
     let file = shrunk(folder.path());
-    let written = fs::read_to_string(&file).expect("a file");
+    let contents = fs::read_to_string(&file).expect("a file");
     for (text, expected) in [
         ("schedule = ".to_owned(), " is not a valid schedule: invalid TOML: "),
         ("seed = 3\n".to_owned(), " is not a shrunk-run schedule: it has no `schedule = 1` line."),
         (
-            written.replace("schedule = 1", "schedule = 2"),
+            contents.replace("schedule = 1", "schedule = 2"),
             " was written by another version of raftlab: shrink",
         ),
         (
-            written.replace("seed = 3", "seed = \"x\""),
+            contents.replace("seed = 3", "seed = \"x\""),
             "invalid `seed`; expected a whole number, 0 or greater",
         ),
-        (written.replace("seed = 3", "seed = 3\nseeds = 4"), "unknown field `seeds`"),
-        (written.replace("prompt = true", "prompts = true"), "unknown field `prompts`"),
+        (contents.replace("seed = 3", "seed = 3\nseeds = 4"), "unknown field `seeds`"),
+        (contents.replace("prompt = true", "prompts = true"), "unknown field `prompts`"),
         (
-            written.replace("lab2c_01_troubled\"", "lab2c_01_double\""),
+            contents.replace("lab2c_01_troubled\"", "lab2c_01_double\""),
             ": no test starts with `lab2c_01_double`;",
         ),
     ] {
-        assert_ne!(text, written, "{expected}");
+        assert_ne!(text, contents, "{expected}");
         fs::write(&file, text).expect("it can be written");
         let (code, stdout, stderr) = replay_file(&file);
         assert!(code == Some(2) && stderr.contains(expected), "{expected}: {stderr}");
@@ -113,7 +113,7 @@ fn invalid_files_are_rejected() {
     assert!(stderr.starts_with("error: missing seed: specify one, for example "), "{stderr}");
     let (code, _, stderr) = labs(&["replay", &file, "3"]);
     assert!(code == Some(2) && stderr.contains("contains its own seed: omit the argument 3"), "{stderr}");
-    let seed = written.replace("seed = 3", "seed = \"18446744073709551615\"");
+    let seed = contents.replace("seed = 3", "seed = \"18446744073709551615\"");
     let last = Schedule::parse(&seed).expect("seeds too large for TOML are strings");
     assert_eq!(last.seed, u64::MAX);
     let (_, _, stderr) = labs(&["shrink", "lab2c_01_troubled", "3", "--out", path_text(folder.path())]);
@@ -130,11 +130,11 @@ fn hashes(arguments: &[&str]) -> Vec<(String, u64, String)> {
     let mut command = Command::new(executable);
     command.args([&["--raftlab", "run"], arguments].concat()).env("RAFTLAB_SUITE", "all");
     let (_, stdout, _) = crate::output_of(command.env("RAFTLAB_TRACE_DIR", folder.path()));
-    let hash = |line| match serde_json::from_str(line) {
+    let parse_hash = |line| match serde_json::from_str(line) {
         Ok(Line::Run(run)) => Some((run.scenario, run.seed, run.hash.expect("a hash"))),
         _ => None,
     };
-    let mut hashes: Vec<_> = stdout.lines().filter_map(hash).collect();
+    let mut hashes: Vec<_> = stdout.lines().filter_map(parse_hash).collect();
     hashes.sort();
     hashes
 }

@@ -17,7 +17,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab2a_01_steady", true, steady),
         scenario("lab2a_02_one_in_a_thousand", true, one_in_a_thousand),
         scenario("lab2a_03_script", false, steady),
-        scenario("lab2b_01_dies", true, dies),
+        scenario("lab2b_01_dies", true, crashes),
         // Scenarios with faults, whose failures can be shrunk.
         scenario("lab2c_01_troubled", true, crate::troubled::with_faults),
         scenario("lab2c_02_expects_trouble", true, crate::troubled::expects_faults),
@@ -45,7 +45,7 @@ fn one_in_a_thousand(seed: u64) -> Run {
     run_election("one_in_a_thousand", seed, second_term)
 }
 
-fn dies(seed: u64) -> Run {
+fn crashes(seed: u64) -> Run {
     if seed == 77 {
         // The harness would intercept an exit on the run's own thread.
         std::thread::scope(|scope| drop(scope.spawn(|| std::process::exit(3))));
@@ -60,14 +60,14 @@ fn run_election(name: &str, seed: u64, second_term: Term) -> Run {
         let voted_for = (term > 0).then_some(S1);
         State { term, role, voted_for, leader_id: None, commit_index: 0, last_index: 0, last_term: 0 }
     };
-    let candidate = |term| state(term, Role::Candidate);
+    let candidate_in = |term| state(term, Role::Candidate);
     let mut steps = vec![
         (Event::ServerStart { server_id: S1 }, state(0, Role::Follower)),
         (Event::CoordFail { server_id: S1 }, state(0, Role::Follower)),
-        (Event::Proposal { server_id: S1, term: 1 }, candidate(1)),
+        (Event::Proposal { server_id: S1, term: 1 }, candidate_in(1)),
     ];
     if name != "steady" {
-        steps.push((Event::Proposal { server_id: S1, term: second_term }, candidate(second_term)));
+        steps.push((Event::Proposal { server_id: S1, term: second_term }, candidate_in(second_term)));
     }
     let records = steps.into_iter().zip(1..).map(|((event, state), seq)| {
         let at = Stamp { node: S1.into(), inc: 1, seq };

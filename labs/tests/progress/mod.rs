@@ -38,19 +38,22 @@ fn a_stub_is_found_in_code_that_does_not_compile() {
     assert_eq!(locate("a.rs", FILE, "lab2a", "gone"), None);
 }
 
-/// Returns a part that has `functions` functions, the first `written` of them implemented, and the given test results.
-fn part(lab: &str, written: usize, functions: usize, results: &[Outcome]) -> PartProgress {
-    let function =
-        |index| Function { name: format!("{lab}_f{index}"), location: None, is_implemented: index < written };
-    let test = |(index, result): (usize, &Outcome)| Test {
+/// Returns a part that has `functions` functions, the first `implemented` of them implemented, and the given test results.
+fn part(lab: &str, implemented: usize, functions: usize, results: &[Outcome]) -> PartProgress {
+    let make_function = |index| Function {
+        name: format!("{lab}_f{index}"),
+        location: None,
+        is_implemented: index < implemented,
+    };
+    let make_test = |(index, result): (usize, &Outcome)| Test {
         name: format!("{lab}_0{index}_test"),
-        sentence: None,
+        description: None,
         points: Some(5),
         result: *result,
         is_stale: *result != Outcome::Unknown,
     };
-    let tests = results.iter().enumerate().map(test).collect();
-    let functions = (0..functions).map(function).collect();
+    let tests = results.iter().enumerate().map(make_test).collect();
+    let functions = (0..functions).map(make_function).collect();
     PartProgress { lab: lab.to_owned(), is_provided: false, functions, tests }
 }
 
@@ -64,41 +67,44 @@ fn next(parts: &[PartProgress]) -> String {
 }
 
 #[test]
-fn stubs_earn_no_points_from_the_results_of_other_code() {
+fn stubs_earn_no_points_from_stale_results() {
     use Outcome::{Failed, Passed};
-    let earned = |written, results: &[Outcome]| {
+    let earned_points = |written, results: &[Outcome]| {
         part("lab2a", written, 3, results).without_impossible_results().points()
     };
-    assert_eq!(earned(0, &[Passed, Failed(0)]), Some((0, 10)));
-    assert_eq!(earned(2, &[Passed, Passed]), Some((0, 10)));
-    assert_eq!(earned(2, &[Passed, Failed(0)]), Some((5, 10)));
-    assert_eq!(earned(3, &[Passed, Passed]), Some((10, 10)));
+    assert_eq!(earned_points(0, &[Passed, Failed(0)]), Some((0, 10)));
+    assert_eq!(earned_points(2, &[Passed, Passed]), Some((0, 10)));
+    assert_eq!(earned_points(2, &[Passed, Failed(0)]), Some((5, 10)));
+    assert_eq!(earned_points(3, &[Passed, Passed]), Some((10, 10)));
 }
 
 #[test]
 fn the_next_task_follows_the_students_progress() {
     use Outcome::{Failed, Passed, Unknown};
     let unstarted_part = |lab| part(lab, 0, 3, &[Unknown, Unknown]);
-    let done = |lab| part(lab, 3, 3, &[Passed, Passed]);
+    let finished_part = |lab| part(lab, 3, 3, &[Passed, Passed]);
     assert_eq!(next(&[unstarted_part("lab1"), unstarted_part("lab2a")]), "write lab1_f0");
     // A student who starts with lab 2 continues there.
     let in_progress = part("lab2a", 1, 3, &[Failed(0), Unknown]);
     assert_eq!(next(&[unstarted_part("lab1"), in_progress, unstarted_part("lab2b")]), "write lab2a_f1");
-    assert_eq!(next(&[unstarted_part("lab1"), done("lab2a"), unstarted_part("lab2b")]), "write lab2b_f0");
-    assert_eq!(next(&[unstarted_part("lab1"), done("lab2a")]), "write lab1_f0");
+    assert_eq!(
+        next(&[unstarted_part("lab1"), finished_part("lab2a"), unstarted_part("lab2b")]),
+        "write lab2b_f0"
+    );
+    assert_eq!(next(&[unstarted_part("lab1"), finished_part("lab2a")]), "write lab1_f0");
     let failing = part("lab2a", 3, 3, &[Passed, Failed(4)]);
-    assert_eq!(next(&[done("lab1"), failing, unstarted_part("lab2b")]), "fix lab2a_01_test");
+    assert_eq!(next(&[finished_part("lab1"), failing, unstarted_part("lab2b")]), "fix lab2a_01_test");
     let partly_tested = part("lab2a", 3, 3, &[Passed, Unknown]);
     assert_eq!(next(&[partly_tested, unstarted_part("lab2b")]), "run lab2a");
     // A part that was handed out with its solution does not have to be run first.
     let solved_part = part("lab1", 3, 3, &[Unknown]);
     assert_eq!(next(&[solved_part.clone(), unstarted_part("lab2a")]), "write lab2a_f0");
-    assert_eq!(next(&[solved_part, done("lab2a")]), "run lab1");
-    assert_eq!(next(&[done("lab1")]), "done");
+    assert_eq!(next(&[solved_part, finished_part("lab2a")]), "run lab1");
+    assert_eq!(next(&[finished_part("lab1")]), "done");
     let provided_part = |lab, results| PartProgress { is_provided: true, ..part(lab, 3, 3, results) };
-    let earlier = [provided_part("lab1", &[Passed, Unknown]), provided_part("lab4a", &[Unknown])];
-    assert_eq!(next(&[&earlier[..], &[part("lab6a", 3, 3, &[Unknown])]].concat()), "run lab6a");
-    assert_eq!(next(&[&earlier[..], &[done("lab6a")]].concat()), "done");
+    let earlier_parts = [provided_part("lab1", &[Passed, Unknown]), provided_part("lab4a", &[Unknown])];
+    assert_eq!(next(&[&earlier_parts[..], &[part("lab6a", 3, 3, &[Unknown])]].concat()), "run lab6a");
+    assert_eq!(next(&[&earlier_parts[..], &[finished_part("lab6a")]].concat()), "done");
 }
 
 #[test]

@@ -54,7 +54,7 @@ impl Drop for Step {
 
 /// Clicks the element for a step, and waits until the step has been played.
 fn click(browser: &mut Browser, step: &str) {
-    browser.press(&format!("[data-key=\"{step}\"]"));
+    browser.click_element(&format!("[data-key=\"{step}\"]"));
     browser.eval(WAIT_UNTIL_IDLE);
 }
 
@@ -85,17 +85,17 @@ pub(crate) fn an_election_can_be_played_and_explained() {
     let s1 = "[aria-label^=\"s1,\"]";
     assert!(browser.text(s1).contains("leader"), "{}", browser.text(s1));
     // s1 became leader because s2 replied to its request.
-    browser.press(&format!("{s1} h2 .fact"));
+    browser.click_element(&format!("{s1} h2 .fact"));
     let explanation = browser.text("#because");
     assert!(explanation.contains("s1 is leader because of step"), "{explanation}");
     assert!(explanation.contains("s2 sent Reply to RequestVote"), "{explanation}");
     // Goes back a step, takes another branch, and returns to the first one.
     let steps = browser.eval("session.steps.length");
-    browser.key("ArrowLeft");
+    browser.press_key("ArrowLeft");
     assert!(browser.text(s1).contains("candidate"));
     click(&mut browser, "crash s1 keep=0");
     assert!(browser.text("[aria-label=s1]").contains("is down"));
-    browser.press("#undo");
+    browser.click_element("#undo");
     browser.eval(WAIT_UNTIL_IDLE);
     assert_eq!(browser.eval("session.steps.length"), steps);
     assert!(browser.text(s1).contains("leader"));
@@ -108,7 +108,7 @@ pub(crate) fn an_election_can_be_played_and_explained() {
 pub(crate) fn an_impossible_step_is_explained_and_not_added() {
     let mut browser = Browser::start();
     let step = Step::start(&["figure8"]);
-    browser.prefer("dark");
+    browser.set_color_scheme("dark");
     browser.open(&step.url);
     assert_eq!(browser.eval("document.documentElement.dataset.theme"), "dark");
     let moments = browser.eval("session.moments.length").as_u64().expect("a number");
@@ -118,7 +118,7 @@ pub(crate) fn an_impossible_step_is_explained_and_not_added() {
     let message = browser.text("#sentence");
     assert!(message.contains("No InstallSnapshot message or reply from s1 to s2"), "{message}");
     assert!(browser.text("#should").contains("should have sent one"), "{}", browser.text("#should"));
-    browser.key("ArrowLeft");
+    browser.press_key("ArrowLeft");
     assert_eq!(browser.eval("session.at").as_u64(), Some(moments - 1));
 }
 
@@ -156,16 +156,16 @@ pub(crate) fn a_lost_message_is_sent_again() {
     // Cutting a link affects only the steps after it.
     click(&mut browser, "way s1->s3");
     assert!(!browser.text("[data-key=\"to s3\"]").contains("s1: AppendEntries"));
-    browser.key("ArrowLeft");
+    browser.press_key("ArrowLeft");
     assert!(browser.text("[data-key=\"to s3\"]").contains("s1: AppendEntries"));
 }
 
 pub(crate) fn the_next_step_answers_a_question() {
     let mut browser = Browser::start();
-    let choice = |text: &str, explanation: &str| json!({ "text": text, "why": explanation });
+    let make_choice = |text: &str, explanation: &str| json!({ "text": text, "why": explanation });
     let question = json!({
         "head": "servers s1 s2 s3\nreal s1 s2 s3", "steps": ["timeout s1", "deliver s1->s2 prevote", "crash s1"], "t_ns": 2_000_000,
-        "text": "What does s2 answer?", "choices": [choice("yes", ""), choice("<b>no</b>", "would be right if it had voted.")],
+        "text": "What does s2 answer?", "choices": [make_choice("yes", ""), make_choice("<b>no</b>", "would be right if it had voted.")],
         "right": 0, "lines": ["election.rs:1"], "source": "§5.2",
     });
     let file = tempfile::NamedTempFile::new().expect("a temporary file");
@@ -176,23 +176,23 @@ pub(crate) fn the_next_step_answers_a_question() {
     // The page shows the moment before the answer, and no later steps.
     assert_eq!(browser.eval("session.steps").to_string(), r#"["timeout s1"]"#);
     assert!(browser.text("#quiz").contains("Question 1 of 2"), "{}", browser.text("#quiz"));
-    browser.press("#quiz button:nth-of-type(2)");
+    browser.click_element("#quiz button:nth-of-type(2)");
     browser.eval(WAIT_UNTIL_IDLE);
     let text = browser.text("#quiz");
     assert!(text.contains("Incorrect. Your choice would be right if it had voted."), "{text}");
     assert!(text.contains("<b>no</b>"), "{text}");
     assert_eq!(browser.eval("session.steps.length"), 2);
-    browser.press("#quiz button:last-child");
+    browser.click_element("#quiz button:last-child");
     browser.eval(WAIT_UNTIL_IDLE);
-    browser.press("#quiz button:nth-of-type(1)");
+    browser.click_element("#quiz button:nth-of-type(1)");
     browser.eval(WAIT_UNTIL_IDLE);
-    browser.press("#quiz button:last-child");
+    browser.click_element("#quiz button:last-child");
     assert!(browser.text("#quiz").contains("Correct: 1 of 2"), "{}", browser.text("#quiz"));
 }
 
 /// Lets the page play until there are `until` steps, and returns them.
 fn play(browser: &mut Browser, until: u32) -> String {
-    browser.press("#play");
+    browser.click_element("#play");
     let steps = browser.eval(&format!(
         "(async () => {{ while (playing && session.at < {until}) await new Promise((done) => setTimeout(done, 2)); stopPlaying();
             await {WAIT_UNTIL_IDLE}; return session.steps.slice(0, {until}).join('\\n'); }})()"
@@ -214,7 +214,7 @@ pub(crate) fn automatic_play_has_the_selected_faults_and_is_reproducible() {
     select_part(&mut browser, 2);
     // Pausing, taking other steps and undoing them does not change the run.
     play(&mut browser, 40);
-    browser.key("ArrowLeft");
+    browser.press_key("ArrowLeft");
     let first = play(&mut browser, 120);
     select_part(&mut browser, 2);
     assert_eq!(play(&mut browser, 120), first);
@@ -231,11 +231,11 @@ pub(crate) fn nothing_is_obscured_on_a_small_screen() {
     let mut browser = Browser::start();
     let step = Step::start(&["lab4b_03"]);
     // The viewport size on a screen that is 768 pixels high.
-    browser.size(1366, 640);
+    browser.resize(1366, 640);
     browser.open(&step.url);
     assert_eq!(browser.text("#verdict"), "✗ L6 broken");
-    browser.key("ArrowLeft");
-    browser.press(".envelope");
+    browser.press_key("ArrowLeft");
+    browser.click_element(".envelope");
     let covered = "(() => {
         const covered = [];
         for (const button of document.querySelectorAll('button')) {
@@ -250,7 +250,7 @@ pub(crate) fn nothing_is_obscured_on_a_small_screen() {
     assert!(
         browser.eval("byId('verdict').getBoundingClientRect().top").as_f64().is_some_and(|top| top >= 0.0)
     );
-    browser.key("End");
+    browser.press_key("End");
     let mark = "(() => { const step = document.querySelector('#steps [aria-current=true]');
         return getComputedStyle(step, '::after').content + (getComputedStyle(step, '::after').color === getComputedStyle(step).color); })()";
     assert_eq!(browser.eval(mark), "\" ✗\"true");
@@ -260,12 +260,12 @@ pub(crate) fn requests_with_a_wrong_path_or_host_are_rejected() {
     let step = Step::start(&[]);
     let (address, path) =
         step.url.trim_start_matches("http://").split_once('/').expect("the URL has an address and a path");
-    let status = |path: &str, host: &str| {
+    let status_of = |path: &str, host: &str| {
         let request = testkit::http::Request::new("GET", &format!("/{path}")).headers([("Host", host)]);
         request.send(address).expect("the server replies").status
     };
-    assert_eq!(status(path, address), 200);
-    assert_eq!(status("", address), 404);
+    assert_eq!(status_of(path, address), 200);
+    assert_eq!(status_of("", address), 404);
     // A foreign host name that resolves to this machine.
-    assert_eq!(status(path, "example.org"), 404);
+    assert_eq!(status_of(path, "example.org"), 404);
 }

@@ -16,14 +16,14 @@ fn names() -> Vec<String> {
 
 #[test]
 fn misspelled_and_partial_names_are_found() {
-    let best = |query: &str| nearest(query, &names()).first().cloned().unwrap_or_default();
-    assert_eq!(best("lab2a_14_dead_leader"), "lab2a_14_deaf_leader");
-    assert_eq!(best("lab2a_5"), "lab2a_05_old_messages");
-    assert_eq!(best("agreement"), "lab2b_01_agreement");
-    assert_eq!(best("LAB3A_01"), "lab3a_01_basic");
-    assert_eq!(best("DEAF"), "lab2a_14_deaf_leader");
-    assert_eq!(best("quux"), "");
-    assert_eq!(best(""), "");
+    let best_match = |query: &str| nearest(query, &names()).first().cloned().unwrap_or_default();
+    assert_eq!(best_match("lab2a_14_dead_leader"), "lab2a_14_deaf_leader");
+    assert_eq!(best_match("lab2a_5"), "lab2a_05_old_messages");
+    assert_eq!(best_match("agreement"), "lab2b_01_agreement");
+    assert_eq!(best_match("LAB3A_01"), "lab3a_01_basic");
+    assert_eq!(best_match("DEAF"), "lab2a_14_deaf_leader");
+    assert_eq!(best_match("quux"), "");
+    assert_eq!(best_match(""), "");
 }
 
 #[test]

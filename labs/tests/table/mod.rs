@@ -5,7 +5,7 @@ use labs::table::{Row, abbreviate_rules, abbreviate_seeds};
 use scenario::line::{Listed, RunLine, RunVerdict};
 
 fn row(name: &str, runs: &[(u64, RunVerdict)], rules: &[&str], report: &str) -> Row {
-    let run = |(seed, verdict): &(u64, RunVerdict)| RunLine {
+    let to_run_line = |(seed, verdict): &(u64, RunVerdict)| RunLine {
         scenario: name.to_owned(),
         seed: *seed,
         verdict: *verdict,
@@ -30,7 +30,7 @@ fn row(name: &str, runs: &[(u64, RunVerdict)], rules: &[&str], report: &str) -> 
         rules: vec![],
         seeded: true,
     };
-    Row { scenario, runs: runs.iter().map(run).collect() }
+    Row { scenario, runs: runs.iter().map(to_run_line).collect() }
 }
 
 #[test]

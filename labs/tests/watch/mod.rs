@@ -10,23 +10,23 @@ fn results(pairs: &[(&str, TestResult)]) -> TestResults {
 
 #[test]
 fn changes_between_two_runs_are_described() {
-    let failed = |key: &str| TestResult::Failed(Some(key.to_owned()));
+    let failed_with = |key: &str| TestResult::Failed(Some(key.to_owned()));
     let before = results(&[
-        ("a", failed("E1")),
+        ("a", failed_with("E1")),
         ("b", TestResult::Passed),
-        ("c", failed("E1")),
-        ("d", failed("E1")),
+        ("c", failed_with("E1")),
+        ("d", failed_with("E1")),
         ("e", TestResult::Failed(None)),
         ("f", TestResult::NotWritten),
         ("g", TestResult::NotWritten),
     ]);
     let now = results(&[
         ("a", TestResult::Passed),
-        ("b", failed("E2")),
-        ("c", failed("E2")),
-        ("d", failed("E1")),
-        ("e", failed("E1")),
-        ("f", failed("E1")),
+        ("b", failed_with("E2")),
+        ("c", failed_with("E2")),
+        ("d", failed_with("E1")),
+        ("e", failed_with("E1")),
+        ("f", failed_with("E1")),
         ("g", TestResult::NotWritten),
         ("new", TestResult::Passed),
     ]);

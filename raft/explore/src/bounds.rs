@@ -244,11 +244,11 @@ impl Bounds {
 
     /// Returns the first lines of a script within these bounds: the servers and their configuration.
     pub fn preamble(&self) -> String {
-        let names =
+        let join_names =
             |servers: Vec<Server>| servers.iter().map(Server::to_string).collect::<Vec<_>>().join(" ");
-        let server_names = names(self.servers());
+        let server_names = join_names(self.servers());
         let mut lines = vec![format!("servers {server_names}"), format!("real {server_names}")];
-        lines.extend(self.has_membership_changes().then(|| format!("voters {}", names(self.voters()))));
+        lines.extend(self.has_membership_changes().then(|| format!("voters {}", join_names(self.voters()))));
         lines.extend(self.mode().map(|mode| format!("mode {mode}")));
         lines.extend((self.get("log") > 0).then(|| "replicate".to_owned()));
         lines.extend((self.get("disk") > 0).then(|| "durable".to_owned()));
@@ -267,11 +267,11 @@ impl Bounds {
 
 impl fmt::Display for Bounds {
     /// Prints the number of servers and every other bound that differs from its default.
-    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(to, "servers={}", self.get("servers"))?;
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "servers={}", self.get("servers"))?;
         for (key, default, ..) in KEYS.iter().skip(1) {
             if self.get(key) != *default {
-                write!(to, " {key}={}", self.get(key))?;
+                write!(f, " {key}={}", self.get(key))?;
             }
         }
         Ok(())

@@ -57,8 +57,8 @@ const EXPLORE_PREFIX: &[u8] = b"explore ";
 
 /// Asks the other process to explore within the bounds of a preset.
 pub fn explore_remotely(preset: &str, transport: &mut scenario::RequestHandler) -> ExplorationResult {
-    let answer = transport(&[EXPLORE_PREFIX, preset.as_bytes()].concat());
-    decode(&answer).unwrap_or_else(|_| panic!("the exploration response cannot be decoded"))
+    let response = transport(&[EXPLORE_PREFIX, preset.as_bytes()].concat());
+    decode(&response).unwrap_or_else(|_| panic!("the exploration response cannot be decoded"))
 }
 
 /// The prefix of a request for the student's script for a mode.
@@ -67,8 +67,8 @@ const SCRIPT_PREFIX: &[u8] = b"script ";
 /// Returns the student's script for a mode, from whichever process contains the student's code.
 pub fn students_script(mode: UnsafeMode) -> String {
     let Some(mut transport) = scenario::connect(0) else { return script(mode) };
-    let answer = transport(&[SCRIPT_PREFIX, mode.to_string().as_bytes()].concat());
-    decode(&answer).unwrap_or_else(|_| panic!("the script cannot be decoded"))
+    let response = transport(&[SCRIPT_PREFIX, mode.to_string().as_bytes()].concat());
+    decode(&response).unwrap_or_else(|_| panic!("the script cannot be decoded"))
 }
 
 fn script(mode: UnsafeMode) -> String {

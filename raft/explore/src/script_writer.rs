@@ -32,15 +32,15 @@ pub fn checked_script(bounds: &Bounds, path: &[Action]) -> Result<String, NotDet
     for (index, server) in states.servers.iter().enumerate() {
         let View { state, log, .. } = &states.summary(&row, index).view;
         let role = role_word(state.role);
-        let name = |server: Option<Server>| server.map_or("none".to_owned(), |server| server.to_string());
+        let name_of = |server: Option<Server>| server.map_or("none".to_owned(), |server| server.to_string());
         let terms: Vec<String> = log.entries.iter().map(|(term, _)| term.to_string()).collect();
         out.push_str(&format!(
             "expect {server} role={role} term={} vote={} leader={} log={} commit={} snapshot={} -- The \
              exploration of the same history ended in this state. A core must always behave the same for \
              the same inputs.\n",
             state.term,
-            name(state.voted_for),
-            name(state.leader_id),
+            name_of(state.voted_for),
+            name_of(state.leader_id),
             terms.join(","),
             state.commit_index,
             log.base.0
@@ -84,38 +84,38 @@ struct ScriptWriter {
 impl ScriptWriter {
     /// Adds the lines for one action.
     fn add(&mut self, states: &States, row: &[u32], action: Action) {
-        let server = |index: u8| states.servers[index as usize];
+        let server_at = |index: u8| states.servers[index as usize];
         match action {
             Action::Server(index, ServerAction::Timer(timer)) => {
-                self.lines.push(format!("timeout {} {}", server(index), timer_word(timer)));
+                self.lines.push(format!("timeout {} {}", server_at(index), timer_word(timer)));
             }
             Action::Server(position, ServerAction::Propose) => {
                 let index = states.summary(row, position as usize).view.log.last() + 1;
-                self.lines.push(format!("propose {} x{index}", server(position)));
+                self.lines.push(format!("propose {} x{index}", server_at(position)));
             }
             Action::Server(position, ServerAction::Snapshot) => {
-                let index = states.summary(row, position as usize).delivered;
-                self.lines.push(format!("snapshot {} {index} {}", server(position), snapshot_data(index)));
+                let index = states.summary(row, position as usize).delivered_index;
+                self.lines.push(format!("snapshot {} {index} {}", server_at(position), snapshot_data(index)));
             }
             Action::Server(index, ServerAction::Change(voters)) => {
                 let voters: Vec<String> =
                     states.servers_in_mask(voters).iter().map(Server::to_string).collect();
-                self.lines.push(format!("change {} voters={}", server(index), voters.join(",")));
+                self.lines.push(format!("change {} voters={}", server_at(index), voters.join(",")));
             }
             Action::Server(index, ServerAction::Transfer(to)) => {
-                self.lines.push(format!("transfer {} {}", server(index), server(to)));
+                self.lines.push(format!("transfer {} {}", server_at(index), server_at(to)));
             }
             Action::Server(index, ServerAction::Sync(writes)) => {
-                let is_all_unsynced = states.summary(row, index as usize).unsynced == writes as usize;
-                let part = if is_all_unsynced { String::new() } else { format!(" writes={writes}") };
-                self.lines.push(format!("sync {}{part}", server(index)));
+                let is_all_unsynced = states.summary(row, index as usize).unsynced_count == writes as usize;
+                let suffix = if is_all_unsynced { String::new() } else { format!(" writes={writes}") };
+                self.lines.push(format!("sync {}{suffix}", server_at(index)));
             }
             Action::Server(index, ServerAction::Crash(keep)) => {
-                self.lines.push(format!("crash {} keep={keep}", server(index)));
-                self.lines.push(format!("restart {}", server(index)));
+                self.lines.push(format!("crash {} keep={keep}", server_at(index)));
+                self.lines.push(format!("restart {}", server_at(index)));
                 // The crashed server is no longer waiting for replies, even to calls that had timed out.
                 let is_from_server = |packet: &&mut Packet| {
-                    packet.from == server(index) && matches!(packet.message, Message::Request(_))
+                    packet.from == server_at(index) && matches!(packet.message, Message::Request(_))
                 };
                 self.in_flight
                     .iter_mut()
@@ -146,9 +146,10 @@ impl ScriptWriter {
         };
         let number =
             self.in_flight.iter().rposition(is_same_message).expect("every message in flight was sent");
-        let key = |packet: &Packet| (packet.from, packet.to, packet.topic());
-        let before = self.in_flight[..number].iter().filter(|other| key(other) == key(packet)).count();
-        let ordinal = if before == 0 { String::new() } else { format!(" {}", before + 1) };
+        let key_of = |packet: &Packet| (packet.from, packet.to, packet.topic());
+        let earlier_count =
+            self.in_flight[..number].iter().filter(|other| key_of(other) == key_of(packet)).count();
+        let ordinal = if earlier_count == 0 { String::new() } else { format!(" {}", earlier_count + 1) };
         let topic = packet.topic().word();
         self.lines.push(format!("{verb} {}->{} {topic}{ordinal}", packet.from, packet.to));
         number

@@ -57,14 +57,14 @@ impl VisitedSet {
     }
 
     /// Adds a state. Returns `false` if it has been visited before.
-    fn add(&mut self, new: &[u32], parent: u32) -> bool {
-        let hash = self.hasher.hash_one(new);
+    fn add(&mut self, new_row: &[u32], parent: u32) -> bool {
+        let hash = self.hasher.hash_one(new_row);
         let VisitedSet { rows, row_ends, parents, table, hasher } = self;
-        if table.find(hash, |number| row(rows, row_ends, *number) == new).is_some() {
+        if table.find(hash, |number| row(rows, row_ends, *number) == new_row).is_some() {
             return false;
         }
         let number = parents.len() as u32;
-        rows.extend_from_slice(new);
+        rows.extend_from_slice(new_row);
         row_ends.push(rows.len() as u64);
         parents.push(parent);
         table.insert_unique(hash, number, |number| hasher.hash_one(row(rows, row_ends, *number)));
@@ -100,8 +100,8 @@ pub fn search(
 ) -> (ExplorationProgress, SearchResult) {
     let (states, first) = match States::new(bounds) {
         Ok(states) => states,
-        Err(broken) => {
-            return (ExplorationProgress::default(), SearchResult::Counterexample(Vec::new(), broken));
+        Err(violation) => {
+            return (ExplorationProgress::default(), SearchResult::Counterexample(Vec::new(), violation));
         }
     };
     let reached = ExplorationProgress::default();
@@ -124,7 +124,7 @@ impl Search<'_> {
         let mut next = 0;
         let mut actions = Vec::new();
         let mut current = Vec::new();
-        let mut after = Vec::new();
+        let mut successor = Vec::new();
         while next < self.visited.len() {
             if next == level_end {
                 self.reached.depth += 1;
@@ -137,11 +137,11 @@ impl Search<'_> {
             current.extend_from_slice(self.visited.row(next));
             self.states.actions(&current, &mut actions);
             for &action in &actions {
-                match self.states.next_state(&current, action, &mut after) {
+                match self.states.next_state(&current, action, &mut successor) {
                     Ok(false) => {}
                     Ok(true) => {
                         self.reached.steps += 1;
-                        self.visit(&after, next);
+                        self.visit(&successor, next);
                     }
                     Err(broken) => {
                         let mut path = history(&mut self.states, &self.visited, next);
@@ -199,14 +199,14 @@ impl Search<'_> {
 fn history(states: &mut States, seen: &VisitedSet, mut number: u32) -> Vec<Action> {
     let mut path = Vec::new();
     let mut actions = Vec::new();
-    let mut after = Vec::new();
+    let mut successor = Vec::new();
     while number > 0 {
         let parent = seen.parents[number as usize];
         let row = seen.row(parent).to_vec();
         states.actions(&row, &mut actions);
         let action = actions.iter().copied().find(|action| {
-            states.next_state(&row, *action, &mut after).is_ok_and(|changed| changed)
-                && after == seen.row(number)
+            states.next_state(&row, *action, &mut successor).is_ok_and(|changed| changed)
+                && successor == seen.row(number)
         });
         path.extend(action);
         number = parent;

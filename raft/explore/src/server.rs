@@ -32,7 +32,7 @@ pub(crate) struct ServerState {
     /// Requests that the server has not replied to.
     calls: SortedMap<Call, (Server, Req, Caller)>,
     /// The highest index delivered to the service since it started.
-    pub(crate) delivered: Index,
+    pub(crate) delivered_index: Index,
 }
 
 /// The state of the caller that a reply is for.
@@ -101,53 +101,53 @@ pub(crate) fn snapshot_data(index: Index) -> String {
 
 /// The part of a server that is the same in all states.
 #[derive(Clone, Copy)]
-pub(crate) struct Identity<'a> {
+pub(crate) struct ServerContext<'a> {
     pub(crate) me: Server,
     pub(crate) config: &'a Config,
 }
 
 /// A server that is handling an event.
 struct EventContext<'a> {
-    identity: Identity<'a>,
+    context: ServerContext<'a>,
     out: Outcome,
 }
 
 impl ServerState {
     /// Starts a server from this disk.
-    pub(crate) fn start(identity: Identity<'_>, disk: Saved) -> Outcome {
-        let (core, effects) = Core::restore(identity.me, identity.config.clone(), disk.clone());
+    pub(crate) fn start(context: ServerContext<'_>, disk: Saved) -> Outcome {
+        let (core, effects) = Core::restore(context.me, context.config.clone(), disk.clone());
         let (release, unsynced, timers, calls) = Default::default();
-        let server = ServerState { core, release, disk, unsynced, timers, calls, delivered: 0 };
+        let server = ServerState { core, release, disk, unsynced, timers, calls, delivered_index: 0 };
         let mut context =
-            EventContext { identity, out: Outcome { server, sent: Vec::new(), violation: None } };
+            EventContext { context, out: Outcome { server, sent: Vec::new(), violation: None } };
         context.perform(effects);
         context.out
     }
 
     /// Returns the result of an event.
-    pub(crate) fn next_state(&self, identity: Identity<'_>, event: &Event<'_>) -> Outcome {
+    pub(crate) fn next_state(&self, context: ServerContext<'_>, event: &Event<'_>) -> Outcome {
         if let Event::Crash(keep) = event {
             let mut disk = self.disk.clone();
             self.unsynced[..*keep].iter().for_each(|(write, _)| storage::apply(&mut disk, write));
-            return ServerState::start(identity, disk);
+            return ServerState::start(context, disk);
         }
         let out = Outcome { server: self.clone(), sent: Vec::new(), violation: None };
-        let mut context = EventContext { identity, out };
+        let mut context = EventContext { context, out };
         context.run(event);
         context.out
     }
 
     /// Returns the callers that are still waiting for a reply from this server.
     pub(crate) fn callers(&self) -> Vec<Server> {
-        let waiting = self.calls.values().filter(|(_, _, caller)| *caller != Caller::Gone);
-        waiting.map(|(from, ..)| *from).collect()
+        let pending_calls = self.calls.values().filter(|(_, _, caller)| *caller != Caller::Gone);
+        pending_calls.map(|(from, ..)| *from).collect()
     }
 
     /// Returns a hash of everything that is observable: the state, log, disk and deliveries.
     pub(crate) fn observable(&self) -> u64 {
         let mut hasher = FxHasher::default();
         let core = (self.core.state(), self.core.log());
-        (core, &self.disk, &self.unsynced, self.delivered).hash(&mut hasher);
+        (core, &self.disk, &self.unsynced, self.delivered_index).hash(&mut hasher);
         hasher.finish()
     }
 
@@ -163,7 +163,7 @@ impl EventContext<'_> {
         match event {
             Event::Arrives(packet) => self.receive(packet),
             Event::Fails(packet) => {
-                let from = if packet.from == self.identity.me { packet.to } else { packet.from };
+                let from = if packet.from == self.context.me { packet.to } else { packet.from };
                 let req = packet.message.request().clone();
                 self.step(Input::Reply { from, req, rep: None, late: false });
             }
@@ -176,7 +176,7 @@ impl EventContext<'_> {
                 self.step(Input::Propose { id: 0, command });
             }
             Event::Snapshot => {
-                let index = server.delivered;
+                let index = server.delivered_index;
                 self.step(Input::Snapshot { index, data: snapshot_data(index).into_bytes() });
             }
             Event::Change(voters) => {
@@ -211,7 +211,7 @@ impl EventContext<'_> {
     }
 
     fn step(&mut self, input: Input) {
-        let Identity { me, .. } = self.identity;
+        let ServerContext { me, .. } = self.context;
         let server = &mut self.out.server;
         let mut effects = Vec::new();
         let before = server.core.state();
@@ -241,7 +241,7 @@ impl EventContext<'_> {
             match effect {
                 Effect::SetTimer(timer, _) => drop(server.timers.insert(timer, ())),
                 Effect::StopTimer(timer) => drop(server.timers.remove(&timer)),
-                Effect::Write(write) if self.identity.config.durability == Durability::Assumed => {
+                Effect::Write(write) if self.context.config.durability == Durability::Assumed => {
                     storage::apply(&mut server.disk, &write);
                 }
                 Effect::Write(write) => {
@@ -250,9 +250,9 @@ impl EventContext<'_> {
                 }
                 Effect::Apply { index, .. } => self.record_delivery(index),
                 Effect::Restore(snap) => {
-                    server.delivered = snap.index;
+                    server.delivered_index = snap.index;
                     if snap.data != snapshot_data(snap.index).as_bytes() {
-                        let me = self.identity.me;
+                        let me = self.context.me;
                         let index = snap.index;
                         let data = String::from_utf8_lossy(&snap.data);
                         let message =
@@ -280,11 +280,11 @@ impl EventContext<'_> {
     }
 
     fn record_delivery(&mut self, index: Index) {
-        let before = self.out.server.delivered;
+        let before = self.out.server.delivered_index;
         if index > before {
-            self.out.server.delivered = index;
+            self.out.server.delivered_index = index;
         } else {
-            let message = format!("{} delivered entry {index} after entry {before}", self.identity.me);
+            let message = format!("{} delivered entry {index} after entry {before}", self.context.me);
             self.report_violation("State Machine Safety", "Figure 2", message);
         }
     }
@@ -305,7 +305,7 @@ impl EventContext<'_> {
     }
 
     fn send(&mut self, effect: Effect) {
-        let from = self.identity.me;
+        let from = self.context.me;
         let packet = match effect {
             Effect::Send { to, req, .. } => {
                 Packet { from, to, message: Message::Request(req), caller: Caller::Waiting }
@@ -316,7 +316,7 @@ impl EventContext<'_> {
             }
             _ => return,
         };
-        if self.identity.config.durability == Durability::Real
+        if self.context.config.durability == Durability::Real
             && let Some(message) = unsupported_claim(&self.out.server.disk, &packet)
         {
             self.report_violation("honest messages", "Figure 2", message);

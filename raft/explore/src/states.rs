@@ -16,7 +16,7 @@ use crate::actions::{Action, ServerAction};
 use crate::bounds::Bounds;
 use crate::language::Message;
 use crate::properties::{Change, History, PropertyViolation, View};
-use crate::server::{Caller, Event, Identity, Outcome, Packet, ServerState};
+use crate::server::{Caller, Event, Outcome, Packet, ServerContext, ServerState};
 use crate::summary::Summary;
 use indexmap::IndexSet;
 use raft::core::{Config, Durability, Req, Server, Timer, UnsafeMode};
@@ -45,9 +45,9 @@ struct Transition {
 }
 
 /// The layout of a row: the budget, the history, the servers, then the messages in flight.
-const BUDGET: usize = 0;
-const HISTORY: usize = 2;
-const SERVERS: usize = 3;
+const BUDGET_OFFSET: usize = 0;
+const HISTORY_OFFSET: usize = 2;
+const SERVERS_OFFSET: usize = 3;
 
 /// The kinds of action that have a limit. The budget has four bits for each, in this order.
 #[rustfmt::skip]
@@ -109,15 +109,15 @@ impl States {
             transitions: HashMap::default(),
             servers,
         };
-        let (saved, committed) = bounds.initial_disks();
-        states.histories.insert(History::from_disks(&saved, committed));
-        let mut row = vec![0; SERVERS];
+        let (saved, commit_index) = bounds.initial_disks();
+        states.histories.insert(History::from_disks(&saved, commit_index));
+        let mut row = vec![0; SERVERS_OFFSET];
         for (index, key) in BUDGETS.iter().enumerate() {
-            row[BUDGET + index / 8] |= (bounds.get(key) as u32) << (4 * (index % 8));
+            row[BUDGET_OFFSET + index / 8] |= (bounds.get(key) as u32) << (4 * (index % 8));
         }
         for server in states.servers.clone() {
             let disk = saved.get(&server).cloned().unwrap_or_default();
-            let outcome = scenario::run_standalone(|| ServerState::start(states.identity(server), disk))
+            let outcome = scenario::run_standalone(|| ServerState::start(states.context(server), disk))
                 .map_err(panic_violation)?;
             let transition = states.intern(outcome);
             row.push(transition.server);
@@ -125,8 +125,8 @@ impl States {
         Ok((states, row))
     }
 
-    fn identity(&self, me: Server) -> Identity<'_> {
-        Identity { me, config: &self.config }
+    fn context(&self, me: Server) -> ServerContext<'_> {
+        ServerContext { me, config: &self.config }
     }
 
     /// Returns the counts of distinct server states, messages and transitions so far.
@@ -138,18 +138,19 @@ impl States {
     /// Timers and the cores' private data are excluded.
     pub(crate) fn observable(&self, row: &[u32]) -> u64 {
         let mut hasher = FxHasher::default();
-        (0..self.servers.len()).for_each(|server| self.summary(row, server).observable.hash(&mut hasher));
+        (0..self.servers.len())
+            .for_each(|server| self.summary(row, server).observable_hash.hash(&mut hasher));
         self.in_flight(row).iter().for_each(|number| self.packet(*number).hash(&mut hasher));
         hasher.finish()
     }
 
     pub(crate) fn summary(&self, row: &[u32], server: usize) -> &Summary {
-        &self.summaries[row[SERVERS + server] as usize]
+        &self.summaries[row[SERVERS_OFFSET + server] as usize]
     }
 
     /// Returns the numbers of the messages in flight.
     pub(crate) fn in_flight<'a>(&self, row: &'a [u32]) -> &'a [u32] {
-        &row[SERVERS + self.servers.len()..]
+        &row[SERVERS_OFFSET + self.servers.len()..]
     }
 
     pub(crate) fn packet(&self, number: u32) -> &Packet {
@@ -181,7 +182,7 @@ impl States {
             }
             summary.sync_points.iter().for_each(|writes| add(ServerAction::Sync(*writes as u8)));
             if remaining(row, CRASHES) > 0 {
-                (0..=summary.unsynced).for_each(|keep| add(ServerAction::Crash(keep as u8)));
+                (0..=summary.unsynced_count).for_each(|keep| add(ServerAction::Crash(keep as u8)));
             }
         }
         for (index, number) in self.in_flight(row).iter().enumerate() {
@@ -211,7 +212,7 @@ impl States {
         next: &mut Vec<u32>,
     ) -> Result<bool, PropertyViolation> {
         let (server, key) = self.event_of(row, action, next);
-        let before = row[SERVERS + server];
+        let before = row[SERVERS_OFFSET + server];
         let transition = self.transition(before, server, key);
         if let Some(violation) = &transition.violation {
             return Err(PropertyViolation::clone(violation));
@@ -221,7 +222,7 @@ impl States {
         if after == before && deliverable.is_empty() && !matches!(key, EventKey::Fails(_)) {
             return Ok(false);
         }
-        next[SERVERS + server] = after;
+        next[SERVERS_OFFSET + server] = after;
         if let EventKey::Server(ServerAction::Crash(_)) = key {
             self.handle_crash(next, server);
         }
@@ -233,7 +234,7 @@ impl States {
     /// Returns all messages that a server sends because of the action.
     pub(crate) fn sent_packets(&mut self, row: &[u32], action: Action) -> Vec<Packet> {
         let (server, key) = self.event_of(row, action, &mut Vec::new());
-        let sent = self.transition(row[SERVERS + server], server, key).sent.clone();
+        let sent = self.transition(row[SERVERS_OFFSET + server], server, key).sent.clone();
         sent.iter().map(|number| self.packet(*number).clone()).collect()
     }
 
@@ -264,7 +265,7 @@ impl States {
     /// Like [`event_of`](States::event_of), for an action on a message. Removes the message from those in flight unless
     /// the action keeps it there.
     fn message(&mut self, next: &mut Vec<u32>, action: Action, index: u8) -> (usize, EventKey) {
-        let offset = SERVERS + self.servers.len() + index as usize;
+        let offset = SERVERS_OFFSET + self.servers.len() + index as usize;
         let number = next[offset];
         let (from, to) = (self.packet(number).from, self.packet(number).to);
         match action {
@@ -322,8 +323,8 @@ impl States {
                 EventKey::Server(ServerAction::Sync(writes)) => Event::Sync(writes as usize),
                 EventKey::Server(ServerAction::Crash(keep)) => Event::Crash(keep as usize),
             };
-            let identity = self.identity(self.servers[server]);
-            let transition = match scenario::run_standalone(|| from.next_state(identity, &event)) {
+            let context = self.context(self.servers[server]);
+            let transition = match scenario::run_standalone(|| from.next_state(context, &event)) {
                 Ok(outcome) => self.intern(outcome),
                 Err(abort) => Transition {
                     server: state,
@@ -338,8 +339,8 @@ impl States {
     }
 
     fn intern(&mut self, outcome: Outcome) -> Transition {
-        let (number, new) = self.server_states.insert_full(outcome.server);
-        if new {
+        let (number, is_new) = self.server_states.insert_full(outcome.server);
+        if is_new {
             self.summaries.push(Summary::new(&self.server_states[number], &self.config));
         }
         let sent = outcome.sent.into_iter().map(|packet| self.packets.insert_full(packet).0 as u32);
@@ -361,10 +362,10 @@ impl States {
 
     /// Appends a message to its link. If the link is full, its oldest message is lost.
     fn send(&self, next: &mut Vec<u32>, number: u32) {
-        let link = |number: u32| (self.packet(number).from, self.packet(number).to);
-        let first = SERVERS + self.servers.len();
-        let start = first + next[first..].partition_point(|other| link(*other) < link(number));
-        let end = start + next[start..].partition_point(|other| link(*other) == link(number));
+        let link_of = |number: u32| (self.packet(number).from, self.packet(number).to);
+        let first = SERVERS_OFFSET + self.servers.len();
+        let start = first + next[first..].partition_point(|other| link_of(*other) < link_of(number));
+        let end = start + next[start..].partition_point(|other| link_of(*other) == link_of(number));
         next.insert(end, number);
         if end - start >= self.link_capacity {
             next.remove(start);
@@ -375,7 +376,7 @@ impl States {
     /// waiting.
     fn handle_crash(&mut self, next: &mut Vec<u32>, server: usize) {
         let crashed = self.servers[server];
-        let first = SERVERS + self.servers.len();
+        let first = SERVERS_OFFSET + self.servers.len();
         for index in (first..next.len()).rev() {
             let packet = self.packet(next[index]);
             match packet.message {
@@ -388,9 +389,10 @@ impl States {
             }
         }
         for other in (0..self.servers.len()).filter(|other| *other != server) {
-            let state = next[SERVERS + other];
+            let state = next[SERVERS_OFFSET + other];
             if self.summaries[state as usize].callers.contains(&crashed) {
-                next[SERVERS + other] = self.transition(state, other, EventKey::PeerCrashed(crashed)).server;
+                next[SERVERS_OFFSET + other] =
+                    self.transition(state, other, EventKey::PeerCrashed(crashed)).server;
             }
         }
     }
@@ -406,9 +408,9 @@ impl States {
         if !change.is_relevant() {
             return Ok(());
         }
-        let mut history = self.histories[next[HISTORY] as usize].clone();
+        let mut history = self.histories[next[HISTORY_OFFSET] as usize].clone();
         change.check(&mut history)?;
-        next[HISTORY] = self.histories.insert_full(history).0 as u32;
+        next[HISTORY_OFFSET] = self.histories.insert_full(history).0 as u32;
         Ok(())
     }
 }
@@ -423,11 +425,11 @@ fn timer_budget_index(timer: Timer) -> usize {
 }
 
 fn remaining(row: &[u32], index: usize) -> u32 {
-    row[BUDGET + index / 8] >> (4 * (index % 8)) & 15
+    row[BUDGET_OFFSET + index / 8] >> (4 * (index % 8)) & 15
 }
 
 fn spend(row: &mut [u32], index: usize) {
-    row[BUDGET + index / 8] -= 1 << (4 * (index % 8));
+    row[BUDGET_OFFSET + index / 8] -= 1 << (4 * (index % 8));
 }
 
 fn panic_violation(abort: scenario::Abort) -> PropertyViolation {

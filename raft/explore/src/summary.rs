@@ -9,13 +9,13 @@ pub(crate) struct Summary {
     /// The part that the safety properties depend on.
     pub(crate) view: View,
     /// The highest index delivered to the service.
-    pub(crate) delivered: Index,
+    pub(crate) delivered_index: Index,
     /// The timers that are running.
     pub(crate) timers: Vec<Timer>,
     /// The possible numbers of writes that a sync can cover.
     pub(crate) sync_points: Vec<usize>,
     /// The number of writes that are not durable.
-    pub(crate) unsynced: usize,
+    pub(crate) unsynced_count: usize,
     /// Whether the service could take a new snapshot.
     pub(crate) can_snapshot: bool,
     /// The voters from this server's point of view.
@@ -23,22 +23,22 @@ pub(crate) struct Summary {
     /// The callers that are waiting for a reply from this server.
     pub(crate) callers: Vec<Server>,
     /// A hash of everything that is observable.
-    pub(crate) observable: u64,
+    pub(crate) observable_hash: u64,
 }
 
 impl Summary {
     pub(crate) fn new(server: &ServerState, config: &Config) -> Summary {
         let view = View::from_core(&server.core, &server.disk, config);
         Summary {
-            can_snapshot: server.delivered > view.log.base.0,
+            can_snapshot: server.delivered_index > view.log.base.0,
             view,
-            delivered: server.delivered,
+            delivered_index: server.delivered_index,
             timers: server.timers.iter().map(|(timer, ())| *timer).collect(),
             sync_points: server.sync_points().collect(),
-            unsynced: server.unsynced.len(),
+            unsynced_count: server.unsynced.len(),
             voters: server.core.membership().voters().iter().copied().collect(),
             callers: server.callers(),
-            observable: server.observable(),
+            observable_hash: server.observable(),
         }
     }
 }

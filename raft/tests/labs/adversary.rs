@@ -35,7 +35,7 @@ struct Game {
     dice: Rc<Dice>,
     part: Part,
     /// The number of commands so far.
-    commands: Rc<Cell<u32>>,
+    command_count: Rc<Cell<u32>>,
     administrators: Option<Administrators>,
 }
 
@@ -58,19 +58,20 @@ pub(crate) fn run(seed: u64, name: &'static str, part: Part) -> Run {
         snapshot_skew: if part == Part::Snapshots { rng.pick(&[0, 1, 8]) } else { 0 },
         ..Setup::new(name, if has_members { 5 } else { voters })
     };
-    let first = setup.config().voters.into_iter().collect();
+    let initial_voters = setup.config().voters.into_iter().collect();
     simulate(seed, setup, async move |cluster| {
         let adversary = Adversary::new(&cluster.sim, target(&cluster, part));
         let mut conduct = Conduct::new((!has_members).then_some(usize::from(voters)));
         adversary.monitor(Box::new(move |record| conduct.observe(record)));
         let rng = Rc::new(rng);
-        let administrators = has_members.then(|| Administrators::new(&cluster, &adversary, &rng, first));
+        let administrators =
+            has_members.then(|| Administrators::new(&cluster, &adversary, &rng, initial_voters));
         let game = Game {
             cluster,
             adversary: adversary.clone(),
             dice: rng,
             part,
-            commands: Rc::default(),
+            command_count: Rc::default(),
             administrators,
         };
         adversary.supervise(Box::pin(game.play())).await
@@ -136,7 +137,7 @@ impl Game {
         let (max_pause_ms, max_burst) =
             rng.pick(&[(100, 1), (300, 1), (300, 4), (1_500, 3), (1_500, 25), (2_500, 40)]);
         let admin_rate = rng.pick(&[20, 60]);
-        let transfers = rng.pick(&[0, 30, 100]);
+        let transfer_rate = rng.pick(&[0, 30, 100]);
         while elapsed < ms {
             // A server that wrongly believes to be the leader gets requests too.
             let is_leader =
@@ -149,7 +150,7 @@ impl Game {
                 };
                 match &self.administrators {
                     Some(administrators) if rng.percent(admin_rate) => {
-                        administrators.send_request(server, transfers)
+                        administrators.send_request(server, transfer_rate)
                     }
                     _ => (0..rng.draw(1..=max_burst)).for_each(|_| self.propose(server, raft.clone())),
                 }
@@ -161,8 +162,8 @@ impl Game {
     }
 
     fn next_command(&self) -> Vec<u8> {
-        self.commands.set(self.commands.get() + 1);
-        format!("c{}", self.commands.get()).into_bytes()
+        self.command_count.set(self.command_count.get() + 1);
+        format!("c{}", self.command_count.get()).into_bytes()
     }
 
     /// Proposes a command, and checks the answer.
@@ -187,15 +188,15 @@ impl Game {
                 Err(ProposeError::NotLeader(NotLeader { leader }))
                     if is_unchanged && (leader != after.leader_id || after.role == Role::Leader) =>
                 {
-                    let name = |leader: Option<Server>| {
+                    let name_of = |leader: Option<Server>| {
                         leader.map_or("no leader".to_owned(), |leader| leader.to_string())
                     };
                     return Err(unmet(
                         "§8",
                         format!(
                             "{server} refused a command and named {}, although its leader is {}.",
-                            name(leader),
-                            name(after.leader_id)
+                            name_of(leader),
+                            name_of(after.leader_id)
                         ),
                         "A leader should accept every command, and any other server should name the leader that it knows.",
                         cluster.last_records(&[server]),

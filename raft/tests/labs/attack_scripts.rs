@@ -17,17 +17,17 @@ pub(crate) fn cluster(mode: UnsafeMode) -> String {
         UnsafeMode::NoNoopBarrier => (7, 6),
         UnsafeMode::EarlyVote => (7, 5),
     };
-    let first = |count| (1..=count).map(|number| format!(" s{number}")).collect::<String>();
-    let servers = first(servers);
-    format!("servers{servers}\nreal{servers}\nvoters{}\nreplicate\nmode {mode}\n", first(voters))
+    let server_names = |count| (1..=count).map(|number| format!(" s{number}")).collect::<String>();
+    let servers = server_names(servers);
+    format!("servers{servers}\nreal{servers}\nvoters{}\nreplicate\nmode {mode}\n", server_names(voters))
 }
 
 /// Returns the script from the student's function, or the failed run if the function aborted it.
 pub(crate) fn students_script(name: &'static str, mode: UnsafeMode) -> Result<String, Box<Run>> {
     let text = Rc::<RefCell<Option<String>>>::default();
-    let to = text.clone();
+    let text_slot = text.clone();
     let run = simulate_without_servers(0, Setup::new(name, 1), async move |_, _| {
-        *to.borrow_mut() = Some(explore::students_script(mode));
+        *text_slot.borrow_mut() = Some(explore::students_script(mode));
         Ok(())
     });
     text.take().ok_or_else(|| Box::new(run))

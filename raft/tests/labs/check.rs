@@ -29,11 +29,11 @@ pub(crate) fn record_measurement(name: &'static str, value: u64, bound: u64) {
 impl Cluster {
     /// Returns each server's last record and state, as evidence for a report.
     pub(crate) fn last_records(&self, servers: &[Server]) -> Vec<Witness> {
-        let last = |server: &Server| {
+        let last_record_of = |server: &Server| {
             let at = self.sim.recorder((*server).into())?.last()?;
             Some(Witness { at, note: self.describe_state(*server) })
         };
-        servers.iter().filter_map(last).collect()
+        servers.iter().filter_map(last_record_of).collect()
     }
 
     fn describe_state(&self, server: Server) -> String {
@@ -75,11 +75,11 @@ impl Cluster {
             if within_ms < 1_000 { format!("{within_ms} ms") } else { format!("{} s", within_ms / 1_000) };
         // If there are several leaders, the one with the highest term is the current one.
         let leader = servers.iter().filter_map(is_leader).max();
-        let unreached_follower = |(term, leader): &(Term, Server)| {
+        let find_unreached_follower = |(term, leader): &(Term, Server)| {
             servers.iter().copied().find(|other| other != leader && !self.has_sent(*leader, *other, *term))
         };
         if let Some((term, leader)) = leader
-            && let Some(other) = unreached_follower(&(term, leader))
+            && let Some(other) = find_unreached_follower(&(term, leader))
         {
             return unmet(
                 "§5.2",
@@ -152,11 +152,11 @@ impl Cluster {
     }
 
     fn deposed_failure(&self, servers: &[Server], leader: Server, term: Term) -> Expectation {
-        let left =
+        let has_left =
             |s: &&Server| self.state(**s).is_none_or(|now| now.term != term || now.leader_id != Some(leader));
         // The server with the highest term probably abandoned the leader first, unless the leader stepped down by
         // itself.
-        let removed: Vec<Server> = servers.iter().filter(left).copied().collect();
+        let removed: Vec<Server> = servers.iter().filter(has_left).copied().collect();
         let first = removed
             .iter()
             .copied()

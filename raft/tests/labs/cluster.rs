@@ -220,8 +220,8 @@ impl Cluster {
     /// `leader`.
     pub(crate) fn silence_ms(&self, server: Server, leader: Server) -> Option<u64> {
         let now = self.sim.now().as_nanos() as u64;
-        let shortest = *self.setup.config().election_timeout.start();
-        self.tally.heartbeats.borrow().silence_ms(server, leader, now, shortest)
+        let min_timeout = *self.setup.config().election_timeout.start();
+        self.tally.heartbeats.borrow().silence_ms(server, leader, now, min_timeout)
     }
 
     /// Returns the number of AppendEntries messages with entries and the number without, excluding heartbeats.

@@ -173,8 +173,8 @@ fn many_disconnections(seed: u64) -> Run {
         for _ in 0..10 {
             let mut order = servers.clone();
             rng.shuffle(&mut order);
-            let (cut, rest) = order.split_at(3);
-            cut.iter().for_each(|server| cluster.isolate(*server));
+            let (isolated, rest) = order.split_at(3);
+            isolated.iter().for_each(|server| cluster.isolate(*server));
             cluster.await_leader(rest, MAX_ELECTION_MS).await?;
             cluster.sim.heal_all(&servers);
             cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
@@ -277,18 +277,21 @@ fn timers(seed: u64) -> Run {
         let outlier = gaps.iter().find(|ms| !(295..=605).contains(*ms));
         let distinct_gaps: BTreeSet<u64> = gaps.iter().copied().collect();
         let problem = if gaps.len() < 15 && outlier.is_none() {
-            let fired = if gaps.is_empty() { "once".to_owned() } else { format!("{} times", gaps.len() + 1) };
-            Some(format!("{isolated} was disconnected for 12 s, but its election timer fired only {fired}."))
+            let frequency =
+                if gaps.is_empty() { "once".to_owned() } else { format!("{} times", gaps.len() + 1) };
+            Some(format!(
+                "{isolated} was disconnected for 12 s, but its election timer fired only {frequency}."
+            ))
         } else if let Some(outlier) = outlier {
             Some(format!(
                 "While {isolated} was disconnected, one of its election timeouts took {outlier} ms."
             ))
         } else if distinct_gaps.len() < 5 {
             let times: Vec<String> = distinct_gaps.iter().map(u64::to_string).collect();
-            let last = gaps.len();
+            let gap_count = gaps.len();
             let times = times.join(" or ");
             Some(format!(
-                "While {isolated} was disconnected, each of its last {last} election timeouts took \
+                "While {isolated} was disconnected, each of its last {gap_count} election timeouts took \
                 {times} ms."
             ))
         } else {
@@ -315,12 +318,12 @@ fn one_link_down(seed: u64) -> Run {
     simulate(seed, Setup::elections("lab2a_20_one_link_down", 5), async |cluster| {
         let servers = cluster.all();
         let elected = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
-        let cut = cluster.others(&[elected.0])[0];
-        cluster.sim.cut(elected.0, cut);
-        cluster.sim.cut(cut, elected.0);
+        let follower = cluster.others(&[elected.0])[0];
+        cluster.sim.cut(elected.0, follower);
+        cluster.sim.cut(follower, elected.0);
         // The others receive its requests as well as the leader's heartbeats, and must follow the leader.
-        cluster.expect_stable_leader(&cluster.others(&[cut]), elected, 5_000).await?;
-        cluster.rejoin(cut);
+        cluster.expect_stable_leader(&cluster.others(&[follower]), elected, 5_000).await?;
+        cluster.rejoin(follower);
         cluster.sleep_ms(500).await;
         cluster.expect_stable_leader(&servers, elected, 1_000).await
     })
@@ -414,10 +417,10 @@ fn lossy_network(seed: u64) -> Run {
         let servers = cluster.all();
         let mut rng = cluster.sim.stream("cuts");
         for _ in 0..5 {
-            let cut = servers[rng.draw(0..=4) as usize];
-            cluster.isolate(cut);
+            let isolated = servers[rng.draw(0..=4) as usize];
+            cluster.isolate(isolated);
             cluster.sleep_ms(3_000).await;
-            cluster.rejoin(cut);
+            cluster.rejoin(isolated);
             cluster.sleep_ms(500).await;
         }
         // Once the network is reliable again, a leader is elected.

@@ -215,8 +215,8 @@ fn no_quorum(seed: u64) -> Run {
         let servers = cluster.all();
         cluster.agree(b"first", &servers).await?;
         let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
-        let cut = &cluster.others(&[leader])[..3];
-        cut.iter().for_each(|server| cluster.isolate(*server));
+        let isolated = &cluster.others(&[leader])[..3];
+        isolated.iter().for_each(|server| cluster.isolate(*server));
         cluster.propose_all(leader, "unsure", 1).await;
         cluster.sleep_ms(2_000).await;
         cluster.check_never_delivered("unsure", "three of five servers were disconnected")?;
@@ -263,10 +263,10 @@ fn concurrent_proposals(seed: u64) -> Run {
                 continue;
             }
             cluster.agree(format!("then {attempt}").as_bytes(), &servers).await?;
-            let missing =
+            let is_missing =
                 |name: &&String| cluster.deliveries.borrow().count(name.as_bytes(), &servers) < servers.len();
             if cluster.agreed_leader(&servers).is_some_and(|(_, now)| now == term)
-                && let Some(name) = names.iter().find(missing)
+                && let Some(name) = names.iter().find(is_missing)
             {
                 return Err(unmet(
                     "§5.3",
@@ -323,7 +323,7 @@ fn rpc_counts(seed: u64) -> Run {
         cluster.agree(b"c11", &servers).await?;
         cluster.sleep_ms(100).await;
         let appends_with_commands = cluster.append_counts().0 - before.0;
-        let idle = cluster.append_counts().1 - before.1;
+        let empty_appends = cluster.append_counts().1 - before.1;
         check_message_count(
             &cluster,
             leader,
@@ -334,7 +334,7 @@ fn rpc_counts(seed: u64) -> Run {
         check_message_count(
             &cluster,
             leader,
-            idle,
+            empty_appends,
             24,
             "empty AppendEntries messages (excluding heartbeats) for ten concurrent commands",
         )?;

@@ -94,8 +94,8 @@ fn rolling_restarts(seed: u64) -> Run {
         for round in 0..5usize {
             cluster.agree(format!("all {round}").as_bytes(), &servers).await?;
             let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
-            let at = servers.iter().position(|server| *server == leader).unwrap_or(0);
-            let nth_server = |n: usize| servers[(at + n) % 5];
+            let leader_index = servers.iter().position(|server| *server == leader).unwrap_or(0);
+            let nth_server = |n: usize| servers[(leader_index + n) % 5];
             cluster.crash(nth_server(1));
             cluster.crash(nth_server(2));
             cluster
@@ -154,8 +154,8 @@ fn figure8(seed: u64) -> Run {
             if let Some(leader) = leader {
                 cluster.crash(leader);
             }
-            let running = servers.iter().filter(|server| cluster.state(**server).is_some()).count();
-            if running < 3 {
+            let running_count = servers.iter().filter(|server| cluster.state(**server).is_some()).count();
+            if running_count < 3 {
                 let crashed: Vec<Server> =
                     servers.iter().copied().filter(|server| cluster.state(*server).is_none()).collect();
                 cluster.start_server(crashed[rng.draw(0..=crashed.len() as u64 - 1) as usize]);
@@ -182,7 +182,7 @@ fn figure8_unreliable(seed: u64) -> Run {
     simulate(seed, setup, async |cluster| {
         let servers = cluster.all();
         let mut rng = cluster.sim.stream("figure 8");
-        let mut cut: Vec<Server> = Vec::new();
+        let mut isolated: Vec<Server> = Vec::new();
         for n in 0..300u32 {
             for server in &servers {
                 cluster.propose(*server, format!("c{n} {server}").as_bytes()).await;
@@ -192,15 +192,15 @@ fn figure8_unreliable(seed: u64) -> Run {
             cluster.deliveries.borrow().check()?;
             if let Some(leader) = cluster.leader_among(&servers)
                 && rng.chance(500)
-                && !cut.contains(&leader)
+                && !isolated.contains(&leader)
             {
                 cluster.isolate(leader);
-                cut.push(leader);
+                isolated.push(leader);
             }
-            if cut.len() > 2 {
-                let rejoining_server = cut.remove(rng.draw(0..=cut.len() as u64 - 1) as usize);
+            if isolated.len() > 2 {
+                let rejoining_server = isolated.remove(rng.draw(0..=isolated.len() as u64 - 1) as usize);
                 cluster.rejoin(rejoining_server);
-                cut.iter().for_each(|server| cluster.isolate(*server));
+                isolated.iter().for_each(|server| cluster.isolate(*server));
             }
         }
         heal_and_agree(&cluster, &servers).await

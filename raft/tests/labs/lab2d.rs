@@ -189,7 +189,7 @@ async fn check_late_chunks(cluster: &Cluster) -> ScenarioResult {
     let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
     let isolated = cluster.others(&[leader])[0];
     let rest = cluster.others(&[isolated]);
-    let delay = |ms| {
+    let set_delay = |ms| {
         for (from, to) in rest.iter().flat_map(|server| [(*server, isolated), (isolated, *server)]) {
             cluster.sim.link(from.into(), to.into(), |link| *link = Link::reliable().with_fixed_delay(ms));
         }
@@ -197,11 +197,11 @@ async fn check_late_chunks(cluster: &Cluster) -> ScenarioResult {
     cluster.isolate(isolated);
     burst(cluster, "older ", 12, &rest).await?;
     cluster.sleep_ms(300).await;
-    delay(1_200);
+    set_delay(1_200);
     cluster.sleep_ms(150).await;
     cluster.isolate(isolated);
     burst(cluster, "newer ", 12, &rest).await?;
-    delay(20);
+    set_delay(20);
     let before = cluster.sim.counters().bytes;
     let target_index = cluster.state(leader).map_or(0, |state| state.commit_index);
     for _ in 0..MAX_SNAPSHOT_TRANSFER_S * 10 {

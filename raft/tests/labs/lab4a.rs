@@ -119,9 +119,9 @@ fn membership_setup(name: &'static str, voters: u8, servers: u8) -> Setup {
 
 fn join(seed: u64) -> Run {
     simulate(seed, membership_setup("lab4a_01_join", 3, 4), async |cluster| {
-        let initial = voters(1..=3);
-        cluster.agree_many("before ", 20, &initial).await?;
-        cluster.change(&initial, voters_only(1..=4)).await?;
+        let initial_voters = voters(1..=3);
+        cluster.agree_many("before ", 20, &initial_voters).await?;
+        cluster.change(&initial_voters, voters_only(1..=4)).await?;
         let servers = cluster.all();
         cluster.agree(b"after", &servers).await?;
         // Two of four voters are not a majority, so the new server's vote is needed.
@@ -149,11 +149,11 @@ fn replace(seed: u64) -> Run {
         cluster.agree(b"before", &voters(1..=3)).await?;
         cluster.change(&voters(1..=3), voters_only(3..=5)).await?;
         clients.stop();
-        let new = voters(3..=5);
+        let new_voters = voters(3..=5);
         cluster.crash(Server(1));
         cluster.crash(Server(2));
-        cluster.agree(b"after", &new).await?;
-        cluster.await_convergence(&new, 5_000).await
+        cluster.agree(b"after", &new_voters).await?;
+        cluster.await_convergence(&new_voters, 5_000).await
     })
 }
 
@@ -171,12 +171,12 @@ fn leader_leaves(seed: u64) -> Run {
 
 fn never_catches_up(seed: u64) -> Run {
     simulate(seed, membership_setup("lab4a_05_never_catches_up", 3, 4), async |cluster| {
-        let initial = voters(1..=3);
-        cluster.agree_many("before ", 5, &initial).await?;
-        let (leader, _) = cluster.await_leader(&initial, MAX_ELECTION_MS).await?;
+        let initial_voters = voters(1..=3);
+        cluster.agree_many("before ", 5, &initial_voters).await?;
+        let (leader, _) = cluster.await_leader(&initial_voters, MAX_ELECTION_MS).await?;
         cluster.crash(Server(4));
         let change = cluster.request_change(leader, voters_only(1..=4));
-        let commands = cluster.agree_many("during ", 20, &initial);
+        let commands = cluster.agree_many("during ", 20, &initial_voters);
         let (outcome, commands) = tokio::join!(change, commands);
         commands?;
         match outcome? {
@@ -190,16 +190,16 @@ fn never_catches_up(seed: u64) -> Run {
                 ));
             }
         }
-        cluster.await_members(&initial, voters_only(1..=3)).await?;
-        cluster.agree(b"after", &initial).await
+        cluster.await_members(&initial_voters, voters_only(1..=3)).await?;
+        cluster.agree(b"after", &initial_voters).await
     })
 }
 
 fn two_administrators(seed: u64) -> Run {
     simulate(seed, membership_setup("lab4a_06_two_administrators", 3, 5), async |cluster| {
-        let initial = voters(1..=3);
-        cluster.agree(b"before", &initial).await?;
-        let (leader, _) = cluster.await_leader(&initial, MAX_ELECTION_MS).await?;
+        let initial_voters = voters(1..=3);
+        cluster.agree(b"before", &initial_voters).await?;
+        let (leader, _) = cluster.await_leader(&initial_voters, MAX_ELECTION_MS).await?;
         // The second request arrives while the first is waiting for a server that is down. Both must get a response.
         cluster.crash(Server(5));
         let first = cluster.request_change(leader, voters_only([1, 2, 3, 5]));
@@ -210,9 +210,9 @@ fn two_administrators(seed: u64) -> Run {
         let (first, second) = tokio::join!(first, second);
         let (_, _) = (first?, second?);
         cluster.start_server(Server(5));
-        cluster.change(&initial, voters_only(1..=3)).await?;
+        cluster.change(&initial_voters, voters_only(1..=3)).await?;
 
-        let (leader, _) = cluster.await_leader(&initial, MAX_ELECTION_MS).await?;
+        let (leader, _) = cluster.await_leader(&initial_voters, MAX_ELECTION_MS).await?;
         let a = voters_only(1..=4);
         let b = voters_only([1, 2, 3, 5]);
         let (first, second) = tokio::join!(
@@ -246,13 +246,13 @@ fn leader_disconnected(seed: u64) -> Run {
             cluster.agree(format!("before the cut after {after_ms} ms").as_bytes(), &now).await?;
             let target = if now.len() == 3 { voters(1..=5) } else { voters(1..=3) };
             let change = cluster.request_change(leader, voters_only(target.iter().copied()));
-            let cut = async {
+            let disconnect = async {
                 cluster.sleep_ms(after_ms).await;
                 cluster.isolate(leader);
                 cluster.sleep_ms(2_000).await;
                 cluster.rejoin(leader);
             };
-            let (change, ()) = tokio::join!(change, cut);
+            let (change, ()) = tokio::join!(change, disconnect);
             let _ = change?;
             cluster.await_completion().await?;
             cluster.change(&cluster.all(), voters_only(target.iter().copied())).await?;
@@ -338,9 +338,9 @@ fn under_load(seed: u64) -> Run {
             cluster.change(&servers, voters_only(1..=3)).await?;
         }
         clients.stop();
-        let initial = voters(1..=3);
-        cluster.agree(b"after", &initial).await?;
-        cluster.await_convergence(&initial, MAX_ELECTION_MS).await?;
+        let initial_voters = voters(1..=3);
+        cluster.agree(b"after", &initial_voters).await?;
+        cluster.await_convergence(&initial_voters, MAX_ELECTION_MS).await?;
         check_no_leader_among(&cluster, voters(4..=5))
     })
 }

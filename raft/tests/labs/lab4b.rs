@@ -95,9 +95,9 @@ pub(crate) fn play(name: &'static str, mode: UnsafeMode, text: &str) -> Run {
 
 /// Adds an explanation to a run that violates a rule because of the student's own Raft code.
 fn blame_student_code(mut run: Run, phase: &str) -> Run {
-    if let Ending::Violation(broken) = &mut run.ending {
-        broken.sentence.insert_str(0, phase);
-        broken.expected = Some(OWN_BUG_HINT.to_owned());
+    if let Ending::Violation(violation) = &mut run.ending {
+        violation.sentence.insert_str(0, phase);
+        violation.expected = Some(OWN_BUG_HINT.to_owned());
     }
     run
 }

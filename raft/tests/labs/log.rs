@@ -48,8 +48,8 @@ impl Cluster {
                 Some(leader) => self.propose(leader, command).await.is_some(),
                 None => false,
             };
-            let until = waited_ms + if proposed { RETRY_INTERVAL_MS } else { POLL_MS };
-            while waited_ms < until {
+            let deadline_ms = waited_ms + if proposed { RETRY_INTERVAL_MS } else { POLL_MS };
+            while waited_ms < deadline_ms {
                 self.deliveries.borrow().check()?;
                 if self.deliveries.borrow().count(command, servers) == servers.len() {
                     return Ok(());
@@ -99,12 +99,12 @@ impl Cluster {
         let leader_state = self.state(leader)?;
         let state = self.state(server)?;
         let last = leader_state.last_index;
-        let committed = leader_state.commit_index;
-        let own_commit = state.commit_index;
+        let leader_commit = leader_state.commit_index;
+        let follower_commit = state.commit_index;
         let has_shorter_log =
             |other: &Server| self.state(*other).is_some_and(|state| state.last_index < last);
         // An uncommitted entry might still need to be replicated to any of the other servers.
-        let others = if committed < last { servers } else { &missing[..1] };
+        let others = if leader_commit < last { servers } else { &missing[..1] };
         Some(if let Some(other) = others.iter().copied().find(has_shorter_log) {
             if let Some(upto) = self.forgotten_snapshot(other) {
                 return Some(format!(
@@ -130,18 +130,18 @@ impl Cluster {
             };
             self.describe_last_sent(other)
                 .map_or(expected.clone(), |last_sent| format!("{expected} {last_sent}"))
-        } else if committed < last {
+        } else if leader_commit < last {
             format!(
                 "{leader} should commit its entries up to index {last}, because all of {} have them.",
                 list(servers)
             )
-        } else if own_commit < committed {
+        } else if follower_commit < leader_commit {
             format!(
-                "{leader} should send {server} its commit index, {committed}; the commit index on {server} is \
-                 {own_commit}."
+                "{leader} should send {server} its commit index, {leader_commit}; the commit index on {server} is \
+                 {follower_commit}."
             )
         } else {
-            format!("{server} should apply all entries up to its commit index {own_commit}.")
+            format!("{server} should apply all entries up to its commit index {follower_commit}.")
         })
     }
 
@@ -175,7 +175,7 @@ impl Cluster {
             self.sleep_ms(POLL_MS).await;
         }
         let max_count = self.deliveries.borrow().order().len();
-        let waited_ms = match within_ms {
+        let wait_text = match within_ms {
             0..1_000 => format!("{within_ms} ms"),
             _ => format!("{} s", within_ms / 1_000),
         };
@@ -188,7 +188,7 @@ impl Cluster {
         Err(unmet(
             "§5.3",
             format!(
-                "{waited_ms} after the last fault, not all {max_count} commands had been delivered to {}.",
+                "{wait_text} after the last fault, not all {max_count} commands had been delivered to {}.",
                 list(&lagging)
             ),
             self.next_step(&lagging, servers)

@@ -82,10 +82,10 @@ impl Cluster {
         let before = raft.members();
         let number = self.count_request();
         let mut answer = pin!(send(raft.clone()));
-        let mut late = pin!(self.sleep_ms(ANSWER_TIMEOUT_MS));
+        let mut timeout = pin!(self.sleep_ms(ANSWER_TIMEOUT_MS));
         let first = poll_fn(|cx| match answer.as_mut().poll(cx) {
             Poll::Ready(outcome) => Poll::Ready(Some(outcome)),
-            Poll::Pending => late.as_mut().poll(cx).map(|()| None),
+            Poll::Pending => timeout.as_mut().poll(cx).map(|()| None),
         });
         let first = first.await;
         // Callers retry after the other errors, and give up after these.
@@ -123,7 +123,7 @@ impl Cluster {
     /// Requests a membership change from the current leader among `via`, retrying until the change is complete.
     pub(crate) async fn change(&self, via: &[Server], members: Membership) -> ScenarioResult {
         let end = self.sim.now().as_millis() as u64 + CHANGE_TIMEOUT_MS;
-        let mut last = "there was no leader".to_owned();
+        let mut last_error = "there was no leader".to_owned();
         let mut seen = None;
         while (self.sim.now().as_millis() as u64) < end {
             if let Some(leader) = self.leader_among(via) {
@@ -132,11 +132,11 @@ impl Cluster {
                     Err(ChangeError::Busy)
                         if self.state(leader).is_some_and(|state| state.commit_index == state.last_index) =>
                     {
-                        last = format!(
+                        last_error = format!(
                             "{leader} answered `Busy`, although it had answered all earlier requests, and committed its whole log"
                         );
                     }
-                    Err(error) => last = format!("{leader} answered: {error}"),
+                    Err(error) => last_error = format!("{leader} answered: {error}"),
                 }
             } else if self.was_completed(&members, &mut seen) {
                 return Ok(());
@@ -154,7 +154,7 @@ impl Cluster {
             "§6",
             format!(
                 "{} s after the first request to make {} the voters, the change was not complete; most \
-                 recently, {last}.{last_sent}",
+                 recently, {last_error}.{last_sent}",
                 CHANGE_TIMEOUT_MS / 1000,
                 list(&voters)
             ),
@@ -168,9 +168,9 @@ impl Cluster {
     /// leader transfers leadership to it. `seen` is that member's last log index when it first used the new
     /// configuration.
     fn was_completed(&self, members: &Membership, seen: &mut Option<Index>) -> bool {
-        let new: Vec<Server> = members.voters().iter().copied().collect();
-        let counts = |leader: &Server| self.raft(*leader).is_some_and(|raft| raft.members() == *members);
-        let leader = self.leader_among(&new).filter(counts);
+        let new_voters: Vec<Server> = members.voters().iter().copied().collect();
+        let has_members = |leader: &Server| self.raft(*leader).is_some_and(|raft| raft.members() == *members);
+        let leader = self.leader_among(&new_voters).filter(has_members);
         leader
             .and_then(|leader| self.state(leader))
             .is_some_and(|state| state.commit_index >= *seen.get_or_insert(state.last_index))
@@ -179,9 +179,9 @@ impl Cluster {
     /// Waits until there is a leader whose configuration is not joint, without requesting anything.
     pub(crate) async fn await_completion(&self) -> ScenarioResult {
         let servers = self.all();
-        let joint = |leader| self.raft(leader).is_none_or(|raft| raft.members().is_joint());
+        let is_joint = |leader| self.raft(leader).is_none_or(|raft| raft.members().is_joint());
         for _ in 0..500 {
-            if self.leader_among(&servers).is_some_and(|leader| !joint(leader)) {
+            if self.leader_among(&servers).is_some_and(|leader| !is_joint(leader)) {
                 return Ok(());
             }
             self.sleep_ms(10).await;
@@ -200,25 +200,25 @@ impl Cluster {
 
     /// Waits until each of these servers uses this configuration.
     pub(crate) async fn await_members(&self, servers: &[Server], members: Membership) -> ScenarioResult {
-        let counts = |server: &Server| self.raft(*server).is_some_and(|raft| raft.members() == members);
+        let has_members = |server: &Server| self.raft(*server).is_some_and(|raft| raft.members() == members);
         for _ in 0..500 {
-            if servers.iter().all(counts) {
+            if servers.iter().all(has_members) {
                 return Ok(());
             }
             self.sleep_ms(10).await;
         }
-        let other: Vec<Server> = servers.iter().copied().filter(|server| !counts(server)).collect();
+        let lagging: Vec<Server> = servers.iter().copied().filter(|server| !has_members(server)).collect();
         let voters: Vec<Server> = members.voters().iter().copied().collect();
         Err(unmet(
             "§6",
             format!(
                 "5 s after the change, {} had not adopted the new configuration with voters {}.",
-                list(&other),
+                list(&lagging),
                 list(&voters)
             ),
             "The configuration is a log entry. It should have reached every member, which should use it \
              immediately.",
-            self.last_records(&other),
+            self.last_records(&lagging),
         ))
     }
 }

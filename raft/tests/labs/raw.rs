@@ -35,7 +35,7 @@ impl RawPeer {
         recorder.record(Event::VoteRequest { server_id: self.me, term }, state, None);
         for to in servers {
             let votes_for = Some(self.me);
-            let sent = Event::Send {
+            let send_event = Event::Send {
                 kind: Kind::VoteRequest,
                 to: *to,
                 term,
@@ -43,7 +43,7 @@ impl RawPeer {
                 match_index: None,
                 says: None,
             };
-            recorder.record(sent, None, None);
+            recorder.record(send_event, None, None);
             let client = RaftRpcClient::from(connect_to(&self.cluster.sim, recorder, *to));
             let args = VoteArgs { term, candidate: self.me, last_index: 0, last_term: 0 };
             let seen_term = self.term.clone();

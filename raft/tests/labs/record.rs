@@ -39,8 +39,8 @@ pub(crate) fn recording_core() -> Option<CoreTransport> {
             let Some((config, steps)) = recorded else { return };
             let input = match me {
                 None => {
-                    let started: Result<(Server, Config, Saved, bool), _> = decode(request);
-                    let (server, used_config, saved, _) = started.expect(
+                    let start_request: Result<(Server, Config, Saved, bool), _> = decode(request);
+                    let (server, used_config, saved, _) = start_request.expect(
                         "the driver's first request starts the \
                         core",
                     );

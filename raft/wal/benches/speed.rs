@@ -18,14 +18,14 @@ const ROUND_DURATION: Duration = Duration::from_millis(500);
 
 fn main() -> io::Result<()> {
     let target = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target");
-    let folder = tempfile::tempdir_in(target)?;
+    let dir = tempfile::tempdir_in(target)?;
     println!(
         "{:>9.0} fdatasyncs/s, each after appending 200 bytes to a plain file",
-        measure_baseline(folder.path())?
+        measure_baseline(dir.path())?
     );
     let runtime = tokio::runtime::Builder::new_current_thread().build()?;
     for (entries, bytes) in [(1, 200), (18, 200), (1000, 170)] {
-        let mut wal = open(&folder.path().join(format!("log{entries}")));
+        let mut wal = open(&dir.path().join(format!("log{entries}")));
         wal.load();
         let mut next = 1;
         let syncs = best_rate(|| {
@@ -37,7 +37,7 @@ fn main() -> io::Result<()> {
             "{syncs:>9.0} log syncs/s, {total_entries:.0} entries/s, with {entries} entries of {bytes} bytes per sync"
         );
     }
-    measure_open_time(&folder.path().join("million"))
+    measure_open_time(&dir.path().join("million"))
 }
 
 /// Returns how many times `work` can run per second.
@@ -45,12 +45,12 @@ fn best_rate(mut work: impl FnMut() -> io::Result<()>) -> io::Result<f64> {
     let mut best = 0.0_f64;
     for _ in 0..ROUNDS {
         let start = Instant::now();
-        let mut done = 0;
+        let mut iterations = 0;
         while start.elapsed() < ROUND_DURATION {
             work()?;
-            done += 1;
+            iterations += 1;
         }
-        best = best.max(f64::from(done) / start.elapsed().as_secs_f64());
+        best = best.max(f64::from(iterations) / start.elapsed().as_secs_f64());
     }
     Ok(best)
 }
@@ -69,8 +69,8 @@ fn append(wal: &mut Wal, next: &mut u64, entries: u64, bytes: usize) {
 }
 
 /// Measures the baseline: a loop that appends to a plain file and syncs it.
-fn measure_baseline(folder: &Path) -> io::Result<f64> {
-    let mut file = File::create(folder.join("plain"))?;
+fn measure_baseline(dir: &Path) -> io::Result<f64> {
+    let mut file = File::create(dir.join("plain"))?;
     best_rate(|| {
         file.write_all(&[7; 200])?;
         file.sync_data()
@@ -78,8 +78,8 @@ fn measure_baseline(folder: &Path) -> io::Result<f64> {
 }
 
 /// Measures how long it takes to open a log with a million entries.
-fn measure_open_time(folder: &Path) -> io::Result<()> {
-    let mut wal = open(folder);
+fn measure_open_time(dir: &Path) -> io::Result<()> {
+    let mut wal = open(dir);
     wal.load();
     let runtime = tokio::runtime::Builder::new_current_thread().build()?;
     let mut next = 1;
@@ -90,7 +90,7 @@ fn measure_open_time(folder: &Path) -> io::Result<()> {
     drop(wal);
     for _ in 0..3 {
         let start = Instant::now();
-        let mut wal = open(folder);
+        let mut wal = open(dir);
         let entries = wal.load().log.entries().len();
         println!(
             "{:>9.0} ms to open a log of {entries} entries of 170 bytes",

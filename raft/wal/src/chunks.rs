@@ -66,8 +66,8 @@ impl ChunkedFile {
     pub(crate) fn push(&mut self, mut bytes: &[u8]) -> io::Result<()> {
         self.hasher.update(bytes);
         while !bytes.is_empty() {
-            let (now, rest) = bytes.split_at(bytes.len().min(CHUNK_BYTES as usize - self.buffer.len()));
-            self.buffer.extend_from_slice(now);
+            let (head, rest) = bytes.split_at(bytes.len().min(CHUNK_BYTES as usize - self.buffer.len()));
+            self.buffer.extend_from_slice(head);
             bytes = rest;
             if self.buffer.len() as u64 == CHUNK_BYTES {
                 self.flush()?;
@@ -79,8 +79,8 @@ impl ChunkedFile {
 
     /// Writes the remaining bytes as a chunk.
     fn flush(&mut self) -> io::Result<()> {
-        let sum = crc32fast::hash(&self.buffer);
-        self.buffer.extend_from_slice(&sum.to_le_bytes());
+        let checksum = crc32fast::hash(&self.buffer);
+        self.buffer.extend_from_slice(&checksum.to_le_bytes());
         self.file.write_at(chunk_offset(self.written), &self.buffer)?;
         self.buffer.clear();
         Ok(())
@@ -138,8 +138,8 @@ pub(crate) fn read_chunk(file: &dyn Blob, chunk: u64, length: u64) -> io::Result
             chunk_offset(chunk) + bytes.len() as u64
         )));
     }
-    let sum = bytes.split_off(length as usize);
-    if sum != crc32fast::hash(&bytes).to_le_bytes() {
+    let checksum = bytes.split_off(length as usize);
+    if checksum != crc32fast::hash(&bytes).to_le_bytes() {
         return Err(corruption_error(format!("the chunk at byte {} is damaged", chunk_offset(chunk))));
     }
     Ok(bytes)

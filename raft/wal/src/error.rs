@@ -100,9 +100,9 @@ pub enum OpenError {
     },
 }
 
-fn format_location(file: &Path, byte: Option<u64>) -> String {
-    let byte = byte.map_or(String::new(), |byte| format!(", byte {byte}"));
-    format!("{}{byte}", file.display())
+fn format_location(file: &Path, offset: Option<u64>) -> String {
+    let offset = offset.map_or(String::new(), |offset| format!(", byte {offset}"));
+    format!("{}{offset}", file.display())
 }
 
 /// Adds the failed operation to an I/O error: `.map_err(io_context("read", path))`.

@@ -42,17 +42,17 @@ impl IdentityFile {
         let text = format!(
             "format 1\ncluster {cluster}\nserver {server}\ndisk {disk:016x}\nincarnation {incarnation}\n"
         );
-        let sum = crc32fast::hash(text.as_bytes());
-        format!("{text}checksum {sum:08x}\n")
+        let checksum = crc32fast::hash(text.as_bytes());
+        format!("{text}checksum {checksum:08x}\n")
     }
 
     fn decode(text: &str) -> Option<IdentityFile> {
         let mut lines = text.lines().skip(1);
-        let mut field = |name: &str| lines.next()?.strip_prefix(name)?.strip_prefix(' ');
-        let cluster = field("cluster")?.to_owned();
-        let server = field("server")?.parse().ok()?;
-        let disk = u64::from_str_radix(field("disk")?, 16).ok()?;
-        let incarnation = field("incarnation")?.parse().ok()?;
+        let mut read_field = |name: &str| lines.next()?.strip_prefix(name)?.strip_prefix(' ');
+        let cluster = read_field("cluster")?.to_owned();
+        let server = read_field("server")?.parse().ok()?;
+        let disk = u64::from_str_radix(read_field("disk")?, 16).ok()?;
+        let incarnation = read_field("incarnation")?.parse().ok()?;
         let owner = IdentityFile { identity: Identity { cluster, server }, disk, incarnation };
         // This also verifies the checksum.
         (owner.encode() == text).then_some(owner)

@@ -110,19 +110,19 @@ pub fn inspect(folder: impl AsRef<Path>) -> Result<Inspection, OpenError> {
     };
     let snapshots = files.map(snapshot).collect();
     let numbers = names.iter().filter_map(|name| pool::segment_number(name));
-    let segment = |number| match read_segment(&*folder, disk, number) {
-        Ok(segment) => describe(&segment),
+    let inspect_segment = |number| match read_segment(&*folder, disk, number) {
+        Ok(inspect_segment) => describe(&inspect_segment),
         // `damage` contains the reason.
         Err(_) => SegmentInfo { file: pool::file_name(number), ..SegmentInfo::default() },
     };
-    let segments = numbers.map(segment).collect();
+    let segments = numbers.map(inspect_segment).collect();
     Ok(Inspection { identity, disk, incarnation, hard, committed, segments, snapshots, damage })
 }
 
 fn describe(segment: &Segment) -> SegmentInfo {
     let mut info = SegmentInfo { file: pool::file_name(segment.number), ..SegmentInfo::default() };
-    let mut at = HEAD;
-    while let Some(batch) = segment.batch_at(at) {
+    let mut offset = HEAD;
+    while let Some(batch) = segment.batch_at(offset) {
         info.batches += 1;
         info.bytes += (batch.end - batch.begin) as u64;
         for record in Records(batch.records) {
@@ -131,7 +131,7 @@ fn describe(segment: &Segment) -> SegmentInfo {
                 info.entries = Some((first.min(index), last.max(index)));
             }
         }
-        at = batch.end;
+        offset = batch.end;
     }
     info
 }

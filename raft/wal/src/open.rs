@@ -86,8 +86,8 @@ pub(crate) fn open(
 
 /// Initializes the identity of a directory that does not belong to a server yet.
 fn init_identity(folder: &dyn Folder, identity: &Identity) -> Result<IdentityFile, OpenError> {
-    let failed = |error| io_context("use", &folder.path(""))(error);
-    let names = folder.names().map_err(failed)?;
+    let io_error = |error| io_context("use", &folder.path(""))(error);
+    let names = folder.names().map_err(io_error)?;
     if names.iter().any(|name| name.ends_with(".segment") || name.ends_with(".snapshot")) {
         let reason = "the file is missing, but the directory contains a log".to_owned();
         return Err(OpenError::Damaged {
@@ -98,7 +98,7 @@ fn init_identity(folder: &dyn Folder, identity: &Identity) -> Result<IdentityFil
     }
     let owner = IdentityFile {
         identity: identity.clone(),
-        disk: folder.random_u64().map_err(failed)?,
+        disk: folder.random_u64().map_err(io_error)?,
         incarnation: 0,
     };
     owner.write(folder)?;
@@ -113,7 +113,7 @@ fn create_log(
     options: &Options,
 ) -> Result<OpenLog, OpenError> {
     let path = folder.path("");
-    let start = || {
+    let create = || {
         for name in
             folder.names()?.iter().filter(|name| name.ends_with(".segment") || name.ends_with(NEW_SUFFIX))
         {
@@ -124,7 +124,7 @@ fn create_log(
         let pool = Arc::new(pool);
         Ok((pool.clone(), Writer::begin(pool, options.fsync)?))
     };
-    let (pool, writer) = start().map_err(io_context("create a log in", &path))?;
+    let (pool, writer) = create().map_err(io_context("create a log in", &path))?;
     IdentityFile { incarnation: 1, ..owner }.write(&**folder)?;
     let saved = Saved::default();
     let metadata = LogMetadata::default();
@@ -201,17 +201,17 @@ pub(crate) fn scan_log(folder: &dyn Folder, disk: u64) -> Result<ScannedLog, Ope
     let (Some(first), Some(last)) = (numbers.first(), numbers.last()) else {
         return Err(fault(folder, "", None, "the directory contains no log".into()));
     };
-    let mut unreadable = None;
+    let mut read_error = None;
     let mut replay = Replay::default();
-    let mut used = VecDeque::new();
+    let mut used_segments = VecDeque::new();
     let segments = (*first..=*last).map_while(|number| {
-        read_segment(folder, disk, number).map_err(|error| unreadable = Some(error)).ok()
+        read_segment(folder, disk, number).map_err(|error| read_error = Some(error)).ok()
     });
     let mut on_batch = |segment: &Segment, batch: &Batch<'_>| {
         for (index, record) in Records(batch.records).enumerate() {
             replay.apply(record?)?;
             if index == 0 && batch.begin == HEAD {
-                used.push_back((segment.number, replay.last_index()));
+                used_segments.push_back((segment.number, replay.last_index()));
             }
         }
         Ok(())
@@ -219,14 +219,14 @@ pub(crate) fn scan_log(folder: &dyn Folder, disk: u64) -> Result<ScannedLog, Ope
     let mut log = Recovery::new(&mut on_batch);
     let recovered = recover(segments, &mut log);
     let tail = log.tail;
-    if let Some(error) = unreadable {
+    if let Some(error) = read_error {
         return Err(error);
     }
     recovered.map_err(|Damage { segment, at, what }| {
         fault(folder, &pool::file_name(segment), Some(at as u64), what)
     })?;
     let later_segments = numbers.into_iter().filter(|number| *number > tail.segment).collect();
-    Ok(ScannedLog { replay, tail, used_segments: used, later_segments })
+    Ok(ScannedLog { replay, tail, used_segments, later_segments })
 }
 
 /// Reads a segment and checks that its header matches its name and this disk.
@@ -254,9 +254,9 @@ pub(crate) fn read_segment(folder: &dyn Folder, disk: u64, number: u64) -> Resul
     Ok(Segment { number, salt: head.salt, bytes })
 }
 
-fn fault(folder: &dyn Folder, name: &str, byte: Option<u64>, fault: Fault) -> OpenError {
+fn fault(folder: &dyn Folder, name: &str, offset: Option<u64>, fault: Fault) -> OpenError {
     match fault {
         Fault::Newer => OpenError::Newer(folder.path(name)),
-        Fault::Damaged(reason) => OpenError::Damaged { file: folder.path(name), byte, what: reason },
+        Fault::Damaged(reason) => OpenError::Damaged { file: folder.path(name), byte: offset, what: reason },
     }
 }

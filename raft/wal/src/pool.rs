@@ -37,13 +37,13 @@ pub(crate) struct OpenSegment {
     pub(crate) file: Box<dyn Blob>,
 }
 
-/// A log's segments, shared by the log thread and the keeper.
+/// A log's segments, shared by the log thread and the housekeeper.
 pub(crate) struct Pool {
     folder: Arc<dyn Folder>,
     disk: u64,
     /// The length of a new segment in bytes.
     length: u64,
-    /// Whether the server's thread is waiting for the keeper.
+    /// Whether the server's thread is waiting for the housekeeper.
     is_unthrottled: AtomicBool,
     /// Held while files are created or retired, which can be slow.
     files: Mutex<()>,
@@ -127,7 +127,7 @@ impl Pool {
             return Ok(ready);
         }
         let _guard = self.lock_files();
-        // The keeper may have created it in the meantime.
+        // The housekeeper may have created it in the meantime.
         let ready = self.state().ready.take();
         ready.map_or_else(|| self.create_next(Urgency::Urgent), Ok)
     }
@@ -151,7 +151,7 @@ impl Pool {
 
     /// Retires the segments that contain no entries after `upto`. One file is kept for reuse if the disk has enough
     /// space.
-    pub(crate) fn release(&self, upto: Index, has_room: bool) -> io::Result<()> {
+    pub(crate) fn release(&self, upto: Index, has_space: bool) -> io::Result<()> {
         let _guard = self.lock_files();
         loop {
             let first = {
@@ -160,7 +160,7 @@ impl Pool {
                 next.and(state.used_segments.front()).map(|(number, _)| *number)
             };
             let Some(first) = first else { return Ok(()) };
-            self.retire_file(first, has_room)?;
+            self.retire_file(first, has_space)?;
             self.state().used_segments.pop_front();
         }
     }
@@ -228,10 +228,10 @@ impl Pool {
     /// waits for all outstanding writes and could otherwise take a second.
     fn fill(&self, file: &dyn Blob, urgency: Urgency) -> io::Result<()> {
         let zeros = vec![0; FILL_BLOCK.min(self.length) as usize];
-        for at in (0..self.length).step_by(zeros.len()) {
+        for offset in (0..self.length).step_by(zeros.len()) {
             let start = Instant::now();
-            let piece = (self.length - at).min(FILL_BLOCK);
-            file.write_at(at, &zeros[..piece as usize])?;
+            let block_len = (self.length - offset).min(FILL_BLOCK);
+            file.write_at(offset, &zeros[..block_len as usize])?;
             if urgency == Urgency::None && !self.is_unthrottled.load(Ordering::Relaxed) {
                 file.sync()?;
                 std::thread::sleep(2 * start.elapsed());

@@ -88,7 +88,7 @@ impl Replay {
         mut check: impl FnMut(&Descriptor) -> Result<(), String>,
         mut warn: impl FnMut(&str),
     ) -> Result<RecoveredState, String> {
-        let mut refused = String::new();
+        let mut rejection = String::new();
         let KeptSnapshots { newest, older } = self.kept.clone();
         // Without an older snapshot, the fallback works only if the log is complete from index 1.
         let fallbacks =
@@ -97,20 +97,20 @@ impl Replay {
             let base = snapshot.as_ref().map_or((0, 0), |snapshot| (snapshot.index, snapshot.term));
             if self.prev_entry.0 > base.0 {
                 let reason = format!("the log is missing entries {} to {}", base.0 + 1, self.prev_entry.0);
-                return Err(if refused.is_empty() { reason } else { format!("{refused}, and {reason}") });
+                return Err(if rejection.is_empty() { reason } else { format!("{rejection}, and {reason}") });
             }
             match snapshot.as_ref().map_or(Ok(()), &mut check) {
                 Ok(()) => {
-                    if !refused.is_empty() {
-                        warn(&refused);
+                    if !rejection.is_empty() {
+                        warn(&rejection);
                     }
                     return Ok(self.into_state(base, snapshots));
                 }
-                Err(error) if index == 0 => refused = error,
-                Err(error) => return Err(format!("{refused}, and {error}")),
+                Err(error) if index == 0 => rejection = error,
+                Err(error) => return Err(format!("{rejection}, and {error}")),
             }
         }
-        Err(refused)
+        Err(rejection)
     }
 
     fn into_state(mut self, base: (Index, Term), snapshots: KeptSnapshots) -> RecoveredState {

@@ -82,8 +82,8 @@ pub fn batches_read() -> u64 {
 }
 
 /// Returns the number at an offset, or `None` if the data is too short.
-fn number_at(bytes: &[u8], at: usize) -> Option<u64> {
-    bytes.get(at..)?.first_chunk().map(|number| u64::from_le_bytes(*number))
+fn number_at(bytes: &[u8], offset: usize) -> Option<u64> {
+    bytes.get(offset..)?.first_chunk().map(|number| u64::from_le_bytes(*number))
 }
 
 impl Segment {
@@ -93,17 +93,17 @@ impl Segment {
         if number_at(&self.bytes, start)? != self.salt {
             return None;
         }
-        let field = |offset: usize| number_at(&self.bytes, start + 8 * offset);
-        let length = usize::try_from(field(4)?).ok()?;
+        let read_field = |offset: usize| number_at(&self.bytes, start + 8 * offset);
+        let length = usize::try_from(read_field(4)?).ok()?;
         let records = self.bytes.get(start + BATCH_HEADER_BYTES..)?.get(..length)?;
         BATCHES_READ.set(BATCHES_READ.get() + 1);
-        if field(5)? != checksum(&self.bytes[start..start + BATCH_HEADER_BYTES - 8], records) {
+        if read_field(5)? != checksum(&self.bytes[start..start + BATCH_HEADER_BYTES - 8], records) {
             return None;
         }
         Some(Batch {
-            number: field(1)?,
-            durable: field(2)?,
-            committed: field(3)?,
+            number: read_field(1)?,
+            durable: read_field(2)?,
+            committed: read_field(3)?,
             records,
             begin: start,
             end: (start + BATCH_HEADER_BYTES + length).next_multiple_of(8),
@@ -113,8 +113,8 @@ impl Segment {
     /// Returns all valid batches at or after an offset, skipping any other data between them.
     pub fn batches_after(&self, from: usize) -> impl Iterator<Item = Batch<'_>> {
         let words = self.bytes.get(from..).unwrap_or_default().chunks_exact(8).enumerate();
-        let salted = words.filter(|(_, word)| **word == self.salt.to_le_bytes());
-        salted.filter_map(move |(offset, _)| self.batch_at(from + 8 * offset))
+        let candidates = words.filter(|(_, word)| **word == self.salt.to_le_bytes());
+        candidates.filter_map(move |(offset, _)| self.batch_at(from + 8 * offset))
     }
 }
 
@@ -158,16 +158,16 @@ impl SegmentHeader {
 
     /// Decodes and checks a header.
     pub fn decode(bytes: &[u8]) -> Result<SegmentHeader, Fault> {
-        let field = |offset: usize| number_at(bytes, 8 * offset).ok_or("the file is too short");
-        if field(0)? != MAGIC {
+        let read_field = |offset: usize| number_at(bytes, 8 * offset).ok_or("the file is too short");
+        if read_field(0)? != MAGIC {
             return Err("this file is not a log segment".into());
         }
-        if field(1)? > VERSION {
+        if read_field(1)? > VERSION {
             return Err(Fault::Newer);
         }
-        if field(5)? != checksum(&bytes[..40], &[]) {
+        if read_field(5)? != checksum(&bytes[..40], &[]) {
             return Err("the header is damaged".into());
         }
-        Ok(SegmentHeader { disk: field(2)?, number: field(3)?, salt: field(4)? })
+        Ok(SegmentHeader { disk: read_field(2)?, number: read_field(3)?, salt: read_field(4)? })
     }
 }

@@ -4,7 +4,7 @@
 //! - A file gets its final name only once it is complete, checked and durable.
 //! - A reader receives exactly the bytes that were written, or an error.
 //!
-//! Never: decides which snapshots are in use. The log records that, and the keeper deletes the others.
+//! Never: decides which snapshots are in use. The log records that, and the housekeeper deletes the others.
 
 use crate::Descriptor;
 use crate::chunks::{CHUNK_BYTES, ChunkedFile, check_header, corruption_error, read_chunk};
@@ -184,9 +184,9 @@ impl Snapshots {
 
     /// Checks that a snapshot exists and has a valid header.
     pub(crate) fn check_exists(&self, descriptor: &Descriptor) -> io::Result<()> {
-        let missing = "the file must be written or received before Raft uses the snapshot";
+        let hint = "the file must be written or received before Raft uses the snapshot";
         self.open_file(descriptor).map(drop).map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => self.add_path(descriptor, io::Error::new(error.kind(), missing)),
+            io::ErrorKind::NotFound => self.add_path(descriptor, io::Error::new(error.kind(), hint)),
             _ => error,
         })
     }

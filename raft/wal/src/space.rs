@@ -1,6 +1,6 @@
 //! A cached measurement of the free disk space, readable without a system call.
 //!
-//! Invariant: reading never blocks. The keeper updates the values in the background.
+//! Invariant: reading never blocks. The housekeeper updates the values in the background.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -14,7 +14,7 @@ pub struct Space {
     pub low: bool,
 }
 
-/// The keeper's latest measurement, shared between threads.
+/// The housekeeper's latest measurement, shared between threads.
 #[derive(Debug)]
 pub(crate) struct SpaceGauge {
     free_bytes: AtomicU64,

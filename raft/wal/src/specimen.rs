@@ -56,7 +56,7 @@ pub struct WrittenBatch {
 
 /// Returns the segments of an intact log whose batches are empty. Unlike a [`SimulatedLog`], it is cheap to make long.
 pub fn long_log(segments: u64, batches_per_segment: u64) -> Vec<Segment> {
-    let segment = |number: u64| {
+    let build_segment = |number: u64| {
         let salt = 0x5a17_0000_0000_0000 + number;
         let mut bytes = crate::segment::SegmentHeader { disk: 1, number, salt }.encode();
         for index in 1..=batches_per_segment {
@@ -70,7 +70,7 @@ pub fn long_log(segments: u64, batches_per_segment: u64) -> Vec<Segment> {
         }
         Segment { number, salt, bytes }
     };
-    (1..=segments).map(segment).collect()
+    (1..=segments).map(build_segment).collect()
 }
 
 impl SimulatedLog {
@@ -89,16 +89,16 @@ impl SimulatedLog {
     ///
     /// # Errors
     /// Returns an error if the log cannot be resumed there.
-    pub fn resume(left: &CrashImage, tail: &Tail, fsync: bool) -> io::Result<SimulatedLog> {
-        let disk = MemoryDisk::new(left.last_random);
-        for segment in &left.segments {
+    pub fn resume(image: &CrashImage, tail: &Tail, fsync: bool) -> io::Result<SimulatedLog> {
+        let disk = MemoryDisk::new(image.last_random);
+        for segment in &image.segments {
             disk.create(&pool::file_name(segment.number))?.write_at(0, &segment.bytes)?;
         }
         disk.state().changes.clear();
         let pool = Pool::new(Arc::new(disk.clone()), 0, MIN_SEGMENT_BYTES, VecDeque::new(), tail.segment + 1);
-        let later = left.segments.iter().rev().filter(|segment| segment.number > tail.segment);
+        let later = image.segments.iter().rev().filter(|segment| segment.number > tail.segment);
         later.map(|segment| segment.number).try_for_each(|number| pool.retire(number))?;
-        let segment = left.segments.iter().find(|segment| segment.number == tail.segment);
+        let segment = image.segments.iter().find(|segment| segment.number == tail.segment);
         let segment = segment.ok_or_else(|| io::Error::other("the segment does not exist"))?;
         let file = disk.open(&pool::file_name(tail.segment))?;
         let pool = Arc::new(pool);
@@ -159,41 +159,41 @@ impl SimulatedLog {
             }
         }
         let mut synced = files.clone();
-        let mut done = vec![false; files.len()];
+        let mut is_synced = vec![false; files.len()];
         for change in state.changes[..changes].iter().rev() {
             match change {
-                Change::Synced(file) => done[*file] = true,
-                Change::Written { file, at, old_bytes } if !done[*file] => {
+                Change::Synced(file) => is_synced[*file] = true,
+                Change::Written { file, at, old_bytes } if !is_synced[*file] => {
                     undo(&mut synced[*file], *at, old_bytes)
                 }
                 _ => {}
             }
         }
-        let mut left = synced.clone();
-        for (left, written) in left.iter_mut().zip(&files) {
-            left.resize(written.len(), 0);
+        let mut surviving = synced.clone();
+        for (surviving, written) in surviving.iter_mut().zip(&files) {
+            surviving.resize(written.len(), 0);
             // Most of a file is unchanged, and comparing whole blocks is much faster than comparing bytes.
             for start in (0..written.len()).step_by(64) {
                 let block = start..written.len().min(start + 64);
-                if left[block.clone()] == written[block.clone()] {
+                if surviving[block.clone()] == written[block.clone()] {
                     continue;
                 }
                 for offset in block {
-                    if left[offset] != written[offset] && survives(offset) {
-                        left[offset] = written[offset];
+                    if surviving[offset] != written[offset] && survives(offset) {
+                        surviving[offset] = written[offset];
                     }
                 }
             }
         }
         let numbered = names.iter().filter_map(|(name, file)| Some((pool::segment_number(name)?, *file)));
         let numbered: Vec<(u64, usize)> = numbered.collect();
-        let segment = |files: &[Vec<u8>], (number, file): (u64, usize)| {
+        let load_segment = |files: &[Vec<u8>], (number, file): (u64, usize)| {
             let bytes = files[file].clone();
             SegmentHeader::decode(&bytes).ok().map(|head| Segment { number, salt: head.salt, bytes })
         };
         let mut written: Vec<WrittenBatch> = Vec::new();
         for (number, file) in &numbered {
-            let Some(intact) = segment(&files, (*number, *file)) else { continue };
+            let Some(intact) = load_segment(&files, (*number, *file)) else { continue };
             for change in &state.changes[..changes] {
                 let Change::Written { file: written_file, at, .. } = change else { continue };
                 if let Some(batch) = intact.batch_at(*at).filter(|_| written_file == file) {
@@ -213,13 +213,13 @@ impl SimulatedLog {
         // The same position may have been written several times.
         written.sort_by_key(|batch| batch.number);
         written.dedup_by_key(|batch| batch.number);
-        let segments = numbered.into_iter().filter_map(|file| segment(&left, file)).collect();
+        let segments = numbered.into_iter().filter_map(|file| load_segment(&surviving, file)).collect();
         CrashImage { segments, written, last_random: state.last_random }
     }
 }
 
-fn undo(file: &mut Vec<u8>, at: usize, old_bytes: &[u8]) {
-    file.truncate(at);
+fn undo(file: &mut Vec<u8>, offset: usize, old_bytes: &[u8]) {
+    file.truncate(offset);
     file.extend_from_slice(old_bytes);
 }
 

@@ -2,7 +2,7 @@
 //! can crash the disk between any two steps and replay the run exactly.
 
 use crate::files::Folder;
-use crate::keeper::Keeper;
+use crate::housekeeper::Housekeeper;
 use crate::open::{OpenLog, open};
 use crate::record::KeptSnapshots;
 use crate::thread::{LogThread, Request};
@@ -18,8 +18,8 @@ use tokio::sync::oneshot;
 pub struct SteppedLog {
     write_buffer: WriteBuffer,
     log: LogThread,
-    keeper: Keeper,
-    to_keeper: mpsc::Receiver<KeptSnapshots>,
+    housekeeper: Housekeeper,
+    to_housekeeper: mpsc::Receiver<KeptSnapshots>,
     /// The snapshots in the directory.
     pub snapshots: Snapshots,
 }
@@ -33,11 +33,11 @@ impl SteppedLog {
     ) -> Result<(SteppedLog, Saved), OpenError> {
         let OpenLog { pool, writer, snapshots, saved, metadata, committed, .. } =
             open(&folder, identity, options)?;
-        let (keeper, to_keeper) = mpsc::channel();
+        let (housekeeper, to_housekeeper) = mpsc::channel();
         let log = LogThread {
             writer,
             snapshots: snapshots.clone(),
-            keeper,
+            housekeeper,
             summary: metadata.summary(),
             committed,
             shared_committed: Arc::new(AtomicU64::new(committed)),
@@ -46,9 +46,10 @@ impl SteppedLog {
         };
         let kept_snapshots = metadata.kept().clone();
         let reserve = options.reserve_bytes;
-        let keeper = Keeper::new(folder, pool, Arc::default(), kept_snapshots, reserve, snapshots.clone());
+        let housekeeper =
+            Housekeeper::new(folder, pool, Arc::default(), kept_snapshots, reserve, snapshots.clone());
         let write_buffer = WriteBuffer::new(metadata, committed);
-        Ok((SteppedLog { write_buffer, log, keeper, to_keeper, snapshots }, saved))
+        Ok((SteppedLog { write_buffer, log, housekeeper, to_housekeeper, snapshots }, saved))
     }
 
     /// Buffers a write, and returns what will be durable after the next sync.
@@ -81,10 +82,10 @@ impl SteppedLog {
 
     /// Prepares the next segment, deletes obsolete files and measures the free space.
     pub fn maintain(&mut self) -> io::Result<()> {
-        if let Some(snapshots) = self.to_keeper.try_iter().last() {
-            self.keeper.kept = snapshots;
+        if let Some(snapshots) = self.to_housekeeper.try_iter().last() {
+            self.housekeeper.kept = snapshots;
         }
-        self.keeper.maintain()
+        self.housekeeper.maintain()
     }
 
     /// Runs the log thread's main loop with one sync per write, then closes the log. Returns the result of each sync.
@@ -104,7 +105,7 @@ impl SteppedLog {
 
     /// Returns the disk space measured by the last call to [`maintain`](Self::maintain).
     pub fn space(&self) -> Space {
-        self.keeper.space_gauge.space()
+        self.housekeeper.space_gauge.space()
     }
 
     /// Returns the highest index known to be committed.

@@ -1,6 +1,6 @@
-//! Runs the log and its keeper as tasks instead of threads, for a simulation. Each step takes a random time.
+//! Runs the log and its housekeeper as tasks instead of threads, for a simulation. Each step takes a random time.
 
-use crate::keeper::{CHECK_INTERVAL, Keeper};
+use crate::housekeeper::{CHECK_INTERVAL, Housekeeper};
 use crate::record::KeptSnapshots;
 use crate::thread::{LogThread, Request};
 use labrpc::Host;
@@ -16,7 +16,7 @@ pub(crate) struct Tasks {
     log: RefCell<LogThread>,
     requests: RefCell<VecDeque<Request>>,
     has_request: Rc<Notify>,
-    keeper: RefCell<Keeper>,
+    housekeeper: RefCell<Housekeeper>,
     updates: Receiver<KeptSnapshots>,
 }
 
@@ -24,12 +24,18 @@ impl Tasks {
     pub(crate) fn start(
         host: &Rc<dyn Host>,
         log: LogThread,
-        keeper: Keeper,
+        housekeeper: Housekeeper,
         updates: Receiver<KeptSnapshots>,
     ) -> Rc<Tasks> {
         let has_request = Rc::<Notify>::default();
         let requests = RefCell::default();
-        let tasks = Rc::new(Tasks { log: log.into(), requests, has_request, keeper: keeper.into(), updates });
+        let tasks = Rc::new(Tasks {
+            log: log.into(),
+            requests,
+            has_request,
+            housekeeper: housekeeper.into(),
+            updates,
+        });
         host.spawn(Box::pin(write_log(host.clone(), Rc::downgrade(&tasks), tasks.has_request.clone())));
         host.spawn(Box::pin(maintain(host.clone(), Rc::downgrade(&tasks))));
         tasks
@@ -50,8 +56,8 @@ impl Drop for Tasks {
 }
 
 async fn write_log(host: Rc<dyn Host>, tasks: Weak<Tasks>, has_request: Rc<Notify>) {
-    let state = |tasks: Rc<Tasks>| (tasks.requests.borrow().is_empty(), tasks.log.borrow().idle_timeout());
-    while let Some((is_idle, idle_timeout)) = tasks.upgrade().map(state) {
+    let state_of = |tasks: Rc<Tasks>| (tasks.requests.borrow().is_empty(), tasks.log.borrow().idle_timeout());
+    while let Some((is_idle, idle_timeout)) = tasks.upgrade().map(state_of) {
         if is_idle {
             tokio::select! {
                 biased;
@@ -59,8 +65,8 @@ async fn write_log(host: Rc<dyn Host>, tasks: Weak<Tasks>, has_request: Rc<Notif
                 () = host.sleep_until(host.now() + idle_timeout.unwrap_or_default()), if idle_timeout.is_some() => {}
             }
         }
-        let longest_us = if host.draw(0..=49) == 0 { 50_000 } else { 2_000 };
-        host.sleep_until(host.now() + Duration::from_micros(host.draw(50..=longest_us))).await;
+        let max_delay_us = if host.draw(0..=49) == 0 { 50_000 } else { 2_000 };
+        host.sleep_until(host.now() + Duration::from_micros(host.draw(50..=max_delay_us))).await;
         let Some(tasks) = tasks.upgrade() else { return };
         let request = tasks.requests.borrow_mut().pop_front();
         tasks.log.borrow_mut().handle(request);
@@ -74,10 +80,10 @@ async fn maintain(host: Rc<dyn Host>, tasks: Weak<Tasks>) {
         )
         .await;
         let Some(tasks) = tasks.upgrade() else { return };
-        let mut keeper = tasks.keeper.borrow_mut();
+        let mut housekeeper = tasks.housekeeper.borrow_mut();
         if let Some(snapshots) = tasks.updates.try_iter().last() {
-            keeper.kept = snapshots;
+            housekeeper.kept = snapshots;
         }
-        keeper.maintain_or_warn();
+        housekeeper.maintain_or_warn();
     }
 }

@@ -52,7 +52,7 @@ pub(crate) enum Request {
 pub(crate) struct LogThread {
     pub(crate) writer: Writer,
     pub(crate) snapshots: Snapshots,
-    pub(crate) keeper: Sender<KeptSnapshots>,
+    pub(crate) housekeeper: Sender<KeptSnapshots>,
     /// The state of the log after the last batch.
     pub(crate) summary: Summary,
     /// The highest index known to be committed.
@@ -132,11 +132,11 @@ impl LogThread {
         self.commit(job.committed);
         if job.snapshot {
             if !self.writer.fsync {
-                // The keeper is about to delete files that a restart would need if the last batch were lost.
+                // The housekeeper is about to delete files that a restart would need if the last batch were lost.
                 self.write_marker()?;
             }
-            // This cannot fail, because the keeper outlives this thread.
-            let _ = self.keeper.send(self.summary.kept.clone());
+            // This cannot fail, because the housekeeper outlives this thread.
+            let _ = self.housekeeper.send(self.summary.kept.clone());
         }
         Ok(())
     }
@@ -151,7 +151,7 @@ impl LogThread {
     /// wait for it.
     pub(crate) fn rotate(&mut self) -> io::Result<()> {
         if self.writer.rotate(&self.summary, self.committed)? {
-            let _ = self.keeper.send(self.summary.kept.clone());
+            let _ = self.housekeeper.send(self.summary.kept.clone());
         }
         Ok(())
     }

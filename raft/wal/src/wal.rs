@@ -10,7 +10,7 @@
 
 use crate::error::io_context;
 use crate::files::{Folder, RealFolder, create_folder};
-use crate::keeper::Keeper;
+use crate::housekeeper::Housekeeper;
 use crate::open::{OpenLog, Options, open};
 use crate::pool::{MIN_SEGMENT_BYTES, Pool};
 use crate::record::KeptSnapshots;
@@ -53,7 +53,7 @@ struct Inner {
     workers: Workers,
 }
 
-/// What runs the log and its keeper.
+/// What runs the log and its housekeeper.
 enum Workers {
     Threads(Threads),
     Tasks(Rc<Tasks>),
@@ -63,7 +63,7 @@ enum Workers {
 struct Work {
     pool: Arc<Pool>,
     log: LogThread,
-    keeper: Keeper,
+    housekeeper: Housekeeper,
     updates: mpsc::Receiver<KeptSnapshots>,
 }
 
@@ -97,12 +97,12 @@ impl Wal {
         let lock = acquire_lock(path)?;
         let folder: Arc<dyn Folder> = Arc::new(RealFolder::new(path));
         let opened = open(&folder, identity, &options)?;
-        let start = |Work { pool, log, keeper, updates }| {
+        let start = |Work { pool, log, housekeeper, updates }| {
             let (requests, log_requests) = mpsc::channel();
             let thread = |name: &str| std::thread::Builder::new().name(name.to_owned());
             let threads = vec![
                 thread("log").spawn(move || log.run(&log_requests))?,
-                thread("log-keeper").spawn(move || keeper.run(&updates))?,
+                thread("log-keeper").spawn(move || housekeeper.run(&updates))?,
             ];
             Ok(Workers::Threads(Threads { pool, requests: Some(requests), threads, lock }))
         };
@@ -121,9 +121,9 @@ impl Wal {
     ) -> Result<Wal, OpenError> {
         let opened = open(&folder, identity, options)?;
         let path = folder.path("");
-        let start = |Work { pool, log, keeper, updates }| {
+        let start = |Work { pool, log, housekeeper, updates }| {
             pool.stop_throttling();
-            Ok(Workers::Tasks(Tasks::start(host, log, keeper, updates)))
+            Ok(Workers::Tasks(Tasks::start(host, log, housekeeper, updates)))
         };
         Wal::start(folder, opened, options, start).map_err(io_context("use", &path))
     }
@@ -136,18 +136,21 @@ impl Wal {
     ) -> io::Result<Wal> {
         let OpenLog { pool, writer, snapshots, saved, metadata, incarnation, committed } = opened;
         let space_gauge = Arc::new(SpaceGauge::default());
-        let stored = Arc::new(AtomicU64::new(committed));
-        let reader =
-            DiskReader { folder: folder.clone(), snapshots: snapshots.clone(), committed: stored.clone() };
+        let shared_committed = Arc::new(AtomicU64::new(committed));
+        let reader = DiskReader {
+            folder: folder.clone(),
+            snapshots: snapshots.clone(),
+            committed: shared_committed.clone(),
+        };
         let first_segment = writer.file_name();
-        let (keeper, updates) = mpsc::channel();
+        let (housekeeper, updates) = mpsc::channel();
         let log = LogThread {
             writer,
             snapshots: snapshots.clone(),
-            keeper,
+            housekeeper,
             summary: metadata.summary(),
             committed,
-            shared_committed: stored,
+            shared_committed,
             // The summary was written last. It proves that everything before it is durable, and contains no new data
             // itself.
             needs_marker: false,
@@ -155,7 +158,7 @@ impl Wal {
         };
         let kept_snapshots = metadata.kept().clone();
         let reserve = options.reserve_bytes;
-        let keeper = Keeper::new(
+        let housekeeper = Housekeeper::new(
             folder,
             pool.clone(),
             space_gauge.clone(),
@@ -163,9 +166,9 @@ impl Wal {
             reserve,
             snapshots.clone(),
         );
-        keeper.measure_space()?;
+        housekeeper.measure_space()?;
         let inner = Rc::new(Inner {
-            workers: start_workers(Work { pool, log, keeper, updates })?,
+            workers: start_workers(Work { pool, log, housekeeper, updates })?,
             write_buffer: RefCell::new(WriteBuffer::new(metadata, committed)),
             saved: RefCell::new(Some(saved)),
             snapshots,
@@ -277,7 +280,7 @@ impl Inner {
 
 impl Drop for Threads {
     fn drop(&mut self) {
-        // Dropping the sender stops the log thread, which in turn stops the keeper.
+        // Dropping the sender stops the log thread, which in turn stops the housekeeper.
         self.requests = None;
         self.pool.stop_throttling();
         for thread in self.threads.drain(..) {

@@ -55,13 +55,13 @@ impl Writer {
         }
         // After a failed sync, the operating system may consider these bytes written even though they are not on disk.
         // The only reliable fix is to write them again.
-        let last = tail.unproven.0;
+        let last_segment = tail.unproven.0;
         let from = tail.unproven.1 as u64;
-        if last == segment.number {
+        if last_segment == segment.number {
             rewrite_range(&*segment.file, from, tail.at as u64 - from)?;
         } else {
             // The last batch indicates that the log continues in this segment, which is still empty.
-            rewrite_range(&*pool.open(last)?, from, u64::MAX)?;
+            rewrite_range(&*pool.open(last_segment)?, from, u64::MAX)?;
             segment.file.sync()?;
         }
         let mut writer =
@@ -96,9 +96,9 @@ impl Writer {
     }
 
     /// Writes a batch and syncs it, even if syncs are disabled.
-    fn append_durably(&mut self, records: impl FnOnce(&mut Vec<u8>), committed: u64) -> io::Result<()> {
+    fn append_durably(&mut self, write_records: impl FnOnce(&mut Vec<u8>), committed: u64) -> io::Result<()> {
         let mut bytes = vec![0; BATCH_HEADER_BYTES];
-        records(&mut bytes);
+        write_records(&mut bytes);
         if !self.fsync {
             self.segment.file.sync()?;
             self.durable = self.next - 1;
@@ -115,9 +115,9 @@ impl Writer {
     }
 
     fn write_summary(&mut self, summary: &Summary, committed: u64) -> io::Result<()> {
-        let first = self.offset == HEAD as u64;
+        let is_first = self.offset == HEAD as u64;
         self.append_durably(|out| summary.encode(out), committed)?;
-        if first {
+        if is_first {
             self.pool.mark_used(self.segment.number, summary.last.0);
         }
         Ok(())

@@ -173,8 +173,8 @@ impl Context {
                 });
             }
             Some(StampError::Gap { after }) => {
-                let lost = pluralize(at.seq - after - 1, "record");
-                gaps.get_or_insert_with(at.node, || format!("{lost} of {} before {at}", at.node));
+                let lost_text = pluralize(at.seq - after - 1, "record");
+                gaps.get_or_insert_with(at.node, || format!("{lost_text} of {} before {at}", at.node));
             }
             Some(StampError::Repeated) | None => {}
         }
@@ -225,9 +225,9 @@ impl Context {
             self.members.begin_step(server);
         }
         if self.now.opens {
-            let first = self.order.incarnations(at.node) == 1;
-            let starts = matches!(record.event, Event::ServerStart { .. });
-            replica.begin_incarnation(self.real_disks, record.state.filter(|_| starts), at, first);
+            let is_first = self.order.incarnations(at.node) == 1;
+            let is_start = matches!(record.event, Event::ServerStart { .. });
+            replica.begin_incarnation(self.real_disks, record.state.filter(|_| is_start), at, is_first);
         }
         match record.event {
             Event::Restored { term, voted_for, snap_index, snap_term, ref entries } => {
@@ -269,14 +269,14 @@ impl Context {
             }
             _ => {}
         }
-        let writes = matches!(
+        let is_write = matches!(
             record.event,
             Event::Restored { .. }
                 | Event::LogWrite { .. }
                 | Event::SnapshotWrite { .. }
                 | Event::LogCompact { .. }
         );
-        if writes || self.now.opens {
+        if is_write || self.now.opens {
             let log = &self.replicas.get_mut(server).written.log;
             self.members.update_from_log(server, log);
         }
@@ -324,8 +324,8 @@ impl Context {
     pub(crate) fn current_request(&self, server: Server) -> Option<(Server, RequestLookup<'_>)> {
         match self.step(server).trigger {
             Trigger::Message { kind: Kind::AppendRequest, from, cause, .. } => {
-                let handled = |cause| self.links.find(from, server, cause);
-                Some((from, cause.map_or(RequestLookup::Unrecorded, handled)))
+                let find_request = |cause| self.links.find(from, server, cause);
+                Some((from, cause.map_or(RequestLookup::Unrecorded, find_request)))
             }
             _ => None,
         }

@@ -180,20 +180,20 @@ impl Judge {
 /// pass.
 fn verdict(cx: &Context, end: End, active: &ActiveRule) -> Verdict {
     let tally = &active.tally;
-    let summary = || match tally.met {
+    let summarize = || match tally.met {
         1 => "1 obligation was met".to_owned(),
         met_count => format!("{} were met", pluralize(met_count, "obligation")),
     };
     if let Some(violation) = active.violation() {
         Verdict::Fail(violation)
     } else if end == End::Truncated {
-        Verdict::Unknown(format!("the trace ends without RunEnd; {} up to that point", summary()))
+        Verdict::Unknown(format!("the trace ends without RunEnd; {} up to that point", summarize()))
     } else if let Some(reason) = &tally.unknown {
         Verdict::Unknown(reason.clone())
     } else if let Some(missing) = cx.gap().filter(|_| !active.rule.sees_repeats()) {
         Verdict::Unknown(format!(
             "the trace is incomplete ({missing}); {} in the remaining records",
-            summary()
+            summarize()
         ))
     } else if tally.met == 0 {
         Verdict::Vacuous

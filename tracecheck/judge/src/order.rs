@@ -126,18 +126,18 @@ impl Chain {
 
     /// Adds a record. Returns whether it starts an incarnation, and the error in its stamp, if any.
     fn add(&mut self, at: Stamp) -> (bool, Option<StampError>) {
-        let running = self.incarnations.last().copied();
-        let after = running.map_or(0, |incarnation| incarnation.number);
-        if let Some(running) = self.incarnations.last_mut()
-            && running.number >= at.inc
+        let current = self.incarnations.last().copied();
+        let after = current.map_or(0, |incarnation| incarnation.number);
+        if let Some(current) = self.incarnations.last_mut()
+            && current.number >= at.inc
         {
-            if running.number > at.inc || at.seq <= running.last {
+            if current.number > at.inc || at.seq <= current.last {
                 return (false, Some(StampError::Repeated));
             }
-            let after = std::mem::replace(&mut running.last, at.seq);
+            let after = std::mem::replace(&mut current.last, at.seq);
             return (false, self.note_gap(at, after));
         }
-        let base = running.map_or(0, |old| old.base.saturating_add(old.last));
+        let base = current.map_or(0, |old| old.base.saturating_add(old.last));
         self.incarnations.push(Incarnation { number: at.inc, base, last: at.seq });
         let gap = self.note_gap(at, 0);
         let skipped = at.inc != after.saturating_add(1);
@@ -164,9 +164,9 @@ impl Chain {
                 self.incarnations[index]
             }
         };
-        let missing =
+        let is_missing =
             || self.gaps.iter().any(|&(inc, first, last)| inc == at.inc && (first..=last).contains(&at.seq));
-        let is_known = at.seq >= 1 && at.seq <= incarnation.last && (self.gaps.is_empty() || !missing());
+        let is_known = at.seq >= 1 && at.seq <= incarnation.last && (self.gaps.is_empty() || !is_missing());
         is_known.then(|| incarnation.base.saturating_add(at.seq))
     }
 
@@ -288,8 +288,8 @@ impl Order {
 
     /// Returns the stamp of the node's last record, or `None` before its first record.
     pub fn last(&self, node: Node) -> Option<Stamp> {
-        let running = self.chains.get(self.slots.get(node)?)?.incarnations.last()?;
-        Some(Stamp { node, inc: running.number, seq: running.last })
+        let current = self.chains.get(self.slots.get(node)?)?.incarnations.last()?;
+        Some(Stamp { node, inc: current.number, seq: current.last })
     }
 
     /// Returns how many incarnations of the node were seen.

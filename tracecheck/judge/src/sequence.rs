@@ -43,7 +43,7 @@ impl<T> Sequencer<T> {
         let at = record.at;
         let blocked = self.blocked_by(&record);
         let stream = self.stream(at.node);
-        let opened = !stream.received.contains_key(&at.inc) && !stream.received.is_empty();
+        let is_new_incarnation = !stream.received.contains_key(&at.inc) && !stream.received.is_empty();
         let last = stream.received.get_or_insert_with(at.inc, || 0);
         *last = at.seq.max(*last);
         if !stream.held.is_empty() {
@@ -56,7 +56,7 @@ impl<T> Sequencer<T> {
             let mut released = self.mark_released(at);
             self.release_ready(&mut released, &mut release);
         }
-        if opened {
+        if is_new_incarnation {
             self.release_orphaned(at, &mut release);
         }
     }
@@ -78,22 +78,22 @@ impl<T> Sequencer<T> {
     /// Picks a node whose next record will be released without its cause. Prefers a record whose cause is not itself
     /// held back, so that causal order is preserved wherever possible.
     fn first_held(&self) -> Option<Node> {
-        let first = |stream: &Stream<T>| stream.held.front().and_then(|(_, record)| record.cause);
+        let first_cause_of = |stream: &Stream<T>| stream.held.front().and_then(|(_, record)| record.cause);
         let mut waiting = self.nodes.iter().filter(|(_, stream)| !stream.held.is_empty());
         let first_node = waiting.clone().next().map(|(node, _)| *node);
         waiting
-            .find(|(_, stream)| !first(stream).is_some_and(|cause| self.is_held(cause)))
+            .find(|(_, stream)| !first_cause_of(stream).is_some_and(|cause| self.is_held(cause)))
             .map(|(node, _)| *node)
             .or(first_node)
     }
 
     fn stream(&mut self, node: Node) -> &mut Stream<T> {
-        let new = || Stream {
+        let new_stream = || Stream {
             released: SortedMap::default(),
             received: SortedMap::default(),
             held: VecDeque::new(),
         };
-        self.nodes.get_or_insert_with(node, new)
+        self.nodes.get_or_insert_with(node, new_stream)
     }
 
     fn is_released(&self, at: Stamp) -> bool {
@@ -119,9 +119,9 @@ impl<T> Sequencer<T> {
             return Vec::new();
         }
         // The cause itself may be missing from the file, but no earlier record can arrive after this point.
-        let upto: Vec<Stamp> =
+        let causes: Vec<Stamp> =
             self.waiting.range(Stamp { seq: 0, ..at }..=at).map(|(cause, _)| *cause).collect();
-        upto.iter().filter_map(|cause| self.waiting.remove(cause)).flatten().collect()
+        causes.iter().filter_map(|cause| self.waiting.remove(cause)).flatten().collect()
     }
 
     /// Releases the next record of a node, with or without its cause.

@@ -90,10 +90,10 @@ impl Verdicts {
     /// Combines the verdicts into one: fail takes precedence over unknown, and unknown over pass. A vacuous rule counts
     /// as passed.
     pub fn overall(&self) -> Overall {
-        let unknown = |verdict: &Verdict| matches!(verdict, Verdict::Unknown(_));
+        let is_unknown = |verdict: &Verdict| matches!(verdict, Verdict::Unknown(_));
         if self.failed().next().is_some() {
             Overall::Fail
-        } else if self.iter().any(|(_, verdict)| unknown(verdict)) {
+        } else if self.iter().any(|(_, verdict)| is_unknown(verdict)) {
             Overall::Unknown
         } else {
             Overall::Pass

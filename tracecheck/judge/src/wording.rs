@@ -66,11 +66,11 @@ fn join_with(parts: &[String], conjunction: &str) -> String {
 
 /// Escapes control characters so that text from a file is safe to print on a terminal.
 pub fn escape_control(text: &str) -> String {
-    let escaped = |c: char| match c {
+    let escape = |c: char| match c {
         '"' | '\'' | '\\' => c.to_string(),
         other => other.escape_debug().to_string(),
     };
-    text.chars().map(escaped).collect()
+    text.chars().map(escape).collect()
 }
 
 /// Formats two outcomes for comparison. Long values are reduced to the part around the first difference.
@@ -85,12 +85,12 @@ pub fn contrast(a: &KvOutcome, b: &KvOutcome) -> (String, String) {
     }
     let common_len = first.chars().zip(second.chars()).take_while(|(first, second)| first == second).count();
     let start = common_len.saturating_sub(DIFF_CONTEXT_CHARS.0);
-    let part = |value: &str| {
-        let part: String =
+    let excerpt = |value: &str| {
+        let excerpt: String =
             value.chars().skip(start).take(common_len - start + DIFF_CONTEXT_CHARS.1).collect();
         let before = if start > 0 { "… " } else { "" };
         let after = if value.chars().count() > common_len + DIFF_CONTEXT_CHARS.1 { " …" } else { "" };
-        format!("{before}{part:?}{after}")
+        format!("{before}{excerpt:?}{after}")
     };
-    (part(first), part(second))
+    (excerpt(first), excerpt(second))
 }

@@ -92,7 +92,7 @@ impl FromStr for Node {
     type Err = ParseNodeError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let number = |digits: &str| -> Option<u32> {
+        let parse_number = |digits: &str| -> Option<u32> {
             let canonical = !digits.starts_with('0') && digits.bytes().all(|b| b.is_ascii_digit());
             if canonical { digits.parse().ok() } else { None }
         };
@@ -100,7 +100,7 @@ impl FromStr for Node {
             "run" => Some(Node::Run),
             "net" => Some(Node::Net),
             _ if text.starts_with('s') => text.parse().ok().map(Node::Server),
-            _ if text.starts_with('c') => number(&text[1..]).map(Node::Client),
+            _ if text.starts_with('c') => parse_number(&text[1..]).map(Node::Client),
             _ => None,
         };
         node.ok_or_else(|| ParseNodeError(text.to_owned()))
@@ -125,7 +125,7 @@ impl Serialize for Node {
 impl<'de> Deserialize<'de> for Node {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         if deserializer.is_human_readable() {
-            return deserializer.deserialize_str(Name);
+            return deserializer.deserialize_str(NameVisitor);
         }
         Ok(match Compact::deserialize(deserializer)? {
             Compact::Run => Node::Run,
@@ -146,9 +146,9 @@ enum Compact {
 }
 
 /// Parses the name of a node.
-struct Name;
+struct NameVisitor;
 
-impl de::Visitor<'_> for Name {
+impl de::Visitor<'_> for NameVisitor {
     type Value = Node;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

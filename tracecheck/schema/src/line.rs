@@ -101,29 +101,29 @@ pub fn write_record(record: &Record, out: &mut Vec<u8>) {
     )
     .expect("writing to memory cannot fail");
     event.write_body(out).expect("an event can be serialized into memory");
-    let mut field = |name: &[u8], value: &dyn Fn(&mut Vec<u8>) -> serde_json::Result<()>| {
+    let mut write_field = |name: &[u8], value: &dyn Fn(&mut Vec<u8>) -> serde_json::Result<()>| {
         out.extend_from_slice(name);
         value(out).expect("a record can be serialized into memory");
     };
     if let Some(state) = state {
-        field(b",\"state\":", &|out| serde_json::to_writer(out, state));
+        write_field(b",\"state\":", &|out| serde_json::to_writer(out, state));
     }
     if let Some(cause) = cause {
-        field(b",\"cause\":", &|out| serde_json::to_writer(out, cause));
+        write_field(b",\"cause\":", &|out| serde_json::to_writer(out, cause));
     }
     if let Some(clock) = clock {
-        field(b",\"vc\":", &|out| serde_json::to_writer(out, &Clock(clock.clone())));
+        write_field(b",\"vc\":", &|out| serde_json::to_writer(out, &Clock(clock.clone())));
     }
     out.extend_from_slice(b"}\n");
 }
 
-/// Reads one line: the header if it is the `first` line of the file, otherwise a record.
-pub fn read_line(line: &str, first: bool) -> Result<Line, LineError> {
+/// Reads one line: the header if it is the `is_first` line of the file, otherwise a record.
+pub fn read_line(line: &str, is_first: bool) -> Result<Line, LineError> {
     let explain = |error: serde_json::Error| match error.classify() {
         serde_json::error::Category::Data => LineError::NotARecord(error.to_string()),
         _ => LineError::NotJson(error.to_string()),
     };
-    if first {
+    if is_first {
         #[derive(Deserialize)]
         struct Version {
             schema: u32,

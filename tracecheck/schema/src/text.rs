@@ -56,7 +56,7 @@ enum State<R> {
 }
 
 /// The number of leading bytes used to detect the encoding and the line endings.
-const FIRST: u64 = 4096;
+const SNIFF_BYTES: u64 = 4096;
 
 impl<R: BufRead> Text<R> {
     /// Creates a reader without reading from `input`.
@@ -66,9 +66,9 @@ impl<R: BufRead> Text<R> {
 
     /// Determines the encoding from the first bytes.
     fn begin(mut input: R) -> io::Result<State<R>> {
-        let mut first = Vec::new();
-        (&mut input).take(FIRST).read_to_end(&mut first)?;
-        let (mark, big_endian) = match first[..] {
+        let mut prefix = Vec::new();
+        (&mut input).take(SNIFF_BYTES).read_to_end(&mut prefix)?;
+        let (bom_len, big_endian) = match prefix[..] {
             [0xef, 0xbb, 0xbf, ..] => (3, None),
             [0xff, 0xfe, ..] => (2, Some(false)),
             [0xfe, 0xff, ..] => (2, Some(true)),
@@ -76,11 +76,11 @@ impl<R: BufRead> Text<R> {
             [0, byte, ..] if byte != 0 => (0, Some(true)),
             _ => (0, None),
         };
-        first.drain(..mark);
-        let bytes: Vec<u8> = first.iter().copied().filter(|byte| *byte != 0).collect();
+        prefix.drain(..bom_len);
+        let bytes: Vec<u8> = prefix.iter().copied().filter(|byte| *byte != 0).collect();
         // Some programs still use classic Mac OS line endings.
         let has_cr_endings = !bytes.contains(&b'\n') && bytes.iter().rev().skip(1).any(|byte| *byte == b'\r');
-        let input = Cursor::new(first).chain(input);
+        let input = Cursor::new(prefix).chain(input);
         Ok(if big_endian.is_none() && !has_cr_endings {
             State::Utf8(input)
         } else {
@@ -140,10 +140,10 @@ impl<R: BufRead> Converted<R> {
         while self.consumed >= self.text.len() {
             self.text.clear();
             self.consumed = 0;
-            let new = self.input.fill_buf()?;
-            let count = new.len();
+            let chunk = self.input.fill_buf()?;
+            let count = chunk.len();
             if self.big_endian.is_some() { &mut self.undecoded } else { &mut self.text }
-                .extend_from_slice(new);
+                .extend_from_slice(chunk);
             self.input.consume(count);
             if count == 0 {
                 // The file ends in the middle of a character. Emit a lone UTF-8 lead byte so that the output is invalid

@@ -166,7 +166,7 @@ impl Clients {
             note = Some(format!("So far: {reason}."));
         }
         let index_of = |record: u64| record.checked_sub(before + 1).filter(|index| *index < count);
-        let row = |op: &Op| {
+        let to_row = |op: &Op| {
             let Some(&number) = self.indexes.get(op) else {
                 return ShownOperation::placeholder_operation(*op);
             };
@@ -184,7 +184,7 @@ impl Clients {
                 ..ShownOperation::placeholder_operation(*op)
             }
         };
-        let operations = mentioned.operations.iter().map(row).collect();
+        let operations = mentioned.operations.iter().map(to_row).collect();
         ClientData { operations, sets: mentioned.sets.into_iter().collect(), contradiction, note }
     }
 

@@ -81,8 +81,9 @@ impl Data {
         let before = nodes.lanes.iter().map(|node| servers.states.get(node));
         let before = before.map(|state| state.map_or(0, |state| columns.belief(*state))).collect();
         let (mut logs, runs) = servers.logs.finish();
-        let log = |node: &Node| node.server().and_then(|server| logs.remove(&server)).unwrap_or_default();
-        let fault = |period: FaultPeriod| Some((nodes.lane(period.server.into())?, period));
+        let take_log =
+            |node: &Node| node.server().and_then(|server| logs.remove(&server)).unwrap_or_default();
+        let fault_row = |period: FaultPeriod| Some((nodes.lane(period.server.into())?, period));
         let focus = violations
             .first()
             .and_then(|first| shard_of_failure(&records, &first.witnesses, &first.sentence));
@@ -105,9 +106,9 @@ impl Data {
             before,
             spans: protocol::outermost_spans(&records),
             published: protocol::published_fields(&records),
-            logs: nodes.lanes.iter().map(log).collect(),
+            logs: nodes.lanes.iter().map(take_log).collect(),
             runs,
-            faults: servers.faults.finish().into_iter().filter_map(fault).collect(),
+            faults: servers.faults.finish().into_iter().filter_map(fault_row).collect(),
             clients: clients.data(mentioned, verdicts.get("K6"), (left_out.0, records.len() as u64)),
             records: columns,
             nodes,

@@ -36,13 +36,13 @@ pub fn records(name: &str, history: &History) -> (Header, Vec<Record>) {
         }
     }
     let mut seqs = BTreeMap::<u32, u64>::new();
-    let record = |((_, _, op), (line, event)): ((u64, bool, Op), (u64, Event))| {
+    let to_record = |((_, _, op), (line, event)): ((u64, bool, Op), (u64, Event))| {
         let seq = seqs.entry(op.client_id).or_default();
         *seq += 1;
         let at = Stamp { node: Node::Client(op.client_id), inc: 1, seq: *seq };
         Record { at, t_ns: line, event, state: None, cause: None, clock: None }
     };
-    (header, events.into_iter().map(record).collect())
+    (header, events.into_iter().map(to_record).collect())
 }
 
 /// Judges a converted run against the one rule that involves only clients. `is_complete` means that the history is

@@ -47,13 +47,13 @@ impl Log {
     /// Replaces the log with these entries, starting at index `from`.
     fn write(&mut self, from: Index, entries: &[EntryId]) {
         let from = from.max(1);
-        let before = from - 1;
-        if before > self.last {
+        let prev_index = from - 1;
+        if prev_index > self.last {
             self.runs.push((self.last + 1, 0));
         }
         while self.runs.pop_if(|(first, _)| *first >= from).is_some() {}
-        self.last = before;
-        self.durable = self.durable.min(before);
+        self.last = prev_index;
+        self.durable = self.durable.min(prev_index);
         for EntryId(_, term, _) in entries {
             self.last = self.last.saturating_add(1);
             if self.runs.last().is_none_or(|(_, last)| last != term) {

@@ -39,7 +39,7 @@ impl Summary {
         } else {
             records.iter().enumerate().map(|(index, record)| (record.at, index)).collect()
         };
-        let broken = |violation: &Violation| ViolatedRule {
+        let to_violated_rule = |violation: &Violation| ViolatedRule {
             rule: violation.rule.id,
             says: violation.rule.sentence,
             source: violation.rule.source,
@@ -72,7 +72,7 @@ impl Summary {
             overall,
             held: passed,
             obligations,
-            broken: violations.iter().map(broken).collect(),
+            broken: violations.iter().map(to_violated_rule).collect(),
             unknown,
         }
     }

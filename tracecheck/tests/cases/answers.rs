@@ -70,14 +70,14 @@ fn new_coordinator() -> Script {
 #[rustfmt::skip]
 fn violation_cases() -> Cases {
     let call = put_call();
-    let proposed = || Script::coordinated().arrives(PUT, &call, 1).write(1, &[(2, 1, 12)]).clone();
-    let stale = || {
+    let with_proposal = || Script::coordinated().arrives(PUT, &call, 1).write(1, &[(2, 1, 12)]).clone();
+    let with_stale_read = || {
         get_received().resend_to(GET, &get_call(), 2).forward(2, 1, GET, &get_call()).confirm_leadership(2)
             .read_point(1, 2)
             .commit_on_s2(&[(1, 1, 0)]).clone()
     };
     Cases::of("K4")
-        .fail("a write is answered before it is committed", proposed().answers(PUT, &call, 1, done()).closed(),
+        .fail("a write is answered before it is committed", with_proposal().answers(PUT, &call, 1, done()).closed(),
             "s1 responded to c1/1 (`put x = \"a\"`) with ok, but no coordinator had committed an entry containing \
              this operation.",
             &["s1#18 the response"])
@@ -111,7 +111,7 @@ fn violation_cases() -> Cases {
             "s1 responded to c1/2 (`get x`) with \"\", but s1 confirmed the read only up to entry 1, \
              even though it had committed entries up to 2 when the get was invoked.",
             &["s1#31 confirms the read for an older index", "s1#32 the response"])
-        .fail("a follower that has not applied all entries", stale().answer_lost(2, ""),
+        .fail("a follower that has not applied all entries", with_stale_read().answer_lost(2, ""),
             "s2 responded to c1/2 (`get x`) with \"\", but it had applied entries only up to 1, even though \
              entries up to 2 were committed.",
             &["s1#33 confirms the read up to this index", "s2#22 the response"])
@@ -173,7 +173,7 @@ fn valid_cases() -> Cases {
 #[rustfmt::skip]
 fn undecided_cases() -> Cases {
     let call = put_call();
-    let before = || {
+    let with_existing_log = || {
         Script::of(1).start_with(1, 1, &[(1, 1, 11)]).begin(1).arrives(PUT, &call, 1).answers(PUT, &call, 1, done())
             .closed()
     };
@@ -181,7 +181,7 @@ fn undecided_cases() -> Cases {
         Script::coordinated().scripted(3).arrives(PUT, &call, 3).forward(3, 2, PUT, &call).result(2, PUT, &call, done())
             .answer_forward(2, 3, PUT).closed()
     };
-    let lost = || {
+    let with_lost_records = || {
         Script::coordinated().kv_send(c(1), KvKind::Request, s(1), PUT).kv_recv(s(1), c(1)).received(1, PUT, &get_call())
             .result(1, PUT, &get_call(), value("a")).skip(c(1), 1).finish(1).end()
     };
@@ -189,7 +189,7 @@ fn undecided_cases() -> Cases {
         .unknown("the commit is missing",
             Script::coordinated().arrives(PUT, &call, 1).skip(s(1), 3).answers(PUT, &call, 1, done()).closed(),
             "may include the commit or leadership confirmation that justifies a response")
-        .unknown("the log is older than the trace", before(), "the servers' logs predate this trace")
-        .unknown("the invocation is missing", lost(), "does not show when c1/1 was invoked")
+        .unknown("the log is older than the trace", with_existing_log(), "the servers' logs predate this trace")
+        .unknown("the invocation is missing", with_lost_records(), "does not show when c1/1 was invoked")
         .vacuous("a coordinator simulated by the test", with_scripted_server())
 }

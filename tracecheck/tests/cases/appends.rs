@@ -15,24 +15,24 @@ fn two_entries() -> Script {
 
 #[rustfmt::skip]
 fn append_only() -> Cases {
-    let leader = || two_entries().election(1, 2, 3).clone();
+    let with_leader = || two_entries().election(1, 2, 3).clone();
     let after_election = || {
         two_entries().campaign(1, 3).grant(1, 2, 3).set(1, |state| state.role = Role::Leader).log(1, 2, 3).recv(1, 2)
             .write(1, &[(2, 3, 0)]).end()
     };
     Cases::of("L1")
-        .fail("an entry is replaced", leader().write(1, &[(2, 3, 32)]).end(),
+        .fail("an entry is replaced", with_leader().write(1, &[(2, 3, 32)]).end(),
             "s1, the leader of term 3, replaced entry 2 of its own log.",
             &["s1#11 replaced entry 2"])
-        .fail("an entry is removed", leader().log(1, 1, 1).write_from(1, 2, &[]).end(),
+        .fail("an entry is removed", with_leader().log(1, 1, 1).write_from(1, 2, &[]).end(),
             "s1, the leader of term 3, removed entry 2 of its own log.",
             &["s1#11 removed entry 2"])
         .fail("a new leader replaces its last entry", after_election(),
             "s1, the leader of term 3, replaced entry 2 of its own log.",
             &["s1#9 replaced entry 2"])
-        .pass("appends", leader().write(1, &[(3, 3, 0)]).write(1, &[(4, 3, 34), (5, 3, 35)]).end(), 2)
-        .pass("the same entries are written again", leader().write(1, &[(2, 1, 12), (3, 3, 33)]).end(), 1)
-        .unknown("the write has no state", leader().write(1, &[(2, 3, 32)]).strip_state(Action::LogWrite).end(),
+        .pass("appends", with_leader().write(1, &[(3, 3, 0)]).write(1, &[(4, 3, 34), (5, 3, 35)]).end(), 2)
+        .pass("the same entries are written again", with_leader().write(1, &[(2, 1, 12), (3, 3, 33)]).end(), 1)
+        .unknown("the write has no state", with_leader().write(1, &[(2, 3, 32)]).strip_state(Action::LogWrite).end(),
             "s1#11 (LogWrite) has no state")
 }
 

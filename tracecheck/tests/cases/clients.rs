@@ -43,7 +43,7 @@ let call = put("x", "a");
 fn client_stops() -> Cases {
     let first = op(1, 1);
 let call = put("x", "a");
-    let late_answer = || {
+    let with_late_answer = || {
         Script::clerk().arrives(first, &call, 1).result(1, first, &call, done())
             .returns(first, KvOutcome::Unknown {}).finish(1)
             .answer(1, first).end()
@@ -62,7 +62,7 @@ let call = put("x", "a");
             Script::clerk().begin(2).finish(2).emit(c(1), Event::KvslibStop { client_id: 2 }).end(),
             "c1 recorded the KvslibStop event of client 2.",
             &["c1#2 another client's event"])
-        .pass("a late response after the stop", late_answer(), 1)
+        .pass("a late response after the stop", with_late_answer(), 1)
         .vacuous("the run is stopped early", Script::clerk().invoke(first, &call).stopped())
         .unknown("a record is missing", Script::clerk().skip(c(1), 1).invoke(first, &call).end(),
             "may include its KvslibStop")

@@ -42,17 +42,17 @@ fn old_entry_on_simulated_server() -> Script {
 
 #[rustfmt::skip]
 fn leader_commits() -> Cases {
-    let leader = || Script::with_leader().write(1, &[FIRST]).clone();
+    let with_first_entry = || Script::with_leader().write(1, &[FIRST]).clone();
     let with_scripted_server = || {
         Script::started(3).scripted(2).election(1, 2, 1).write(1, &[FIRST]).append(1, 2, 1, (0, 0), &[FIRST])
             .reply(2, 1, 1, 1).recv(1, 2).commit(1, 1, &[FIRST]).end()
     };
-    let missing = || {
-        leader().append(1, 2, 1, (0, 0), &[FIRST]).log(2, 1, 1).appended(1, 2, 1).write(2, &[FIRST])
+    let with_missing_record = || {
+        with_first_entry().append(1, 2, 1, (0, 0), &[FIRST]).log(2, 1, 1).appended(1, 2, 1).write(2, &[FIRST])
             .reply(2, 1, 1, 1).recv(1, 2).commit(1, 1, &[FIRST]).lose(Action::LogWrite).end()
     };
     Cases::of("L3")
-        .fail("only the leader has the entry", leader().commit(1, 1, &[FIRST]).end(),
+        .fail("only the leader has the entry", with_first_entry().commit(1, 1, &[FIRST]).end(),
             "s1 committed entry 1 in term 1 when 1 of 3 servers had it (s1); a quorum is 2.",
             &["s1#10 copy 1: entry 1 of term 1", "s1#11 committed"])
         .fail("Figure 8: an entry of an earlier term is committed by counting",
@@ -61,7 +61,7 @@ fn leader_commits() -> Cases {
              term 4 (s1); a quorum is 3.",
             &["s1#13 copy 1: entry 3 of term 4", "s1#17 committed"])
         .fail("an acknowledgement that has not arrived",
-            leader().copy(1, 2, 1, (0, 0), &[FIRST]).commit(1, 1, &[FIRST]).end(),
+            with_first_entry().copy(1, 2, 1, (0, 0), &[FIRST]).commit(1, 1, &[FIRST]).end(),
             "s1 committed entry 1 in term 1 when 1 of 3 servers had it (s1); a quorum is 2.",
             &["s1#10 copy 1: entry 1 of term 1", "s2#6 entry 1, which s1 could not have known about", "s1#13 committed"])
         .fail("the leader's own copy is not on disk", commit_with_real_disks(false),
@@ -78,7 +78,7 @@ fn leader_commits() -> Cases {
              term 2 (s1); a quorum is 2.",
             &["s1#11 copy 1: entry 2 of term 2", "s1#15 committed"])
         .pass("a copy on a server simulated by the test", with_scripted_server(), 1)
-        .unknown("a write is missing", missing(), "may include replicas of entry 1")
+        .unknown("a write is missing", with_missing_record(), "may include replicas of entry 1")
 }
 
 const ENTRIES: [Entry; 2] = [FIRST, (2, 1, 12)];
@@ -113,7 +113,7 @@ fn received_commit(commit: u64, entries: &[Entry]) -> Script {
 
 #[rustfmt::skip]
 fn follower_commits() -> Cases {
-    let committed = || Script::committed(&ENTRIES).heartbeat(1, 2, 1).learn_commit(2, 1, &ENTRIES).clone();
+    let with_commit = || Script::committed(&ENTRIES).heartbeat(1, 2, 1).learn_commit(2, 1, &ENTRIES).clone();
     let with_scripted_server = || {
         Script::started(3).scripted(1).send(1, Kind::AppendRequest, 2, 1).log(2, 1, 1).appended(1, 2, 1)
             .write(2, &[FIRST]).learn_commit(2, 1, &[FIRST]).end()
@@ -137,12 +137,12 @@ fn follower_commits() -> Cases {
             "s2 treated entry 1 as committed, but the highest leaderCommit that it had received from s1 was 0.",
             &["s1#1 entries up to 1, leaderCommit 0", "s2#5 treats entry 1 as committed"])
         .pass("up to the leaderCommit of a simulated leader", received_commit(2, &[(1, 1, 11)]), 1)
-        .pass("after the leader", committed().end(), 2)
+        .pass("after the leader", with_commit().end(), 2)
         // A later leader, which has not committed anything yet, sends s3 a commit index from an earlier term.
         .pass("from a later leader",
-            committed().election(2, 3, 2).replicate(2, 3, 2, (0, 0), &ENTRIES).heartbeat(2, 3, 2)
+            with_commit().election(2, 3, 2).replicate(2, 3, 2, (0, 0), &ENTRIES).heartbeat(2, 3, 2)
                 .learn_commit(3, 2, &[FIRST]).end(), 3)
         .vacuous("from a leader simulated by the test", with_scripted_server())
-        .unknown("the commit is missing", committed().lose(Action::CoordCommit).lose(Action::CoordCommit).end(),
+        .unknown("the commit is missing", with_commit().lose(Action::CoordCommit).lose(Action::CoordCommit).end(),
             "may include the commit of entry 1")
 }

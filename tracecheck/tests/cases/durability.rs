@@ -86,7 +86,7 @@ fn acknowledge_before_write() -> Script {
 #[rustfmt::skip]
 pub(super) fn cases() -> Vec<Cases> {
     let with_real_disks = || Script::started(3).with_real_disks();
-    let voted = || vote_requested().vote(2, 4, 1).sync(2).send_vote(2, 1, 4).clone();
+    let after_vote = || vote_requested().vote(2, 4, 1).sync(2).send_vote(2, 1, 4).clone();
     let restored = State { term: 4, voted_for: Some(s(1)), ..INITIAL_STATE };
     let cases = Cases::of("D1")
         .fail("a vote before its sync", vote_requested().sync(2).vote(2, 4, 1).send_vote(2, 1, 4).end(),
@@ -114,7 +114,7 @@ pub(super) fn cases() -> Vec<Cases> {
               "s2#7 the message to s1 is sent"])
         .pass("a snapshot after its sync", install_snapshot(true), 2)
         .pass("a replaced entry after its sync", replace_entry(true), 2)
-        .pass("a vote after its sync", voted().end(), 2)
+        .pass("a vote after its sync", after_vote().end(), 2)
         .pass("entries after their sync", acknowledge_entries(7), 1)
         .pass("a leader sends entries before they are synced",
             with_real_disks().term(1, 4).sync(1).log(1, 9, 4).send(1, Kind::AppendRequest, 2, 4).end(), 1)
@@ -130,8 +130,8 @@ pub(super) fn cases() -> Vec<Cases> {
             with_real_disks().log(2, 3, 1).term(2, 2).sync(2).reply(2, 1, 1, 7).end(), 1)
         .vacuous("assumed durability", Script::started(3).send(1, Kind::AppendReply, 2, 0).end())
         .unknown("no restored state",
-            voted().then(|script| script.records[1].state = None).lose(Action::Durable).end(),
+            after_vote().then(|script| script.records[1].state = None).lose(Action::Durable).end(),
             "does not show what s2 had on its disk")
-        .unknown("the sync is missing", voted().lose(Action::Durable).end(), "may include a Durable");
+        .unknown("the sync is missing", after_vote().lose(Action::Durable).end(), "may include a Durable");
     vec![cases]
 }

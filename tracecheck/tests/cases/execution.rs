@@ -179,10 +179,10 @@ impl Script {
 
 #[rustfmt::skip]
 fn log_cases() -> Cases {
-    let first = || two_puts().commits((2, 1, 12)).clone();
-    let both_committed = || first().commits((3, 1, 13)).clone();
+    let first_committed = || two_puts().commits((2, 1, 12)).clone();
+    let both_committed = || first_committed().commits((3, 1, 13)).clone();
     let commit_propagated = || {
-        first().executes_first(1).heartbeat(1, 2, 1).learn_commit(2, 1, &[(1, 1, 0), (2, 1, 12)]).apply(2, 2, 12)
+        first_committed().executes_first(1).heartbeat(1, 2, 1).learn_commit(2, 1, &[(1, 1, 0), (2, 1, 12)]).apply(2, 2, 12)
             .clone()
     };
     Cases::of("K5")
@@ -192,10 +192,10 @@ fn log_cases() -> Cases {
         .fail("an entry that Raft has not applied", two_puts().executes_first(1).closed(),
             "s1 executed entry 2 without a matching Apply from Raft.",
             &["s1#15 executed"])
-        .fail("an entry is executed twice", first().executes_first(1).executes_first(1).closed(),
+        .fail("an entry is executed twice", first_committed().executes_first(1).executes_first(1).closed(),
             "s1 executed entry 2 without a matching Apply from Raft.",
             &["s1#22 executed"])
-        .fail("a different digest", first().executes(1, (2, 13), OP, &put("x", "a"), done()).closed(),
+        .fail("a different digest", first_committed().executes(1, (2, 13), OP, &put("x", "a"), done()).closed(),
             "s1 executed a different operation at index 2 from the one that Raft had applied.",
             &["s1#20 applied", "s1#21 executed"])
         .fail("two operations for one entry", commit_propagated().executes_second(2, (2, 12)).closed(),
@@ -226,7 +226,7 @@ fn state_cases() -> Cases {
         two_puts().commits((2, 1, 12)).commits((3, 1, 13)).executes_first(1).executes_second(1, (3, 13)).heartbeat(1, 2, 1)
             .clone()
     };
-    let unrecorded_snapshot = || {
+    let with_unrecorded_snapshot = || {
         Script::clerk().emit(s(1), Event::StateRestored { index: 9, digest: 7 }).invoke(op(1, 12), &put("x", "a"))
             .executes(1, (10, 17), op(1, 12), &put("x", "a"), done()).closed()
     };
@@ -266,5 +266,5 @@ let read = get("x");
             both_executed().restore_snapshot(3, &[("x", "b")]).restore_snapshot(2, &[("x", "a")])
                 .restore_snapshot(1, &[]).closed(), 5)
         .unknown("the contents of the first snapshot are not known",
-            unrecorded_snapshot(), "what was executed up to entry 9")
+            with_unrecorded_snapshot(), "what was executed up to entry 9")
 }

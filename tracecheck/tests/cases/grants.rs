@@ -114,7 +114,7 @@ fn valid_refusals() -> Cases {
     let has_log: fn(&mut State) = |state| (state.last_index, state.last_term) = (5, 3);
     let votes_for_s3: fn(&mut Script) = |script| { script.campaign(3, 4).grant(3, 2, 4); };
     let heartbeat_from_s3: fn(&mut Script) = |script| { script.term(3, 3).heartbeat(3, 2, 3); };
-    let learner = || refused(Some(NotVoter), unchanged, no_change)
+    let refused_as_learner = || refused(Some(NotVoter), unchanged, no_change)
         .then(|script| script.header.voters = vec![s(1), s(3)])
         .end();
     Cases::of("E10")
@@ -171,7 +171,7 @@ fn valid_refusals() -> Cases {
              leader (s3), but it had not heard from a leader in term 3 since it started.",
             &["s2#4 the refusal"])
         .pass("the server itself is the leader", refused_for_leader(|script| { script.election(2, 3, 3); }), 1)
-        .pass("not a voter", learner(), 1)
+        .pass("not a voter", refused_as_learner(), 1)
         .unknown("no state", refused(None, unchanged, no_change).strip_state(Action::VoteReject).end(),
             "s2#3 (VoteReject) has no state")
         .unknown("the request has no state",

@@ -38,7 +38,7 @@ fn forwarded() -> Script {
 #[rustfmt::skip]
 fn unrecorded_event_cases() -> Cases {
     let call = call();
-    let repeated = || {
+    let with_repeated_request = || {
         received().request(OP, 1).result(1, OP, &call, done()).answer(1, OP).result(1, OP, &call, done()).answer(1, OP)
             .closed()
     };
@@ -46,7 +46,7 @@ fn unrecorded_event_cases() -> Cases {
         received().emit(s(1), Event::PutFwd { op: OP, to: s(2) }).kv_send(s(1), KvKind::Forward, s(2), OP)
             .kv_recv(s(2), s(1)).kv_send(s(2), KvKind::ForwardReply, s(1), OP).closed()
     };
-    let earlier = || {
+    let after_restart = || {
         received().result(1, OP, &call, done()).restart(1, INITIAL_STATE).request(OP, 1).received(1, OP, &call)
             .answer(1, OP)
             .closed()
@@ -55,7 +55,7 @@ fn unrecorded_event_cases() -> Cases {
         .fail("the arrival is not recorded", arrived().kv_send(s(1), KvKind::Reply, c(1), OP).closed(),
             "s1 responded to c1 for c1/1 without recording PutRecvd.",
             &["s1#2 the request arrives", "s1#3 the record for c1/1"])
-        .fail("the second arrival is not recorded", repeated(),
+        .fail("the second arrival is not recorded", with_repeated_request(),
             "s1 responded to c1 for c1/1 again without recording PutRecvd again.",
             &["s1#4 the request arrives", "s1#8 the record for c1/1"])
         .fail("the forwarding is not recorded", received().kv_send(s(1), KvKind::Forward, s(2), OP).closed(),
@@ -71,7 +71,7 @@ fn unrecorded_event_cases() -> Cases {
         .fail("the result is not recorded", received().answer(1, OP).closed(),
             "s1 responded to c1 for c1/1 without recording PutResult.",
             &["s1#2 the request arrives", "s1#4 the record for c1/1"])
-        .fail("the result was recorded in an earlier incarnation", earlier(),
+        .fail("the result was recorded in an earlier incarnation", after_restart(),
             "s1 responded to c1 for c1/1 without recording PutResult.",
             &["s1.2#2 the request arrives", "s1.2#4 the record for c1/1"])
         .fail("the forwarding server does not record the result",
@@ -84,22 +84,22 @@ fn unrecorded_event_cases() -> Cases {
 #[rustfmt::skip]
 fn returned_responses() -> Cases {
     let call = cas("x", "a", "b");
-    let requested = || Script::clerk().arrives(OP, &call, 1).clone();
-    let answered = |mut script: Script, recorded: &[KvOutcome], returned: KvOutcome| {
+    let with_request = || Script::clerk().arrives(OP, &call, 1).clone();
+    let with_responses = |mut script: Script, recorded: &[KvOutcome], returned: KvOutcome| {
         script.each(recorded, |script, outcome| script.result(1, OP, &call, outcome.clone()));
         script.answer(1, OP).returns(OP, returned).closed()
     };
     Cases::of("K3")
         .fail("the recorded response differs from the client's result",
-            answered(requested(), &[swapped(true)], swapped(false)),
+            with_responses(with_request(), &[swapped(true)], swapped(false)),
             "c1 returned from c1/1 with not swapped, but s1 had recorded swapped as its response.",
             &["s1#4 recorded", "c1#5 returned"])
         .pass("two different responses, the second one returned",
-            answered(requested(), &[KvOutcome::Unknown {}, swapped(false)], swapped(false)), 5)
+            with_responses(with_request(), &[KvOutcome::Unknown {}, swapped(false)], swapped(false)), 5)
         .pass("the client gave up, regardless of the recorded response",
-            answered(requested(), &[swapped(true)], KvOutcome::Unknown {}), 3)
+            with_responses(with_request(), &[swapped(true)], KvOutcome::Unknown {}), 3)
         .unknown("the matching record is missing",
-            answered(requested().skip(s(1), 1).clone(), &[swapped(true)], swapped(false)),
+            with_responses(with_request().skip(s(1), 1).clone(), &[swapped(true)], swapped(false)),
             "may include a response to c1/1")
 }
 
@@ -171,9 +171,9 @@ fn without_bookkeeping_only_responses_must_be_recorded() {
         let mut judge = judge.without_bookkeeping(required);
         script.records.iter().any(|record| judge.observe(record).is_some())
     };
-    let no_arrival = || arrived().result(1, OP, &call(), done()).answer(1, OP).closed();
-    let no_forward = || received().kv_send(s(1), KvKind::Forward, s(2), OP).closed();
-    assert!(!check_fails(no_arrival(), &[]) && !check_fails(no_forward(), &["K1"]));
-    assert!(check_fails(no_arrival(), &["K3"]) && check_fails(no_forward(), &["K3"]));
+    let without_arrival = || arrived().result(1, OP, &call(), done()).answer(1, OP).closed();
+    let without_forward = || received().kv_send(s(1), KvKind::Forward, s(2), OP).closed();
+    assert!(!check_fails(without_arrival(), &[]) && !check_fails(without_forward(), &["K1"]));
+    assert!(check_fails(without_arrival(), &["K3"]) && check_fails(without_forward(), &["K3"]));
     assert!(check_fails(received().answer(1, OP).closed(), &[]), "a response without a recorded result");
 }

@@ -25,23 +25,23 @@ fn answered() -> Script {
 
 #[rustfmt::skip]
 fn request_cases() -> Cases {
-    let request = |mut script: Script, op| script.kv_send(c(1), KvKind::Request, s(2), op).closed();
-    let forwarded = || unanswered().emit(s(1), Event::PutFwd { op: OP, to: s(2) }).clone();
+    let send_request = |mut script: Script, op| script.kv_send(c(1), KvKind::Request, s(2), op).closed();
+    let with_forward = || unanswered().emit(s(1), Event::PutFwd { op: OP, to: s(2) }).clone();
     Cases::of("K7")
-        .fail("a retry with a new number", request(unanswered(), op(1, 2)),
+        .fail("a retry with a new number", send_request(unanswered(), op(1, 2)),
             "c1 sent s2 a request for c1/2 while its current operation was c1/1.",
             &["c1#2 c1/1 is invoked", "c1#4 the record for c1/2"])
-        .fail("a retry after the return", request(answered(), OP),
+        .fail("a retry after the return", send_request(answered(), OP),
             "c1 sent s2 a request for c1/1, which had already returned.",
             &["c1#5 returned", "c1#6 the record for c1/1"])
-        .fail("a request between two operations", request(answered(), op(1, 2)),
+        .fail("a request between two operations", send_request(answered(), op(1, 2)),
             "c1 sent s2 a request for c1/2, but c1/1, its last operation, had already returned.",
             &["c1#5 returned", "c1#6 the record for c1/2"])
-        .fail("a request before any operation", request(Script::clerk(), OP),
+        .fail("a request before any operation", send_request(Script::clerk(), OP),
             "c1 sent s2 a request for c1/1 before any operation had been invoked on it.",
             &["c1#2 the record for c1/1"])
         .fail("an operation that was never invoked",
-            forwarded().executes(2, (1, 7), op(1, 9), &call(), done()).closed(),
+            with_forward().executes(2, (1, 7), op(1, 9), &call(), done()).closed(),
             "s2 recorded Executed for c1/9, but no such operation had been invoked on c1.",
             &["s2#2 names c1/9"])
         .fail("a different value is executed", unanswered().executes(1, (1, 7), OP, &put("x", "b"), done()).closed(),

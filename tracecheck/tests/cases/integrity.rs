@@ -51,7 +51,7 @@ fn causal_cycle() -> Script {
 
 #[rustfmt::skip]
 fn cause_cases() -> Cases {
-    let request = || Script::clerk().arrives(op(1, 1), &get("x"), 2).clone();
+    let with_request = || Script::clerk().arrives(op(1, 1), &get("x"), 2).clone();
     let without_cause = |mut script: Script, index: usize| {
         script.records[index].cause = None;
         script
@@ -70,7 +70,7 @@ fn cause_cases() -> Cases {
             "s1#2, the cause of s2#2, is missing")
         .unknown("a message without a cause", without_cause(received(), 4).end(),
             "s2#2 received a message from s1 without a cause")
-        .unknown("a request without a cause", without_cause(request(), 6).closed(),
+        .unknown("a request without a cause", without_cause(with_request(), 6).closed(),
             "s2#2 received a message from c1 without a cause")
 }
 
@@ -81,7 +81,7 @@ fn clock_cases() -> Cases {
         script.last().clock = Some(clock);
         script.end()
     };
-    let restarted = || {
+    let after_restart = || {
         Script::started(3).restart(1, INITIAL_STATE).send(1, Kind::AppendReply, 2, 0).recv(2, 1).clone()
     };
     Cases::of("T3")
@@ -93,6 +93,6 @@ fn clock_cases() -> Cases {
             &["s2#2 the wrong clock"])
         .pass("a correct clock", with_clock(received(), &[(1, 2), (2, 2)]), 1)
         .vacuous("no clock", Script::started(3).end())
-        .unknown("a killed process counted records that it never wrote", with_clock(restarted(), &[(1, 7), (2, 2)]),
+        .unknown("a killed process counted records that it never wrote", with_clock(after_restart(), &[(1, 7), (2, 2)]),
             "s1 may have lost records")
 }

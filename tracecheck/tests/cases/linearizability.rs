@@ -19,7 +19,7 @@ fn closed(mut script: Script) -> Script {
 
 #[rustfmt::skip]
 pub(super) fn cases() -> Vec<Cases> {
-    let stale = || run(&[(1, 1, put("x", "a"), done()), (1, 2, put("x", "b"), done()), (2, 1, get("x"), value("a"))]);
+    let with_stale_read = || run(&[(1, 1, put("x", "a"), done()), (1, 2, put("x", "b"), done()), (2, 1, get("x"), value("a"))]);
     let valid = run(&[
         (1, 1, put("x", "a"), done()),
         (2, 1, get("x"), value("a")),
@@ -33,7 +33,7 @@ pub(super) fn cases() -> Vec<Cases> {
         }).clone();
     let foreign_return = Event::Return { op: op(2, 1), outcome: done() };
     let cases = Cases::of("K6")
-        .fail("a get returns an overwritten value", closed(stale()),
+        .fail("a get returns an overwritten value", closed(with_stale_read()),
             "c2's get of x returned \"a\", even though c1's put of \"b\" had returned before it was invoked, \
              so \"a\" had been overwritten.",
             &["c1#2 `put x = \"a\"` is invoked", "c1#3 `put x = \"a\"` returns: ok", "c1#4 `put x = \"b\"` is invoked",
@@ -49,7 +49,7 @@ pub(super) fn cases() -> Vec<Cases> {
         .pass("sequential operations, one with an unknown outcome", closed(valid), 5)
         .pass("a put in progress", closed(concurrent), 4)
         .vacuous("no operations", closed(run(&[])))
-        .unknown("records of a client are missing", closed(stale().skip(c(1), 1).invoke(op(1, 9), &get("x")).clone()),
+        .unknown("records of a client are missing", closed(with_stale_read().skip(c(1), 1).invoke(op(1, 9), &get("x")).clone()),
             "the trace is incomplete")
         .unknown("an operation that was never invoked", closed(run(&[]).emit(c(1), foreign_return).clone()),
             "another client's operation, c2/1");

@@ -56,16 +56,16 @@ const TWO_ENTRIES: [Entry; 2] = [(1, 1, 0), (2, 1, 12)];
 
 #[rustfmt::skip]
 fn leader_completeness() -> Cases {
-    let committed = || Script::committed(&TWO_ENTRIES);
+    let with_commit = || Script::committed(&TWO_ENTRIES);
     let replicated = || Script::with_leader().write(1, &TWO_ENTRIES).replicate(1, 2, 1, (0, 0), &TWO_ENTRIES).clone();
-    let late = || replicated().election(2, 3, 2).commit(1, 1, &TWO_ENTRIES).clone();
+    let with_late_commit = || replicated().election(2, 3, 2).commit(1, 1, &TWO_ENTRIES).clone();
     let without_vote = State { term: 1, ..INITIAL_STATE };
-    let valid = || {
-        committed().election(2, 3, 2).write(2, &[(3, 2, 0)]).replicate(2, 3, 2, (0, 0), &[TWO_ENTRIES[0], TWO_ENTRIES[1], (3, 2, 0)])
+    let valid_script = || {
+        with_commit().election(2, 3, 2).write(2, &[(3, 2, 0)]).replicate(2, 3, 2, (0, 0), &[TWO_ENTRIES[0], TWO_ENTRIES[1], (3, 2, 0)])
             .commit(2, 2, &[TWO_ENTRIES[0], TWO_ENTRIES[1], (3, 2, 0)]).election(3, 1, 3).end()
     };
     Cases::of("L6")
-        .fail("elected without a committed entry", committed().restart(2, without_vote).election(3, 2, 2).end(),
+        .fail("elected without a committed entry", with_commit().restart(2, without_vote).election(3, 2, 2).end(),
             "s3 was elected leader of term 2 without entry 1 of term 1, which s1 committed in term 1: its \
              log has no entry 1.",
             &["s1#14 commits entry 1 of term 1", "s3#9 elected without it"])
@@ -74,30 +74,30 @@ fn leader_completeness() -> Cases {
             "s3 was elected leader of term 2 without entry 1 of term 1, which s1 committed in term 1: its \
              log has no entry 1.",
             &["s3#9 elected without it", "s1#14 commits entry 1 of term 1"])
-        .pass("elected with all committed entries", valid(), 2)
-        .pass("committed after the election, when the leader had it", late().end(), 2)
-        .pass("elected again", late().election(1, 3, 3).end(), 3)
+        .pass("elected with all committed entries", valid_script(), 2)
+        .pass("committed after the election, when the leader had it", with_late_commit().end(), 2)
+        .pass("elected again", with_late_commit().election(1, 3, 3).end(), 3)
         .unknown("the restored log is not known",
-            committed().restart_without_disk_record(2, State { last_index: 2, last_term: 1, ..without_vote })
+            with_commit().restart_without_disk_record(2, State { last_index: 2, last_term: 1, ..without_vote })
                 .election(2, 3, 2).end(),
             "does not show what s2 had at index 1")
 }
 
 #[rustfmt::skip]
 fn state_machine_safety() -> Cases {
-    let committed = || Script::committed(&[(1, 1, 11)]);
+    let with_commit = || Script::committed(&[(1, 1, 11)]);
     Cases::of("L7")
         .fail("two servers apply different operations",
-            committed().apply(1, 1, 11).heartbeat(1, 2, 1).learn_commit(2, 1, &[(1, 1, 11)]).apply(2, 1, 99).end(),
+            with_commit().apply(1, 1, 11).heartbeat(1, 2, 1).learn_commit(2, 1, &[(1, 1, 11)]).apply(2, 1, 99).end(),
             "s2 applied one operation at index 1, but s1 had committed a different one there.",
             &["s1#14 committed first", "s2#11 applied: a different operation"])
-        .fail("a different operation than the committed one", committed().apply(1, 1, 99).end(),
+        .fail("a different operation than the committed one", with_commit().apply(1, 1, 99).end(),
             "s1 applied one operation at index 1, but it had committed a different one there.",
             &["s1#14 committed first", "s1#15 applied: a different operation"])
         .pass("one operation for each index",
             Script::committed(&TWO_ENTRIES).apply(1, 2, 12).heartbeat(1, 2, 1).learn_commit(2, 1, &TWO_ENTRIES)
                 .apply(2, 2, 12).end(), 6)
-        .unknown("a gap", committed().skip(s(1), 1).apply(1, 1, 11).end(), "1 record of s1 before s1#16")
+        .unknown("a gap", with_commit().skip(s(1), 1).apply(1, 1, 11).end(), "1 record of s1 before s1#16")
 }
 
 const FOUR_ENTRIES: [Entry; 4] = [(1, 1, 0), (2, 1, 12), (3, 1, 13), (4, 1, 14)];
@@ -125,7 +125,7 @@ fn followed_by_heartbeats(indexes: &[u64], count: u32) -> Script {
 #[rustfmt::skip]
 fn apply_order_cases() -> Cases {
     let state_at = |commit_index| State { term: 1, commit_index, last_index: 4, last_term: 1, ..INITIAL_STATE };
-    let restarted = || {
+    let after_restart = || {
         apply_entries(&[2, 3]).restart(1, State { term: 1, ..INITIAL_STATE })
             .restored(1, (1, None), (0, 0), &FOUR_ENTRIES)
             .set(1, |state| *state = state_at(4))
@@ -154,7 +154,7 @@ fn apply_order_cases() -> Cases {
         .pass("past a configuration that a snapshot compacts in the same step", compacted_with(0).end(), 1)
         .fail("past an operation that a snapshot compacts in the same step", compacted_with(12).end(),
             "s1 applied entry 3, but had not passed the snapshot up to 3 to its service.", &["s1#19 applies entry 3"])
-        .pass("again after a restart", restarted(), 5)
+        .pass("again after a restart", after_restart(), 5)
         .pass("after a snapshot", apply_entries(&[2]).installed(1, 3, 1, 7).apply(1, 4, 14).end(), 2)
         .unknown("no state", apply_entries(&[2]).strip_state(Action::Apply).end(), "s1#18 (Apply) has no state")
         .unknown("the previous entries are not known",

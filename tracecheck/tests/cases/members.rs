@@ -81,22 +81,22 @@ fn safe_transitions() -> Cases {
 
 #[rustfmt::skip]
 fn one_change_at_a_time() -> Cases {
-    let twice = || leader().configure(1, SECOND, &[1, 2], &[], &[]).clone();
-    let duplicate = || twice().configure(1, SECOND, &[1], &[], &[]).end();
-    let new_leader = || {
+    let with_pending_change = || leader().configure(1, SECOND, &[1, 2], &[], &[]).clone();
+    let with_duplicate_change = || with_pending_change().configure(1, SECOND, &[1], &[], &[]).end();
+    let with_new_leader = || {
         let mut script = Script::of(3);
         script.start_with(1, 1, &[FIRST]).start_with(2, 1, &[FIRST]).start(3).election(1, 2, 2);
         script.write(1, &[(2, 2, 0)]).configure(1, (3, 2, 0), &[1, 2], &[], &[]).end()
     };
-    let lost = twice().skip(s(1), 1).configure(1, THIRD, &[1], &[], &[]).end();
+    let lost = with_pending_change().skip(s(1), 1).configure(1, THIRD, &[1], &[], &[]).end();
     Cases::of("M2")
-        .fail("the previous change is not committed", twice().configure(1, THIRD, &[1], &[], &[]).end(),
+        .fail("the previous change is not committed", with_pending_change().configure(1, THIRD, &[1], &[], &[]).end(),
             "s1 changed the configuration before the previous change, entry 2, was committed.",
             &["s1#18 entry 3 changes the configuration; the commit index is 1"])
-        .fail("no entry of the leader's term is committed", new_leader(),
+        .fail("no entry of the leader's term is committed", with_new_leader(),
             "s1 changed the configuration before it had committed an entry from its current term 2.",
             &["s1#12 entry 3 changes the configuration; the commit index is 0"])
-        .fail("the previous change is overwritten", duplicate(),
+        .fail("the previous change is overwritten", with_duplicate_change(),
             "s1 changed the configuration before the previous change, entry 2, was committed.",
             &["s1#18 entry 2 changes the configuration; the commit index is 1"])
         .pass("one change after the other", joint().configure(1, THIRD, &[1], &[], &[]).end(), 2)
@@ -109,14 +109,14 @@ fn uses_latest_configuration() -> Cases {
         let mut script = leader();
         let [voters, learners]: [Vec<_>; 2] = [voters, learners].map(|numbers| numbers.iter().copied().map(s)
             .collect());
-        let counts =
+        let config_change =
             Event::ConfigChange { voters: voters.clone(), voters_outgoing: vec![], learners: learners.clone() };
         let entry = Event::ConfigEntry { index: 2, entry_term: 1, voters, voters_outgoing: Vec::new(), learners };
         script.record(1, entry).write(1, &[SECOND]).skip(s(1), missing);
-        script.copy(1, 2, 1, FIRST.index_and_term(), &[SECOND]).record(2, counts).recv(1, 2).end()
+        script.copy(1, 2, 1, FIRST.index_and_term(), &[SECOND]).record(2, config_change).recv(1, 2).end()
     };
     let without_learners = |missing| with_missing_records(missing, &[1, 2], &[]);
-    let restarted = || {
+    let after_restart = || {
         let mut script = leader();
         script.configure(1, SECOND, &[1, 2], &[], &[]).campaign(2, 2).grant(2, 3, 2).recv(2, 3).wins(2, 2);
         script.write(2, &[(2, 2, 0)]).copy(2, 1, 2, FIRST.index_and_term(), &[(2, 2, 0)]);
@@ -132,7 +132,7 @@ fn uses_latest_configuration() -> Cases {
             "s1 uses a configuration with the voters s1, s2 and s3 (learners: none), but the latest one in \
              its log is entry 2, with the voters s1, s2 and s3 (learners: s4).",
             &["s1#19 the next step"])
-        .pass("used immediately, and until the entry is truncated", restarted(), 2)
+        .pass("used immediately, and until the entry is truncated", after_restart(), 2)
         .unknown("a record of the server is missing", without_learners(1), "a configuration")
 }
 
@@ -170,13 +170,13 @@ fn use_configuration<'a>(
 
 #[rustfmt::skip]
 fn learners_catch_up() -> Cases {
-    let initial = || {
+    let initial_script = || {
         let mut script = Script::started(4);
         script.header.voters.truncate(3);
         script.election(1, 2, 1).clone()
     };
     let with_learner = || {
-        let mut script = initial();
+        let mut script = initial_script();
         replicate_and_commit(&mut script, 1, &[FIRST]);
         commit_configuration(&mut script, 1, SECOND, &[1, 2, 3], &[4]).clone()
     };
@@ -189,7 +189,7 @@ fn learners_catch_up() -> Cases {
     let promote = |mut script: Script| script.configure(1, THIRD, &[1, 2, 3, 4], &[], &[]).end();
     // s4 receives nothing after the change that makes it a learner.
     let with_uncommitted_entries = |uncommitted: &[Entry]| {
-        let mut script = initial();
+        let mut script = initial_script();
         replicate_and_commit(&mut script, 1, &[FIRST]).replicate(1, 4, 1, (0, 0), &[FIRST]);
         uncommitted.iter().for_each(|entry| { script.write(1, &[*entry]); });
         let learner_index = uncommitted.len() as u64 + 2;
@@ -204,7 +204,7 @@ fn learners_catch_up() -> Cases {
         script.append(1, 4, 1, (0, 0), &[FIRST, SECOND]).appended(1, 4, 1).reply(4, 1, 1, 2).recv(1, 4).clone()
     };
     // s4 was a learner up to entry 2, was removed by entry 3, and became a learner again with entry 5.
-    let twice = |resent: bool| {
+    let promote_twice = |resent: bool| {
         let mut script = caught_up();
         commit_configuration(&mut script, 1, THIRD, &[1, 2, 3], &[]);
         replicate_and_commit(&mut script, 1, &[(4, 1, 14)]);
@@ -228,7 +228,7 @@ fn learners_catch_up() -> Cases {
         script.commit(2, 2, &[learner_entry]).configure(2, (5, 2, 0), &[1, 2, 3, 4], &[], &[]).end()
     };
     // s4 has three entries from a leader that had no followers.
-    let orphans = || {
+    let with_orphans = || {
         let mut script = Script::of(4);
         script.header.voters.truncate(3);
         script.start(1).start(2).start(3).start_with(4, 1, &[FIRST, (2, 1, 12), (3, 1, 13)]).election(1, 2, 2);
@@ -246,23 +246,23 @@ fn learners_catch_up() -> Cases {
             "s1 promoted s4 to voter when s4 was known to have none of the leader's entries, even though entry 1 \
              had been committed before it became a learner.",
             &["s1#22 entry 3: s4 becomes a voter"])
-        .fail("a learner for the second time, without the entries in between", twice(false),
+        .fail("a learner for the second time, without the entries in between", promote_twice(false),
             "s1 promoted s4 to voter when s4 was known to have entries up to 2, even though entry 4 had been \
              committed before it became a learner.",
             &["s4#4 has entries up to 2", "s1#44 entry 6: s4 becomes a voter"])
-        .fail("the learner's entries are not the leader's", orphans(),
+        .fail("the learner's entries are not the leader's", with_orphans(),
             "s1 promoted s4 to voter when s4 was known to have none of the leader's entries, even though entry 1 \
              had been committed before it became a learner.",
             &["s1#25 entry 3: s4 becomes a voter"])
         .vacuous("a voter's demotion is undone", {
-            let mut script = initial();
+            let mut script = initial_script();
             replicate_and_commit(&mut script, 1, &[FIRST]);
             script.configure(1, SECOND, &[1, 2], &[1, 2, 3], &[3]).replicate(1, 2, 1, (1, 1), &[SECOND]);
             script.record(2, Event::ConfigChange { voters: vec![s(1), s(2)], voters_outgoing: vec![s(1), s(2), s(3)], learners: vec![s(3)] });
             script.commit(1, 1, &[SECOND]).configure(1, THIRD, &[1, 2, 3], &[], &[]).end()
         })
         .pass("the learner has caught up", promote(caught_up()), 1)
-        .pass("the learner has caught up for the second time", twice(true), 1)
+        .pass("the learner has caught up for the second time", promote_twice(true), 1)
         .pass("the server had all entries before it became a learner", with_uncommitted_entries(&[]), 1)
         .pass("missing entries were not committed when it became a learner", with_uncommitted_entries(&[(2, 1, 12)]), 1)
         .pass("an earlier leader started to make it a voter", with_next_leader(), 2)

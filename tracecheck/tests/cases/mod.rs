@@ -86,8 +86,8 @@ impl Cases {
         self.add(name, script, Expect::Fail(message, witnesses))
     }
 
-    pub(crate) fn unknown(self, name: &'static str, script: Script, part: &'static str) -> Cases {
-        self.add(name, script, Expect::Unknown(part))
+    pub(crate) fn unknown(self, name: &'static str, script: Script, substring: &'static str) -> Cases {
+        self.add(name, script, Expect::Unknown(substring))
     }
 }
 

@@ -61,8 +61,8 @@ fn replaced() -> Script {
 
 #[rustfmt::skip]
 pub(super) fn cases() -> Vec<Cases> {
-    let first = (1, Some(s(1)));
-    let unknown_disk = || {
+    let first_vote = (1, Some(s(1)));
+    let with_unknown_disk = || {
         Script::of(3).with_real_disks().log(2, 2, 1).start(2).restart_without_disk_record(2, INITIAL_STATE)
             .restored(2, (0, None), (0, 0), &ALL_ENTRIES).end()
     };
@@ -74,24 +74,24 @@ pub(super) fn cases() -> Vec<Cases> {
     ];
     let cases = Cases::of("L9")
         .fail("the log is restored, but not the vote",
-            restarted_with_state(first, &ALL_ENTRIES, State { term: 1, last_index: 3, last_term: 1, ..INITIAL_STATE }),
+            restarted_with_state(first_vote, &ALL_ENTRIES, State { term: 1, last_index: 3, last_term: 1, ..INITIAL_STATE }),
             "s2 restarted with term 1, votedFor none and a log up to entry 3 of term 1, but its disk \
              contained term 1, votedFor s1 and a log up to entry 3 of term 1.",
             &["s2.2#1 the state it started with", "s2.2#2 what its disk contained"])
-        .fail("a durable entry is lost", restarted(first, &ALL_ENTRIES[..1]),
+        .fail("a durable entry is lost", restarted(first_vote, &ALL_ENTRIES[..1]),
             "s2 restarted with no entry 2 on its disk, but the disk had contained entry 2 of term 1.", LATER_WRITES)
         .fail("a later write without an earlier one", restarted(SECOND_TERM, &ALL_ENTRIES[..2]),
             "s2 restarted with term 2 and votedFor none on its disk, but the disk had contained term 1 and \
              votedFor s1.",
             LATER_WRITES)
-        .pass("the synced state", restarted(first, &ALL_ENTRIES[..2]), 1)
-        .pass("the synced state and one later write", restarted(first, &ALL_ENTRIES), 1)
+        .pass("the synced state", restarted(first_vote, &ALL_ENTRIES[..2]), 1)
+        .pass("the synced state and one later write", restarted(first_vote, &ALL_ENTRIES), 1)
         .pass("the synced state and both later writes", restarted(SECOND_TERM, &ALL_ENTRIES), 1)
         .pass("an entry replaced by an unsynced write", replaced(), 1)
         .pass("a snapshot and the entries after it", with_snapshot((2, 1), &ALL_ENTRIES[2..]), 1)
         .pass("the snapshot did not reach the disk", with_snapshot((0, 0), &ALL_ENTRIES), 1)
         .vacuous("assumed durability", Script::started(3).restart(2, INITIAL_STATE).end())
-        .unknown("the previous contents are not known", unknown_disk(), "what s2 had on its disk before s2.2#1")
+        .unknown("the previous contents are not known", with_unknown_disk(), "what s2 had on its disk before s2.2#1")
         .fail("the disk is empty", crashed().restart_without_disk_record(2, INITIAL_STATE).joining(2).end(),
             "s2 restarted with term 0 and votedFor none on its disk, but the disk had contained term 1 and \
              votedFor s1.",

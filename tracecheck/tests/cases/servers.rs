@@ -49,7 +49,7 @@ fn candidacy_cases() -> Cases {
     let timer_fired = || Script::started(3).timeout(1).clone();
     let pre_vote = Event::PreVoteRequest { server_id: s(1), term: 1 };
     let in_term_4 = || Script::started(3).each(1..=3, |script, number| script.term(number, 4)).clone();
-    let learner = || {
+    let with_learner = || {
         let mut script = Script::started(4);
         script.header.voters.truncate(3);
         script
@@ -68,7 +68,7 @@ fn candidacy_cases() -> Cases {
         .pass("receives a higher term",
             timer_fired().send(2, Kind::AppendReply, 1, 5).term(1, 5).recv(1, 2).timeout(1).end(), 1)
         .pass("grants a vote", timer_fired().campaign(2, 1).grant(2, 1, 1).timeout(1).end(), 2)
-        .vacuous("not a voter", learner().timeout(4).timeout(4).end())
+        .vacuous("not a voter", with_learner().timeout(4).timeout(4).end())
         .vacuous("crashes, and the run ends", timer_fired().restart(1, INITIAL_STATE).timeout(1).end())
         .unknown("the candidacy is missing", timer_fired().skip(s(1), 1).timeout(1).end(),
             "may include a candidacy of s1")

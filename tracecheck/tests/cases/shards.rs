@@ -63,7 +63,8 @@ fn data_cases() -> Cases {
     let call = append("k3", "a");
     let swap = cas("k3", "", "a");
     let write = (op(1, 1), &call);
-    let lost = |script: &mut Script| script.freezes("a").command(21, 1, ("Install", 2), served("")).closed();
+    let install_empty =
+        |script: &mut Script| script.freezes("a").command(21, 1, ("Install", 2), served("")).closed();
     Cases::of("G2")
         .pass(
             "a retry at the new owner",
@@ -89,7 +90,7 @@ fn data_cases() -> Cases {
         )
         .fail(
             "the copy is too old",
-            lost(&mut appended()),
+            install_empty(&mut appended()),
             "g2 began to serve shard 3 when it executed c9's `Install` for configuration 2, with data \
              that lacks c1/1 (`append k3 += \"a\"`), which g1 had executed.",
             &["s11#4 this write is lost", "s21#4 the wrong data"],
@@ -111,25 +112,25 @@ fn data_cases() -> Cases {
             "g1 deleted the only copy of shard 3 when it executed c9's `Delete` for configuration 2.",
             &["s11#6 no group holds the shard"],
         )
-        .unknown("records are missing", lost(appended().skip(s(11), 2)), INCOMPLETE)
+        .unknown("records are missing", install_empty(appended().skip(s(11), 2)), INCOMPLETE)
 }
 
 fn deletion() -> Cases {
-    let installed = || {
+    let after_install = || {
         Script::sharded().freezes("").command(21, 1, ("Install", 2), served("")).layout((2, 2), None).clone()
     };
     Cases::of("G3")
         .pass("the old copy is deleted", end_settled(Script::sharded().moves("")), 1)
-        .vacuous("there is still time", installed().end())
+        .vacuous("there is still time", after_install().end())
         .fail(
             "the old copy is kept",
-            end_settled(&mut installed()),
+            end_settled(&mut after_install()),
             "g1 still holds shard 3, which belongs to g2 in the completed configuration 2.",
             &["s11#4 never deleted", "run#3 the time is up"],
         )
         .fail(
             "the command to delete it is sent only once",
-            end_settled(installed().emit(c(9), Event::ShardSend { to: s(11)
+            end_settled(after_install().emit(c(9), Event::ShardSend { to: s(11)
                 .into(), shard: 3, what: "Delete".to_owned() })),
             "c9 got no reply to its `Delete` for shard 3 and did not send it again, so g1 still holds the shard.",
             &["c9#1 never answered", "run#3 the time is up"],
@@ -194,16 +195,16 @@ fn layout_cases() -> Cases {
 }
 
 fn replica_cases() -> Cases {
-    let moved = || Script::sharded().moves("").clone();
+    let after_move = || Script::sharded().moves("").clone();
     Cases::of("G5")
         .pass(
             "a slow replica and an old snapshot",
-            moved().command(12, 2, ("Freeze", 2), frozen("")).saves(12, 2, frozen("")).end(),
+            after_move().command(12, 2, ("Freeze", 2), frozen("")).saves(12, 2, frozen("")).end(),
             2,
         )
         .fail(
             "a deleted shard is in a snapshot",
-            moved().saves(11, 3, served("")).end(),
+            after_move().saves(11, 3, served("")).end(),
             "s11 created a snapshot up to entry 3 in which shard 3 is served with 0 keys.",
             &["s11#6 the group's state", "s11#7 the snapshot"],
         )
@@ -216,7 +217,7 @@ fn replica_cases() -> Cases {
         )
         .fail(
             "a replica forgets the configuration",
-            moved()
+            after_move()
                 .command(11, 4, ("Install", 1), absent())
                 .loads(12, 3, absent())
                 .command(12, 4, ("Install", 1), served(""))

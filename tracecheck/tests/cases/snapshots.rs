@@ -65,7 +65,7 @@ fn valid_snapshots() -> Cases {
     let install = |committed: usize, index, last| installs(replicated().commit(1, 1, &ENTRIES[..committed]), index, last);
     let with_snapshot = || committed().take_snapshot(1, 3, 1, 7).snapshot(1, 3, 1, 7).compact(1, 3).clone();
     let after = State { term: 1, commit_index: 3, last_index: 4, last_term: 1, ..INITIAL_STATE };
-    let applied = || {
+    let after_apply = || {
         committed().heartbeat(1, 2, 1).learn_commit(2, 1, &ENTRIES)
             .each(2..=4, |script, index| script.apply(2, index, 10 + index))
             .clone()
@@ -83,7 +83,7 @@ fn valid_snapshots() -> Cases {
         .fail("of an entry that was never committed", install(2, 3, 4),
             "s2 has a snapshot up to entry 3, but no leader had committed entry 3.",
             &["s2#10 a snapshot up to entry 3"])
-        .fail("older than the applied state", installs(&mut applied(), 3, 4),
+        .fail("older than the applied state", installs(&mut after_apply(), 3, 4),
             "s2 installed a snapshot up to entry 3, even though it had already applied entries up to 4.",
             &["s2#16 applied up to 4", "s2#19 back to entry 3"])
         .fail("the log is compacted before the snapshot is written",
@@ -104,7 +104,7 @@ fn valid_snapshots() -> Cases {
 #[rustfmt::skip]
 fn identical_snapshots() -> Cases {
     let committed = || Script::committed(&ENTRIES).heartbeat(1, 2, 1).learn_commit(2, 1, &ENTRIES).clone();
-    let valid = || committed().take_snapshot(1, 3, 1, 7).snapshot(1, 3, 1, 7).take_snapshot(2, 3, 1, 7)
+    let valid_script = || committed().take_snapshot(1, 3, 1, 7).snapshot(1, 3, 1, 7).take_snapshot(2, 3, 1, 7)
         .take_snapshot(2, 4, 1, 7).clone();
     Cases::of("L12")
         .fail("an index that is one too low", committed().take_snapshot(1, 3, 1, 7).snapshot(1, 2, 1, 7).end(),
@@ -126,7 +126,7 @@ fn identical_snapshots() -> Cases {
         .fail("a different term than before", committed().take_snapshot(1, 3, 1, 7).snapshot(1, 3, 2, 7).end(),
             "s1 has a snapshot up to entry 3 with term 2, but the one on s1 has term 1.",
             &["s1#19 has term 1", "s1#20 a snapshot with index 3 and term 2"])
-        .pass("the same snapshot on all servers", valid().end(), 4)
+        .pass("the same snapshot on all servers", valid_script().end(), 4)
         .pass("from a leader simulated by the test", installs(&mut Script::started(3).scripted(1), 2, 2), 2)
-        .unknown("a gap", valid().skip(s(2), 1).take_snapshot(2, 4, 1, 7).end(), "1 record of s2")
+        .unknown("a gap", valid_script().skip(s(2), 1).take_snapshot(2, 4, 1, 7).end(), "1 record of s2")
 }

@@ -11,21 +11,21 @@ pub(super) fn cases() -> Vec<Cases> {
 #[rustfmt::skip]
 fn term_cases() -> Cases {
     let started = || Script::started(3);
-    let real = || Script::started(3).with_real_disks();
+    let with_real_disks = || Script::started(3).with_real_disks();
     Cases::of("E1")
         .fail("the term decreases",
             started().term(1, 5).term(2, 3).timeout(1).term(1, 4)
                 .record(1, Event::PreVoteRequest { server_id: s(1), term: 5 }).end(),
             "s1 went back from term 5 to term 4.",
             &["s1#2 term 5", "s1#3 a lower term"])
-        .fail("a restart forgets the term", real().term(1, 5).timeout(1).sync(1).restart(1, INITIAL_STATE).end(),
+        .fail("a restart forgets the term", with_real_disks().term(1, 5).timeout(1).sync(1).restart(1, INITIAL_STATE).end(),
             "s1 restarted in term 0, even though it had stored term 5 on disk.",
             &["s1#3 term 5", "s1.2#1 a lower term"])
         .fail("a restart forgets the term, with assumed durability",
             started().term(1, 5).timeout(1).restart(1, INITIAL_STATE).end(),
             "s1 restarted in term 0, even though it had already reached term 5.",
             &["s1#2 term 5", "s1.2#1 a lower term"])
-        .fail("the disk returns to an older term", real().term(1, 5).sync(1).term(1, 4).sync(1).end(),
+        .fail("the disk returns to an older term", with_real_disks().term(1, 5).sync(1).term(1, 4).sync(1).end(),
             "s1 wrote term 4 to its disk, which already had term 5.",
             &["s1#2 term 5", "s1#3 a lower term"])
         .fail("a second candidacy in the same term", started().campaign(1, 1).timeout(1).proposal(1, 1).end(),
@@ -43,7 +43,7 @@ fn term_cases() -> Cases {
             "s1 requested votes in term 1 without starting a new term for the election.",
             &["s1#2 in term 1", "s1#4 requests votes"])
         .pass("a term that never reached the disk",
-            real().term(1, 1).timeout(1).proposal(1, 1).restart(1, INITIAL_STATE).campaign(1, 1).end(), 8)
+            with_real_disks().term(1, 1).timeout(1).proposal(1, 1).restart(1, INITIAL_STATE).campaign(1, 1).end(), 8)
         .pass("a candidacy after pre-votes",
             started().send(2, Kind::PreVoteReply, 1, 1).vote(1, 1, 1).set(1, |state| state.role = Role::Candidate)
                 .recv(1, 2).proposal(1, 1).end(), 5)
@@ -64,7 +64,7 @@ fn receives_term_3(kind: Kind, own_term: u64) -> Script {
 
 #[rustfmt::skip]
 fn adopts_higher_terms() -> Cases {
-    let ignored = || receives_term_3(Kind::VoteRequest, 1);
+    let with_ignored_term = || receives_term_3(Kind::VoteRequest, 1);
     let with_live_leader = || {
         Script::started(3).term(1, 1).heartbeat(1, 2, 1).campaign(3, 2).send(3, Kind::VoteRequest, 2, 2).recv(2, 3)
             .refuse(2, 3, 2, Some(RejectReason::LiveLeader)).timeout(2).end()
@@ -73,10 +73,10 @@ fn adopts_higher_terms() -> Cases {
         .fail("a reply with a higher term", receives_term_3(Kind::AppendReply, 1).end(),
             "s2 received an AppendEntries reply with the higher term 3 from s1, but stayed in term 1.",
             &["s2#2 s2 receives term 3 and stays in term 1"])
-        .fail("a vote request ignored without a live leader", ignored().timeout(2).end(),
+        .fail("a vote request ignored without a live leader", with_ignored_term().timeout(2).end(),
             "s2 received a RequestVote RPC with the higher term 3 from s1, but stayed in term 1.",
             &["s2#2 s2 receives term 3 and stays in term 1"])
-        .fail("a vote request ignored in the last step", ignored().end(),
+        .fail("a vote request ignored in the last step", with_ignored_term().end(),
             "s2 received a RequestVote RPC with the higher term 3 from s1, but stayed in term 1.",
             &["s2#2 s2 receives term 3 and stays in term 1"])
         .fail("a leader that does not step down",
@@ -85,12 +85,12 @@ fn adopts_higher_terms() -> Cases {
             &["s1#10 receives term 4"])
         .pass("the higher term is adopted", receives_term_3(Kind::AppendReply, 3).end(), 1)
         .pass("ignored because of a live leader", with_live_leader(), 2)
-        .vacuous("stopped before the refusal", ignored().stopped())
-        .vacuous("crashed before the refusal", ignored().crash(2).end())
+        .vacuous("stopped before the refusal", with_ignored_term().stopped())
+        .vacuous("crashed before the refusal", with_ignored_term().crash(2).end())
         .vacuous("a pre-vote", receives_term_3(Kind::PreVoteRequest, 1).end())
         .unknown("no state", receives_term_3(Kind::AppendReply, 3).strip_state(Action::Recv).end(),
             "s2#2 (Recv) has no state")
-        .unknown("the refusal is missing", ignored().skip(s(2), 1).timeout(2).end(), "may include a refusal")
+        .unknown("the refusal is missing", with_ignored_term().skip(s(2), 1).timeout(2).end(), "may include a refusal")
 }
 
 /// s1 is in term 5 when a message from s2 arrives. It resets timers and changes its state.
@@ -123,11 +123,11 @@ fn refused(request_term: u64) -> Script {
 #[rustfmt::skip]
 fn stale_message_cases() -> Cases {
     let unchanged: fn(&mut State) = |_| {};
-    let own_write = || {
+    let with_own_write = || {
         Script::started(3).set(1, |state| (state.term, state.role, state.last_index) = (5, Role::Leader, 3)).timeout(1)
             .send(2, Kind::AppendReply, 1, 4).sync(1).set(1, |state| state.commit_index = 3).recv(1, 2).end()
     };
-    let stateless = || {
+    let without_state = || {
         let mut script = Script::started(3);
         script.records[0].state = None;
         script.send(2, Kind::AppendRequest, 1, 2).term(1, 5).recv(1, 2).end()
@@ -176,10 +176,10 @@ fn stale_message_cases() -> Cases {
             &["s1#2 s1 is in term 5", "s1#3 a message with term 4"])
         .pass("a leader appends its own entry in the same step", as_leader(|state| state.last_index = 4), 1)
         .pass("changes nothing", receive_message(Kind::AppendReply, 2, &[], unchanged).end(), 1)
-        .pass("a commit after the leader's own write", own_write(), 1)
+        .pass("a commit after the leader's own write", with_own_write(), 1)
         .vacuous("the server's own term", receive_message(Kind::AppendRequest, 5, &[Timer::Election], unchanged).end())
         .vacuous("a granted pre-vote", receive_message(Kind::PreVoteReply, 4, &[], unchanged).end())
         .unknown("no state", receive_message(Kind::AppendRequest, 2, &[], unchanged).strip_state(Action::Recv).end(),
             "s1#3 (Recv) has no state")
-        .unknown("no previous state", stateless(), "no record before s1#2 shows the state of s1")
+        .unknown("no previous state", without_state(), "no record before s1#2 shows the state of s1")
 }

@@ -11,7 +11,7 @@ pub(super) fn cases() -> Vec<Cases> {
 #[rustfmt::skip]
 fn requested_votes() -> Cases {
     let started = || Script::started(3);
-    let vote_in_gap = || {
+    let with_vote_in_gap = || {
         started().campaign(1, 1).send(1, Kind::VoteRequest, 2, 1).vote(2, 1, 1).recv(2, 1).confirm(2, 1, 1)
             .lose(Action::VoteRequest).end()
     };
@@ -30,13 +30,13 @@ fn requested_votes() -> Cases {
             started().election(1, 2, 1).recv_vote(1, 3, 1).term(3, 2)
                 .refuse(3, 1, 1, Some(RejectReason::HigherTerm)).end(), 2)
         .pass("a candidate simulated by the test", with_scripted_server(), 1)
-        .unknown("the request is missing", vote_in_gap(), "may include the RequestVote")
+        .unknown("the request is missing", with_vote_in_gap(), "may include the RequestVote")
 }
 
 #[rustfmt::skip]
 fn one_vote() -> Cases {
-    let two_candidates = || Script::started(3).campaign(1, 4).campaign(3, 4).clone();
-    let real = || Script::started(3).with_real_disks().campaign(1, 4).campaign(3, 4).clone();
+    let with_two_candidates = || Script::started(3).campaign(1, 4).campaign(3, 4).clone();
+    let with_real_disks = || Script::started(3).with_real_disks().campaign(1, 4).campaign(3, 4).clone();
     let restored = State { term: 4, voted_for: Some(s(1)), ..INITIAL_STATE };
     let with_scripted_server = || {
         let mut script = Script::started(2).scripted(3);
@@ -45,24 +45,24 @@ fn one_vote() -> Cases {
         script.campaign(1, 4).send_vote(3, 1, 4).send_vote(3, 2, 4).end()
     };
     Cases::of("E3")
-        .fail("two candidates", two_candidates().grant(1, 2, 4).grant(3, 2, 4).end(),
+        .fail("two candidates", with_two_candidates().grant(1, 2, 4).grant(3, 2, 4).end(),
             "s2 voted twice in term 4: first for s1, then for s3.",
             &["s2#3 first vote, for s1", "s2#6 second vote, for s3"])
-        .fail("a candidate that votes for another", two_candidates().grant(3, 1, 4).end(),
+        .fail("a candidate that votes for another", with_two_candidates().grant(3, 1, 4).end(),
             "s1 voted twice in term 4: first for itself, then for s3.",
             &["s1#4 first vote, for itself", "s1#7 second vote, for s3"])
         .fail("a restart that forgot the vote",
-            real().grant(1, 2, 4).restart(2, State { voted_for: None, ..restored }).grant(3, 2, 4).end(),
+            with_real_disks().grant(1, 2, 4).restart(2, State { voted_for: None, ..restored }).grant(3, 2, 4).end(),
             "s2 voted twice in term 4: first for s1, then for s3.",
             &["s2#4 first vote, for s1, on disk", "s2.2#5 second vote, for s3, on disk"])
         .fail("a vote that was forgotten within its term",
-            two_candidates().grant(1, 2, 4).set(2, |state| state.voted_for = None).timeout(2).end(),
+            with_two_candidates().grant(1, 2, 4).set(2, |state| state.voted_for = None).timeout(2).end(),
             "s2 forgot that it had voted for s1 in term 4.",
             &["s2#3 its vote", "s2#5 the same term without the vote"])
         .pass("the same candidate again, also after a restart",
-            real().grant(1, 2, 4).grant(1, 2, 4).restart(2, restored).grant(1, 2, 4).end(), 3)
+            with_real_disks().grant(1, 2, 4).grant(1, 2, 4).restart(2, restored).grant(1, 2, 4).end(), 3)
         .pass("a vote that was neither sent nor stored",
-            real().recv_vote(1, 2, 4).vote(2, 4, 1).confirm(2, 1, 4).restart(2, INITIAL_STATE).grant(3, 2, 4).end(), 3)
+            with_real_disks().recv_vote(1, 2, 4).vote(2, 4, 1).confirm(2, 1, 4).restart(2, INITIAL_STATE).grant(3, 2, 4).end(), 3)
         .pass("a voter simulated by the test", with_scripted_server(), 1)
         .unknown("no restored state",
             Script::started(3).with_real_disks().then(|script| script.records[0].state = None).end(),

@@ -15,12 +15,12 @@ fn voted(servers: u8, voter: u8) -> Script {
 
 #[rustfmt::skip]
 fn quorum_cases() -> Cases {
-    let learner = || {
+    let with_learner = || {
         let mut script = Script::started(4);
         script.header.voters.truncate(3);
         script.campaign(1, 1).grant(1, 4, 1).recv(1, 4).wins(1, 1).end()
     };
-    let lost_tail = || {
+    let with_lost_tail = || {
         voted(3, 2).wins(1, 1).restart(2, INITIAL_STATE).then(|script| {
             script.records.retain(|record| record.at.node != s(2).into() || record.at.inc > 1 || record.at.seq < 3);
         }).end()
@@ -39,7 +39,7 @@ fn quorum_cases() -> Cases {
         .fail("a vote that has not arrived", Script::started(3).campaign(1, 1).grant(1, 2, 1).wins(1, 1).end(),
             "s1 declared itself the winner of term 1 with 1 of 3 votes (its own), but needed 2.",
             &["s1#4 vote 1 for itself", "s2#3 a vote that s1 had not received yet", "s1#7 declares itself the winner"])
-        .fail("a learner's vote", learner(),
+        .fail("a learner's vote", with_learner(),
             "s1 declared itself the winner of term 1 with 1 of 3 votes (its own), but needed 2.",
             &["s1#4 vote 1 for itself", "s4#3 not a voter, so this vote does not count",
               "s1#8 declares itself the winner"])
@@ -52,50 +52,50 @@ fn quorum_cases() -> Cases {
         .pass("one of one", Script::started(1).campaign(1, 1).wins(1, 1).end(), 1)
         .pass("with the vote of a server simulated by the test",
             Script::started(3).scripted(2).election(1, 2, 1).end(), 1)
-        .unknown("the vote was among the lost records of a killed server", lost_tail(), "may include votes for s1")
+        .unknown("the vote was among the lost records of a killed server", with_lost_tail(), "may include votes for s1")
 }
 
 #[rustfmt::skip]
 fn becomes_leader() -> Cases {
-    let won = || voted(3, 2).accepted(1, 1).clone();
+    let after_win = || voted(3, 2).accepted(1, 1).clone();
     Cases::of("E5")
-        .fail("handles the next message instead", won().send(3, Kind::AppendReply, 1, 1).recv(1, 3).end(),
+        .fail("handles the next message instead", after_win().send(3, Kind::AppendReply, 1, 1).recv(1, 3).end(),
             "s1 won the election for term 1, but did not become the leader; instead, it handled an \
              AppendEntries reply from s3.",
             &["s1#8 wins the election", "s1#9 the next step"])
-        .fail("has an election timeout instead", won().timeout(1).end(),
+        .fail("has an election timeout instead", after_win().timeout(1).end(),
             "s1 won the election for term 1, but did not become the leader; instead, it had an election timeout.",
             &["s1#8 wins the election", "s1#9 the next step"])
-        .pass("becomes the leader immediately", won().elected(1, 1).end(), 1)
-        .vacuous("crashes", won().restart(1, State { term: 1, voted_for: Some(s(1)), ..INITIAL_STATE }).end())
-        .vacuous("the run ends", won().end())
-        .unknown("the election is missing", won().skip(s(1), 1).timeout(1).end(), "may include the CoordElected")
+        .pass("becomes the leader immediately", after_win().elected(1, 1).end(), 1)
+        .vacuous("crashes", after_win().restart(1, State { term: 1, voted_for: Some(s(1)), ..INITIAL_STATE }).end())
+        .vacuous("the run ends", after_win().end())
+        .unknown("the election is missing", after_win().skip(s(1), 1).timeout(1).end(), "may include the CoordElected")
 }
 
 #[rustfmt::skip]
 fn one_leader() -> Cases {
-    let elected = || Script::started(3).election(1, 2, 3).clone();
+    let after_election = || Script::started(3).election(1, 2, 3).clone();
     Cases::of("E6")
         .fail("two leaders",
-            elected().set(3, |state| (state.term, state.role) = (3, Role::Leader)).elected(3, 3).end(),
+            after_election().set(3, |state| (state.term, state.role) = (3, Role::Leader)).elected(3, 3).end(),
             "Term 3 has two leaders: s1 was elected first, then s3.",
             &["s1#9 elected first", "s3#2 elected second"])
-        .fail("one leader twice", elected().elected(1, 3).end(),
+        .fail("one leader twice", after_election().elected(1, 3).end(),
             "s1 was elected twice in term 3.",
             &["s1#9 elected first", "s1#10 elected second"])
         .fail("a leader's own election timer fires",
-            elected().set(1, |state| (state.role, state.leader_id) = (Role::PreCandidate, None)).timeout(1)
+            after_election().set(1, |state| (state.role, state.leader_id) = (Role::PreCandidate, None)).timeout(1)
                 .send(2, Kind::AppendReply, 1, 3).recv(1, 2)
                 .append_record(1, 2, 3, (0, 0), &[]).end(),
             "s1's election timer fired while it was the leader of term 3. It gave up its leadership, and then sent s2 an \
              AppendEntries RPC.",
             &["s1#10 the leader's own timer", "s1#12 sent by a non-leader"])
         .fail("a former leader keeps sending",
-            elected().set(1, |state| (state.role, state.leader_id) = (Role::Follower, None)).timeout(1)
+            after_election().set(1, |state| (state.role, state.leader_id) = (Role::Follower, None)).timeout(1)
                 .send(2, Kind::AppendReply, 1, 3).recv(1, 2)
                 .append_record(1, 2, 3, (0, 0), &[]).end(),
             "s1 sent s2 an AppendEntries RPC in term 3, even though it was not the leader.",
             &["s1#12 sent by a non-leader"])
-        .pass("two terms", elected().election(3, 2, 4).end(), 2)
-        .unknown("no end", elected().election(3, 2, 4).clone(), "2 obligations were met up to that point")
+        .pass("two terms", after_election().election(3, 2, 4).end(), 2)
+        .unknown("no end", after_election().election(3, 2, 4).clone(), "2 obligations were met up to that point")
 }

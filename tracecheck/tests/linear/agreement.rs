@@ -23,7 +23,7 @@ fn correct_histories_of_any_size_are_linearizable() {
             keys: 1 + u32::try_from(seed % 2).expect("small"),
             mix: mixes[seed as usize % mixes.len()],
             values: [0, 5][seed as usize / 4 % 2],
-            unknown: [0, 100, 400][seed as usize / 8 % 3],
+            unknown_rate: [0, 100, 400][seed as usize / 8 % 3],
             max_unknown: 150,
             error_rate: 0,
         };
@@ -55,7 +55,7 @@ fn zones_and_the_search_agree() {
             keys: 1,
             mix: [2, 1, 0, 0, 0],
             values: 0,
-            unknown: [0, 200][seed as usize % 2],
+            unknown_rate: [0, 200][seed as usize % 2],
             max_unknown: 10,
             error_rate: [0, 30][seed as usize / 2 % 2],
         };

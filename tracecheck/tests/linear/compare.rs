@@ -24,7 +24,7 @@ fn plan(seed: u64) -> Plan {
         keys: if random.random_range(0..6) == 0 { 2 } else { 1 },
         mix: mixes[random.random_range(0..mixes.len())],
         values: random.random_range(0..=3),
-        unknown: [0, 200, 500][random.random_range(0..3)],
+        unknown_rate: [0, 200, 500][random.random_range(0..3)],
         max_unknown: 4,
         error_rate: [100, 500, 800][random.random_range(0..3)],
     }

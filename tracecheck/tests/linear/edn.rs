@@ -75,8 +75,8 @@ fn damaged_histories_never_panic() {
         Some(Format::Tracing),
         Some(Format::Raftlab),
     ];
-    let mut read = 0;
-    let mut refused = 0;
+    let mut accepted = 0;
+    let mut rejected = 0;
     for seed in 0..4_000 {
         let mut random = Pcg64Mcg::seed_from_u64(seed);
         let mut bytes = histories[random.random_range(0..histories.len())].as_bytes().to_vec();
@@ -90,12 +90,12 @@ fn damaged_histories_never_panic() {
             }
         }
         match load(&bytes[..], formats[random.random_range(0..formats.len())]) {
-            Ok(_) => read += 1,
+            Ok(_) => accepted += 1,
             Err(error) => {
-                refused += 1;
+                rejected += 1;
                 assert_eq!(error.to_string().lines().count(), 1, "seed {seed}: {error}");
             }
         }
     }
-    assert!(read > 200 && refused > 200, "{read} and {refused}");
+    assert!(accepted > 200 && rejected > 200, "{accepted} and {rejected}");
 }

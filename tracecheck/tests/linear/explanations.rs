@@ -142,20 +142,20 @@ fn long_histories_are_reduced_to_a_few_operations() {
 #[test]
 fn explanation_is_printed_completely() {
     let cli = Cli::new();
-    let line = |process: u32, kind: &str, f: &str, value: &str| {
+    let format_line = |process: u32, kind: &str, f: &str, value: &str| {
         format!("{{:process {process}, :type :{kind}, :f :{f}, :key \"x\", :value {value}}}\n")
     };
     let text = [
-        line(1, "invoke", "put", "\"a\""),
-        line(3, "invoke", "put", "\"z\""),
-        line(1, "ok", "put", "\"a\""),
-        line(2, "invoke", "get", "nil"),
-        line(1, "invoke", "put", "\"b\""),
-        line(2, "ok", "get", "\"a\""),
-        line(1, "ok", "put", "\"b\""),
-        line(2, "invoke", "get", "nil"),
-        line(2, "ok", "get", "\"a\""),
-        line(3, "info", "put", ":timed-out"),
+        format_line(1, "invoke", "put", "\"a\""),
+        format_line(3, "invoke", "put", "\"z\""),
+        format_line(1, "ok", "put", "\"a\""),
+        format_line(2, "invoke", "get", "nil"),
+        format_line(1, "invoke", "put", "\"b\""),
+        format_line(2, "ok", "get", "\"a\""),
+        format_line(1, "ok", "put", "\"b\""),
+        format_line(2, "invoke", "get", "nil"),
+        format_line(2, "ok", "get", "\"a\""),
+        format_line(3, "info", "put", ":timed-out"),
     ];
     cli.file("history.edn", text.concat());
     let output = cli.run(&["linearizable", "history.edn"]);

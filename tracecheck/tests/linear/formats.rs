@@ -50,12 +50,12 @@ fn tracing_line(tracer: &str, clock: &str, tag: &str, body: &str) -> String {
 /// client1 puts 1, then 2; client2 then gets `observed`. `synchronized` determines whether client2 first receives a
 /// message from client1.
 fn tracing(observed: &str, synchronized: bool) -> Vec<String> {
-    let put = |count: u64, op: u64| {
+    let put_lines = |count: u64, op: u64| {
         let invoke = format!("{{\"ClientId\":\"client1\",\"OpId\":{op},\"Key\":\"x\",\"Value\":\"{op}\"}}");
-        let clock = |count: u64| format!("\"client1\":{count}");
+        let format_clock = |count: u64| format!("\"client1\":{count}");
         [
-            tracing_line("client1", &clock(count), "kvslib.Put", &invoke),
-            tracing_line("client1", &clock(count + 1), "GenerateTokenTrace", "{\"Token\":\"x\"}"),
+            tracing_line("client1", &format_clock(count), "kvslib.Put", &invoke),
+            tracing_line("client1", &format_clock(count + 1), "GenerateTokenTrace", "{\"Token\":\"x\"}"),
             tracing_line(
                 "server1",
                 &format!("\"client1\":{},\"server1\":{count}", count + 1),
@@ -64,7 +64,7 @@ fn tracing(observed: &str, synchronized: bool) -> Vec<String> {
             ),
             tracing_line(
                 "client1",
-                &clock(count + 2),
+                &format_clock(count + 2),
                 "kvslib.PutResultRecvd",
                 &format!("{{\"OpId\":{op}}}"),
             ),
@@ -80,7 +80,7 @@ fn tracing(observed: &str, synchronized: bool) -> Vec<String> {
             &format!("{{\"OpId\":1,\"Key\":\"x\",\"Value\":\"{observed}\"}}"),
         ),
     ];
-    [&put(1, 1)[..], &put(5, 2), &get].concat()
+    [&put_lines(1, 1)[..], &put_lines(5, 2), &get].concat()
 }
 
 /// c1 puts 1, then 2; c2 then gets `observed`. c3's append gets no response.
@@ -116,11 +116,11 @@ fn run_verbose(cli: &Cli, name: &str, text: impl AsRef<[u8]>) -> (i32, String) {
 #[test]
 fn every_format_is_detected() {
     let cli = Cli::new();
-    let joined = |observed: &str| tracing(observed, true).concat();
+    let tracing_log = |observed: &str| tracing(observed, true).concat();
     for (name, valid, invalid) in [
         ("h.edn", edn("\"2\""), edn("\"1\"")),
         ("h.log", jepsen("3"), jepsen("1")),
-        ("h.json", joined("2"), joined("1")),
+        ("h.json", tracing_log("2"), tracing_log("1")),
         ("h.jsonl", raftlab_trace("23").text(), raftlab_trace("1").text()),
     ] {
         let (code, out) = run_verbose(&cli, name, &valid);
@@ -144,20 +144,22 @@ fn every_format_is_detected() {
 #[test]
 fn outcomes_in_other_formats_are_understood() {
     let cli = Cli::new();
-    let codes = |text: String| run_quiet(&cli, "h", text).0;
+    let exit_code_of = |text: String| run_quiet(&cli, "h", text).0;
     // A write that timed out may take effect at any later time, or never.
-    assert_eq!(codes(jepsen("2")), 0);
-    assert_eq!(codes(jepsen("3")), 0);
+    assert_eq!(exit_code_of(jepsen("2")), 0);
+    assert_eq!(exit_code_of(jepsen("3")), 0);
     // A failed cas has no effect, and nil is the initial value.
-    assert_eq!(codes(jepsen("4")), 1);
-    assert_eq!(codes(jepsen("nil")), 1);
+    assert_eq!(exit_code_of(jepsen("4")), 1);
+    assert_eq!(exit_code_of(jepsen("nil")), 1);
     assert_eq!(
-        codes("INFO  jepsen.util - 2 :invoke :read nil\nINFO  jepsen.util - 2 :ok :read nil\n".to_owned()),
+        exit_code_of(
+            "INFO  jepsen.util - 2 :invoke :read nil\nINFO  jepsen.util - 2 :ok :read nil\n".to_owned()
+        ),
         0
     );
     // A read that timed out has no result to check.
     assert_eq!(
-        codes(
+        exit_code_of(
             "INFO  jepsen.util - 2 :invoke :read nil\nINFO  jepsen.util - 2 :info :read :timed-out\n"
                 .to_owned()
         ),
@@ -165,8 +167,8 @@ fn outcomes_in_other_formats_are_understood() {
         "no operation succeeded"
     );
     let escaped = edn("\"a\\\"\\n\\\\b\"").replace(":value \"2\"", ":value \"a\\\"\\n\\\\b\"");
-    assert_eq!(codes(escaped), 0);
-    assert_eq!(codes(edn("2").replace("\"x\"", ":x")), 0, "a keyword is not accepted as a key");
+    assert_eq!(exit_code_of(escaped), 0);
+    assert_eq!(exit_code_of(edn("2").replace("\"x\"", ":x")), 0, "a keyword is not accepted as a key");
 }
 
 /// Lines are sorted by vector clock if necessary. Operations that the clocks leave unordered prove nothing.
@@ -188,7 +190,7 @@ fn vector_clocks_determine_the_order() {
 #[test]
 fn unreadable_files_produce_a_one_line_error() {
     let cli = Cli::new();
-    let lines = |text: &str, line: usize, new: &str| -> String {
+    let replace_line = |text: &str, line: usize, new: &str| -> String {
         let change =
             |(number, old): (usize, &str)| if number + 1 == line { new.to_owned() } else { old.to_owned() };
         text.lines().enumerate().map(change).map(|line| line + "\n").collect()
@@ -202,35 +204,47 @@ fn unreadable_files_produce_a_one_line_error() {
         ("\n \n".to_owned(), "the file is empty"),
         ("hello\n".to_owned(), "cannot determine the format from line 1"),
         ("{\"a\":1}\n".to_owned(), "cannot determine the format from line 1"),
-        (lines(&e, 2, "{:process 1, :type :ok"), "line 2 starts a value that is never closed"),
-        (lines(&e, 2, "{:process 1, :type :okay, :f :put}"), "line 2 has an unknown :type `:okay`"),
+        (replace_line(&e, 2, "{:process 1, :type :ok"), "line 2 starts a value that is never closed"),
+        (replace_line(&e, 2, "{:process 1, :type :okay, :f :put}"), "line 2 has an unknown :type `:okay`"),
         (
-            lines(&e, 3, "{:process 1, :type :invoke, :f :swap, :value 1}"),
+            replace_line(&e, 3, "{:process 1, :type :invoke, :f :swap, :value 1}"),
             "line 3 has an unknown operation `:swap`",
         ),
         (
-            lines(&e, 2, ""),
+            replace_line(&e, 2, ""),
             "line 3 invokes an operation on process 1, whose previous operation is still pending",
         ),
-        (lines(&e, 1, ""), "line 2 completes an operation on process 1, which has no pending operation"),
         (
-            lines(&e, 2, "{:process 1, :type :ok, :f :get, :value 1}"),
+            replace_line(&e, 1, ""),
+            "line 2 completes an operation on process 1, which has no pending operation",
+        ),
+        (
+            replace_line(&e, 2, "{:process 1, :type :ok, :f :get, :value 1}"),
             "line 2 completes a :get operation on process 1",
         ),
-        (lines(&e, 6, "{:process 2, :type :ok, :f :get}"), "line 6 is a completed get without a :value"),
-        (lines(&e, 1, &format!("{{:process {}", "[".repeat(100_000))), "line 1 is nested too deeply"),
-        (lines(&j, 2, "INFO  jepsen.util - x\t:ok\t:write\t1"), "line 2 has `x` instead of a process number"),
         (
-            lines(&j, 3, "INFO  jepsen.util - 1\t:invoke\t:cas\t[1 2"),
+            replace_line(&e, 6, "{:process 2, :type :ok, :f :get}"),
+            "line 6 is a completed get without a :value",
+        ),
+        (replace_line(&e, 1, &format!("{{:process {}", "[".repeat(100_000))), "line 1 is nested too deeply"),
+        (
+            replace_line(&j, 2, "INFO  jepsen.util - x\t:ok\t:write\t1"),
+            "line 2 has `x` instead of a process number",
+        ),
+        (
+            replace_line(&j, 3, "INFO  jepsen.util - 1\t:invoke\t:cas\t[1 2"),
             "line 3 has `[1 2` with an unclosed bracket",
         ),
-        (lines(&j, 3, "INFO  jepsen.util - 1\t:invoke\t:cas\t1"), "line 3 has a :cas without its two values"),
-        (lines(&j, 3, "what?"), "line 3 does not contain :invoke, :ok, :fail or :info"),
+        (
+            replace_line(&j, 3, "INFO  jepsen.util - 1\t:invoke\t:cas\t1"),
+            "line 3 has a :cas without its two values",
+        ),
+        (replace_line(&j, 3, "what?"), "line 3 does not contain :invoke, :ok, :fail or :info"),
         ("INFO  jepsen.core - Everything looks good!\n".to_owned(), "the file has no client operations"),
-        (lines(&t, 3, "{\"TracerIdentity\":"), "line 3 is not JSON"),
+        (replace_line(&t, 3, "{\"TracerIdentity\":"), "line 3 is not JSON"),
         (t.replacen("\"VectorClock\"", "\"Clock\"", 1), "line 1 has no VectorClock"),
         (t.replacen("\"Key\":\"x\",", "", 1), "line 1 is an operation without a Key"),
-        (lines(&native, 2, "{}"), "line 2 is not a record"),
+        (replace_line(&native, 2, "{}"), "line 2 is not a record"),
     ];
     for (text, expected_message) in cases {
         let (code, out) = run_quiet(&cli, "h", &text);

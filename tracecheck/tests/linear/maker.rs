@@ -18,7 +18,7 @@ pub(crate) struct Plan {
     /// The number of distinct values to put; 0 if every put writes a unique value.
     pub(crate) values: u32,
     /// The probability that an operation's outcome remains unknown. The client then continues with a new ID.
-    pub(crate) unknown: u32,
+    pub(crate) unknown_rate: u32,
     /// The maximum number of operations with an unknown outcome.
     pub(crate) max_unknown: usize,
     /// The probability that a result is wrong or a write is lost.
@@ -42,7 +42,7 @@ struct Generator {
     /// Each client's ID and pending operation.
     clients: Vec<(u64, Option<Pending>)>,
     names: u64,
-    unknown: usize,
+    unknown_count: usize,
     /// Operations with an unknown outcome that may still take effect.
     unresolved: Vec<usize>,
     map: BTreeMap<String, String>,
@@ -61,7 +61,7 @@ pub(crate) fn generate(plan: Plan, seed: u64) -> Vec<Operation> {
         operations: Vec::new(),
         clients,
         names: plan.clients,
-        unknown: 0,
+        unknown_count: 0,
         unresolved: Vec::new(),
         map: BTreeMap::new(),
         past_values: BTreeMap::new(),
@@ -102,7 +102,7 @@ impl Generator {
             None if self.operations.len() < self.plan.operations => self.invoke(position),
             None => {}
             Some(Pending { index, outcome: None }) => {
-                if self.unknown < self.plan.max_unknown && self.chance(self.plan.unknown) {
+                if self.unknown_count < self.plan.max_unknown && self.chance(self.plan.unknown_rate) {
                     self.give_up(position, index);
                 } else {
                     let outcome = self.effect(index);
@@ -165,7 +165,7 @@ impl Generator {
     /// Abandons an operation. Its client continues with a new ID.
     fn give_up(&mut self, position: usize, index: usize) {
         self.names += 1;
-        self.unknown += 1;
+        self.unknown_count += 1;
         self.clients[position] = (self.names, None);
         if self.chance(500) {
             self.operations[index].returned = Some(self.now);

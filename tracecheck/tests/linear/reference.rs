@@ -26,8 +26,8 @@ fn extend(operations: &[&Operation], done: &mut [bool], map: &BTreeMap<String, S
         return true;
     }
     for next in 0..operations.len() {
-        let before = |other: usize| !done[other] && end(operations[other]) < operations[next].invoked;
-        if done[next] || (0..operations.len()).any(before) {
+        let must_precede = |other: usize| !done[other] && end(operations[other]) < operations[next].invoked;
+        if done[next] || (0..operations.len()).any(must_precede) {
             continue;
         }
         let mut after = map.clone();

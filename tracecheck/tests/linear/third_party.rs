@@ -75,22 +75,22 @@ fn every_clojure_form_is_supported() {
 #[test]
 fn json_objects_are_supported() {
     let lines = "{\"process\":0,\"type\":\"invoke\",\"f\":\"write\",\"value\":1}\n{\"process\":0,\"type\":\"ok\",\"f\":\"write\",\"value\":1}\n";
-    let read = |value: u8| {
+    let read_lines = |value: u8| {
         format!(
             "{{\"process\":\"a\",\"type\":\"invoke\",\"f\":\"read\"}}\n{{\"process\":\"a\",\"type\":\"ok\",\"f\":\"read\",\"value\":{value}}}\n"
         )
     };
     assert_verdicts(&[
-        (&(lines.to_owned() + &read(1)), 0, "2 operations"),
-        (&(lines.to_owned() + &read(2)), 1, "returned \"2\""),
+        (&(lines.to_owned() + &read_lines(1)), 0, "2 operations"),
+        (&(lines.to_owned() + &read_lines(2)), 1, "returned \"2\""),
         (
-            &format!("[{}]", (lines.to_owned() + &read(2)).trim_end().replace('\n', ",\n ")),
+            &format!("[{}]", (lines.to_owned() + &read_lines(2)).trim_end().replace('\n', ",\n ")),
             1,
             "returned \"2\"",
         ),
         (&lines.replacen("\"write\"", "write", 2), 2, "line 1 is not JSON"),
     ]);
-    let (_, report) = judge(&(lines.to_owned() + &read(2)), &[]);
+    let (_, report) = judge(&(lines.to_owned() + &read_lines(2)), &[]);
     assert_eq!(
         (&report["format"], &report["violation"]["operations"][0]["invokedLine"]),
         (&"json".into(), &3.into())
@@ -101,7 +101,7 @@ fn json_objects_are_supported() {
 /// `jepsen.independent` and Maelstrom write `[key value]` for every operation.
 #[test]
 fn independent_keys_are_judged_separately() {
-    let history = |observed: &str| {
+    let history_with = |observed: &str| {
         format!(
             "{{:process 0, :type :invoke, :f :write, :value [7 3]}}\n{{:process 0, :type :ok, :f :write, :value [7 3]}}\n\
              {{:process 0, :type :invoke, :f :cas, :value [7 [3 4]]}}\n{{:process 0, :type :ok, :f :cas, :value [7 [3 4]]}}\n\
@@ -109,18 +109,18 @@ fn independent_keys_are_judged_separately() {
              {{:process 1, :type :invoke, :f :read, :value [7 nil]}}\n{{:process 1, :type :ok, :f :read, :value {observed}}}\n"
         )
     };
-    let mixed = history("[7 4]") + "{:process 1, :type :invoke, :f :read, :value nil}\n";
+    let mixed = history_with("[7 4]") + "{:process 1, :type :invoke, :f :read, :value nil}\n";
     assert_verdicts(&[
-        (&history("[7 4]"), 0, "4 operations on 2 keys"),
-        (&history("[7 3]"), 1, "c1's get of 7 returned \"3\""),
-        (&history("[8 4]"), 2, "line 8 has a result for key 8, but process 1 invoked an operation on 7"),
+        (&history_with("[7 4]"), 0, "4 operations on 2 keys"),
+        (&history_with("[7 3]"), 1, "c1's get of 7 returned \"3\""),
+        (&history_with("[8 4]"), 2, "line 8 has a result for key 8, but process 1 invoked an operation on 7"),
         (&mixed, 2, "line 9 has no value of the form [key value]"),
     ]);
 }
 
 #[test]
 fn lines_are_sorted_by_time() {
-    let logs = |time: &str, observed: u8| {
+    let history_with = |time: &str, observed: u8| {
         format!(
             "{{:process 0, :type :invoke, :f :write, :value 1, :time 100}}\n{{:process 0, :type :ok, :f :write, :value 1, :time 200}}\n\
              {{:process 0, :type :invoke, :f :write, :value 2, :time 700}}\n{{:process 0, :type :ok, :f :write, :value 2, :time 800}}\n\
@@ -128,15 +128,15 @@ fn lines_are_sorted_by_time() {
         )
     };
     assert_verdicts(&[
-        (&logs(", :time 400", 1), 0, ""),
-        (&logs(", :time 400", 2), 1, "before c0's put of \"2\" was invoked"),
+        (&history_with(", :time 400", 1), 0, ""),
+        (&history_with(", :time 400", 2), 1, "before c0's put of \"2\" was invoked"),
         // Operations with the same timestamp are concurrent.
-        (&logs(", :time 700", 2), 0, ""),
-        (&logs("", 1), 2, "line 5 has an earlier :time than line 4, but line 6 has no :time"),
+        (&history_with(", :time 700", 2), 0, ""),
+        (&history_with("", 1), 2, "line 5 has an earlier :time than line 4, but line 6 has no :time"),
     ]);
-    let (_, report) = judge(&logs(", :time 400", 1), &[]);
+    let (_, report) = judge(&history_with(", :time 400", 1), &[]);
     assert_eq!(report["notes"][0], "The lines were out of order, so they were sorted by :time.");
-    let dates = logs(", :time 400", 2)
+    let dates = history_with(", :time 400", 2)
         .replace(":time ", ":time #inst \"2024-03-01T10:00:00.")
         .replace("00}", "00Z\"}");
     assert_eq!(judge(&dates, &[]).0, 1, "{dates}");
@@ -177,19 +177,19 @@ fn keys_may_have_an_initial_value() {
 /// A log in the current format, with other lines between the operations.
 #[test]
 fn other_lines_in_jepsen_logs_are_ignored() {
-    let at = "2024-08-10 07:24:27,635{GMT}";
-    let log = |observed: u8| {
+    let timestamp = "2024-08-10 07:24:27,635{GMT}";
+    let log_with = |observed: u8| {
         format!(
-            "{at}\tINFO\t[main] jepsen.core: Running test:\n {{:nodes [\"n1\"]\n  :type :ok }}\n\
-             {at}\tINFO\t[jepsen worker 0] jepsen.util: 0\t:invoke\t:write\t[0 2]\n\
-             {at}\tINFO\t[jepsen worker 0] jepsen.util: 0\t:ok\t:write\t[0 2]\n\
-             {at}\tWARN\t[jepsen worker 1] jepsen.core: Process 1 crashed\njava.net.SocketException: closed\n\tat a.b(C.java:1)\n\
-             {at}\tINFO\t[jepsen nemesis] jepsen.util: :nemesis\t:info\t:start\t[:isolated {{\"n1\" #{{\"n2\"}}}}]\n\
-             {at}\tINFO\t[jepsen worker 1] jepsen.util: 1\t:invoke\t:read\t[0 nil]\n\
-             {at}\tINFO\t[jepsen worker 1] jepsen.util: 1\t:ok\t:read\t[0 {observed}]\n"
+            "{timestamp}\tINFO\t[main] jepsen.core: Running test:\n {{:nodes [\"n1\"]\n  :type :ok }}\n\
+             {timestamp}\tINFO\t[jepsen worker 0] jepsen.util: 0\t:invoke\t:write\t[0 2]\n\
+             {timestamp}\tINFO\t[jepsen worker 0] jepsen.util: 0\t:ok\t:write\t[0 2]\n\
+             {timestamp}\tWARN\t[jepsen worker 1] jepsen.core: Process 1 crashed\njava.net.SocketException: closed\n\tat a.b(C.java:1)\n\
+             {timestamp}\tINFO\t[jepsen nemesis] jepsen.util: :nemesis\t:info\t:start\t[:isolated {{\"n1\" #{{\"n2\"}}}}]\n\
+             {timestamp}\tINFO\t[jepsen worker 1] jepsen.util: 1\t:invoke\t:read\t[0 nil]\n\
+             {timestamp}\tINFO\t[jepsen worker 1] jepsen.util: 1\t:ok\t:read\t[0 {observed}]\n"
         )
     };
-    assert_verdicts(&[(&log(2), 0, "2 operations on 1 key"), (&log(3), 1, "returned \"3\"")]);
+    assert_verdicts(&[(&log_with(2), 0, "2 operations on 1 key"), (&log_with(3), 1, "returned \"3\"")]);
 }
 
 /// Wide characters do not shift the bars, and no control character reaches the terminal.

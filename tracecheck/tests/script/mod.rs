@@ -283,21 +283,15 @@ impl Script {
         self.recv_earlier(number, from, 0, armed)
     }
 
-    /// Like `recv`, but for an earlier message; `later` is the number of messages sent after it.
-    pub(crate) fn recv_earlier(
-        &mut self,
-        number: u8,
-        from: u8,
-        later: usize,
-        armed: &[Timer],
-    ) -> &mut Script {
+    /// Like `recv`, but for an earlier message; `skip` is the number of messages sent after it.
+    pub(crate) fn recv_earlier(&mut self, number: u8, from: u8, skip: usize, armed: &[Timer]) -> &mut Script {
         let mut sent = self.records.iter().rev().filter_map(|record| match record.event {
             Event::Send { kind, to, term, .. } if record.at.node == s(from).into() && to == s(number) => {
                 Some((record.at, kind, term))
             }
             _ => None,
         });
-        let (message, kind, term) = sent.nth(later).expect("the message was sent");
+        let (message, kind, term) = sent.nth(skip).expect("the message was sent");
         let event = Event::Recv { kind, from: s(from), term, armed: armed.to_vec(), says: None };
         let state = self.state(number);
         self.push(s(number), event, Some(state), Some(message))

@@ -37,9 +37,9 @@ pub(crate) struct Browser {
     stdin: ChildStdin,
     messages: Receiver<Vec<u8>>,
     session: Option<String>,
-    sent: u64,
+    last_id: u64,
     /// The errors and policy violations that the page has caused.
-    faults: Vec<String>,
+    errors: Vec<String>,
     loaded: bool,
     /// The URL prefix that the page may load from, in addition to `file:` and `data:` URLs.
     allowed_prefix: String,
@@ -52,9 +52,9 @@ fn find() -> PathBuf {
         testkit::missing("a browser can only be controlled through Unix pipes");
     }
     let selected = std::env::var_os(BROWSER_VARIABLE).map(PathBuf::from);
-    let on_macos = || Some(PathBuf::from(MACOS_CHROME_PATH)).filter(|path| path.is_file());
+    let find_on_macos = || Some(PathBuf::from(MACOS_CHROME_PATH)).filter(|path| path.is_file());
     let program =
-        selected.or_else(|| BROWSER_NAMES.into_iter().find_map(testkit::find_program)).or_else(on_macos);
+        selected.or_else(|| BROWSER_NAMES.into_iter().find_map(testkit::find_program)).or_else(find_on_macos);
     program.unwrap_or_else(|| testkit::missing("neither Chromium nor Chrome is installed"))
 }
 
@@ -80,20 +80,20 @@ impl Browser {
             .stdout(Stdio::piped())
             .spawn()
             .expect("the shell starts");
-        let (to, from) = (child.stdin.take().expect("piped"), child.stdout.take().expect("piped"));
-        let from = read_messages(from);
-        let faults = Vec::new();
-        let sent = 0;
+        let (stdin, stdout) = (child.stdin.take().expect("piped"), child.stdout.take().expect("piped"));
+        let stdout = read_messages(stdout);
+        let errors = Vec::new();
+        let last_id = 0;
         let session = None;
         let loaded = false;
         let allowed_prefix = "file:".to_owned();
         let mut browser = Browser {
             child,
-            stdin: to,
-            messages: from,
+            stdin,
+            messages: stdout,
             session,
-            sent,
-            faults,
+            last_id,
+            errors,
             loaded,
             allowed_prefix,
             _profile: profile,
@@ -105,21 +105,21 @@ impl Browser {
         for domain in ["Page", "Runtime", "Log", "Network"] {
             browser.call(&format!("{domain}.enable"), json!({}));
         }
-        browser.size(1440, 900);
+        browser.resize(1440, 900);
         browser
     }
 
     /// Sends a command and waits for its response.
     fn call(&mut self, method: &str, params: Value) -> Value {
-        self.sent += 1;
-        let mut message = json!({ "id": self.sent, "method": method, "params": params });
+        self.last_id += 1;
+        let mut message = json!({ "id": self.last_id, "method": method, "params": params });
         if let Some(session) = &self.session {
             message["sessionId"] = json!(session);
         }
         self.stdin.write_all(format!("{message}\0").as_bytes()).expect("the browser reads commands");
         loop {
             let mut answer = self.read_message();
-            if answer["id"] == self.sent {
+            if answer["id"] == self.last_id {
                 assert!(answer["error"].is_null(), "{method}: {}", answer["error"]);
                 return answer["result"].take();
             }
@@ -138,13 +138,13 @@ impl Browser {
         let params = &event["params"];
         match event["method"].as_str().unwrap_or_default() {
             "Page.loadEventFired" => self.loaded = true,
-            "Runtime.exceptionThrown" => self.faults.push(params["exceptionDetails"].to_string()),
-            "Log.entryAdded" => self.faults.push(params["entry"]["text"].to_string()),
-            "Page.javascriptDialogOpening" => self.faults.push(format!("it opened a dialog: {params}")),
+            "Runtime.exceptionThrown" => self.errors.push(params["exceptionDetails"].to_string()),
+            "Log.entryAdded" => self.errors.push(params["entry"]["text"].to_string()),
+            "Page.javascriptDialogOpening" => self.errors.push(format!("it opened a dialog: {params}")),
             "Network.requestWillBeSent" => {
                 let url = params["request"]["url"].as_str().unwrap_or_default();
                 if !["file:", "data:", &self.allowed_prefix].iter().any(|allowed| url.starts_with(allowed)) {
-                    self.faults.push(format!("it requested {url}"));
+                    self.errors.push(format!("it requested {url}"));
                 }
             }
             _ => {}
@@ -170,7 +170,7 @@ impl Browser {
     /// Waits for the next frame, and checks that the page did nothing forbidden.
     fn await_frame(&mut self) {
         self.eval("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(() => done(0))))");
-        assert!(self.faults.is_empty(), "the page did something forbidden:\n{}", self.faults.join("\n"));
+        assert!(self.errors.is_empty(), "the page did something forbidden:\n{}", self.errors.join("\n"));
     }
 
     /// Returns the value of an expression. Waits for promises.
@@ -188,7 +188,7 @@ impl Browser {
     }
 
     /// Presses a key.
-    pub(crate) fn key(&mut self, key: &str) {
+    pub(crate) fn press_key(&mut self, key: &str) {
         let text = if key.chars().count() == 1 { key } else { "" };
         self.call("Input.dispatchKeyEvent", json!({ "type": "keyDown", "key": key, "text": text }));
         self.call("Input.dispatchKeyEvent", json!({ "type": "keyUp", "key": key }));
@@ -205,23 +205,23 @@ impl Browser {
     }
 
     /// Clicks the centre of an element.
-    pub(crate) fn press(&mut self, selector: &str) {
-        let middle = self.eval(&format!(
+    pub(crate) fn click_element(&mut self, selector: &str) {
+        let center = self.eval(&format!(
             "(() => {{ const box = document.querySelector({}).getBoundingClientRect();
                 return [box.x + box.width / 2, box.y + box.height / 2]; }})()",
             json!(selector)
         ));
-        self.click(middle[0].as_f64().expect("a number"), middle[1].as_f64().expect("a number"));
+        self.click(center[0].as_f64().expect("a number"), center[1].as_f64().expect("a number"));
     }
 
     /// Resizes the window.
-    pub(crate) fn size(&mut self, width: u32, height: u32) {
+    pub(crate) fn resize(&mut self, width: u32, height: u32) {
         let params = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });
         self.call("Emulation.setDeviceMetricsOverride", params);
     }
 
     /// Sets the preferred colour scheme, light or dark.
-    pub(crate) fn prefer(&mut self, scheme: &str) {
+    pub(crate) fn set_color_scheme(&mut self, scheme: &str) {
         let features = json!([{ "name": "prefers-color-scheme", "value": scheme }]);
         self.call("Emulation.setEmulatedMedia", json!({ "features": features }));
     }

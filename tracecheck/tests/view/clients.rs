@@ -40,7 +40,7 @@ pub(crate) fn a_valid_order_is_shown_for_the_selected_operation() {
     let positions = ["put x = \"a\"", "put x = \"b\"", "get x"].map(|call| text.rfind(call).expect(call));
     assert!(positions.is_sorted(), "{text}");
     // Filtering by client shows the client's records and those of the servers that handled its requests.
-    browser.press("#filter");
+    browser.click_element("#filter");
     let choose = |name: &str, value: &str| {
         format!(
             "(() => {{ const one = document.querySelector('[name={name}]'); one.value = '{value}';
@@ -61,19 +61,19 @@ pub(crate) fn a_valid_order_is_shown_for_the_selected_operation() {
 }
 
 pub(crate) fn histories_from_other_tools_can_be_shown() {
-    let operation = |process: u8, kind: &str, f: &str, value: &str| {
+    let format_line = |process: u8, kind: &str, f: &str, value: &str| {
         format!("{{:process {process}, :type :{kind}, :f :{f}, :key \"x\", :value {value}}}\n")
     };
-    let history = |observed: &str| {
-        let write = operation(1, "invoke", "put", "\"1\"") + &operation(1, "ok", "put", "\"1\"");
-        write + &operation(2, "invoke", "get", "nil") + &operation(2, "ok", "get", observed)
+    let history_with = |observed: &str| {
+        let write = format_line(1, "invoke", "put", "\"1\"") + &format_line(1, "ok", "put", "\"1\"");
+        write + &format_line(2, "invoke", "get", "nil") + &format_line(2, "ok", "get", observed)
     };
     let cli = Cli::new();
-    let valid = cli.file("good.edn", history("\"1\""));
-    let invalid = cli.file("bad.edn", history("\"2\""));
+    let valid = cli.file("good.edn", history_with("\"1\""));
+    let invalid = cli.file("bad.edn", history_with("\"2\""));
     assert!(cli.run(&["view", &valid]).out.contains("good.html: 4 events, every rule held\n"));
     assert!(cli.run(&["view", &invalid]).out.contains("bad.html: 4 events, K6 was violated\n"));
-    let broken = cli.run(&["view", &cli.file("broken.edn", history("\"1") + &history("\"1\""))]);
+    let broken = cli.run(&["view", &cli.file("broken.edn", history_with("\"1") + &history_with("\"1\""))]);
     assert_eq!((broken.code, broken.err.lines().count()), (2, 1), "{}", broken.err);
     assert!(broken.err.contains("line 4"), "{}", broken.err);
     let mut browser = Browser::start();

@@ -16,16 +16,16 @@ pub(crate) fn pages_open_at_the_violation_and_can_be_navigated() {
     assert_eq!(browser.text("#verdict"), "✗ E3 violated");
     assert_eq!(browser.text("#sentence"), "s2 voted twice in term 4: first for s1, then for s3.");
     assert_eq!(browser.text(EVENT), "s2 votes for s3 t4");
-    browser.key("p");
+    browser.press_key("p");
     assert_eq!(browser.text(EVENT), "s2 votes for s1 t4");
-    browser.key("n");
+    browser.press_key("n");
     assert_eq!(browser.text(EVENT), "s2 votes for s3 t4");
     assert_eq!(browser.text("#modes [aria-pressed=true]"), "Story");
-    browser.key("2");
+    browser.press_key("2");
     assert_eq!(browser.text("#modes [aria-pressed=true]"), "Events");
-    browser.key("Home");
+    browser.press_key("Home");
     assert_eq!(browser.text(EVENT), "s1 starts");
-    browser.key("ArrowDown");
+    browser.press_key("ArrowDown");
     assert_eq!(browser.text(EVENT), "s2 starts");
     let table = browser.text("#beliefs");
     assert!(table.contains("not started"), "the table does not show the state at the cursor: {table}");
@@ -36,10 +36,10 @@ pub(crate) fn pages_open_at_the_violation_and_can_be_navigated() {
     );
     browser.click(point[0].as_f64().expect("a number"), point[1].as_f64().expect("a number"));
     assert_eq!(browser.text(EVENT), point[2].as_str().expect("a text"));
-    browser.key("?");
+    browser.press_key("?");
     assert!(browser.text("dialog").contains("event that shows the violation"));
-    browser.press("dialog button");
-    browser.key("l");
+    browser.click_element("dialog button");
+    browser.press_key("l");
     assert!(
         browser.text("#events [aria-current=true]").contains(point[2].as_str().expect("a text")[3..].trim())
     );
@@ -52,16 +52,16 @@ pub(crate) fn filters_and_search_work() {
     assert_eq!(browser.text("#verdict"), "✓ passed");
     let s1_rows = "rows.filter((row) => lanes[lane[row.event]] === 's1').length";
     assert_ne!(browser.eval(s1_rows), 0);
-    browser.press("#filter");
-    browser.press("#filters input");
+    browser.click_element("#filter");
+    browser.click_element("#filters input");
     assert_eq!(browser.eval(s1_rows), 0);
     assert!(browser.text("#note").contains("hidden by the filter"), "{}", browser.text("#note"));
     assert_eq!(browser.text("#filter"), "Filter (on)");
-    browser.press("#filters > button");
+    browser.click_element("#filters > button");
     assert_ne!(browser.eval(s1_rows), 0);
-    browser.key("/");
-    "leader".chars().for_each(|c| browser.key(&c.to_string()));
-    browser.key("Enter");
+    browser.press_key("/");
+    "leader".chars().for_each(|c| browser.press_key(&c.to_string()));
+    browser.press_key("Enter");
     assert_eq!(browser.text("#found"), "1 of 1");
     assert_eq!(browser.text(EVENT), "s1 LEADER t1");
 }
@@ -72,10 +72,10 @@ pub(crate) fn every_example_opens_at_its_violation() {
     let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("judge/src/rules/examples");
     for rule in rules() {
         let trace = examples.join(format!("{}.jsonl", rule.id));
-        let html = cli.file("page.html", "");
-        let output = cli.run(&["view", trace.to_str().expect("text"), "--output", &html]);
+        let page_path = cli.file("page.html", "");
+        let output = cli.run(&["view", trace.to_str().expect("text"), "--output", &page_path]);
         assert_eq!(output.code, 0, "{}", output.err);
-        browser.open(&html);
+        browser.open(&page_path);
         assert_eq!(browser.text("#verdict"), format!("✗ {} violated", rule.id));
         let last = browser.eval(
             "sight.cursor === witnesses(broken).at(-1) && rows[rowOf(sight.cursor)].event === sight.cursor",
@@ -99,10 +99,10 @@ pub(crate) fn trace_contents_never_become_markup_or_code() {
     assert_eq!(browser.eval("[document.scripts.length, document.images.length]"), serde_json::json!([2, 0]));
     assert!(browser.text("#run").contains(injection.trim_end()), "{}", browser.text("#run"));
     // Every panel shows every event exactly once.
-    browser.press("#filter");
-    browser.key("l");
+    browser.click_element("#filter");
+    browser.press_key("l");
     for _ in 0..12 {
-        browser.key("ArrowDown");
+        browser.press_key("ArrowDown");
     }
     assert!(browser.text("#filters option:last-child").contains("onerror"), "the key is not in the filter");
     assert_ne!(browser.eval("document.title"), "evil");
@@ -115,16 +115,16 @@ pub(crate) fn pages_support_themes_and_window_sizes() {
     let background_color = "getComputedStyle(document.body).backgroundColor";
     let mut seen = Vec::new();
     for scheme in ["light", "dark"] {
-        browser.prefer(scheme);
+        browser.set_color_scheme(scheme);
         browser.open(&file);
         assert_eq!(browser.eval("document.documentElement.dataset.theme"), scheme);
         seen.push(browser.eval(background_color));
     }
     assert_ne!(seen[0], seen[1]);
-    browser.key("t");
+    browser.press_key("t");
     assert_eq!(browser.eval(background_color), seen[0]);
     for width in [1440, 800, 380] {
-        browser.size(width, 800);
+        browser.resize(width, 800);
         browser.open(&file);
         assert_eq!(
             browser.eval("document.documentElement.scrollWidth"),
@@ -158,25 +158,25 @@ fn server_row(browser: &mut Browser, server: &str) -> (String, [u64; 3]) {
             const having = (word) => titles.filter((title) => title.includes(word)).length;
             return [words, entries.length, having('committed'), having('applied')]; }})()"
     ));
-    let count = |index: usize| result[index].as_u64().expect("a number");
-    (result[0].as_str().expect("words").to_owned(), [count(1), count(2), count(3)])
+    let count_at = |index: usize| result[index].as_u64().expect("a number");
+    (result[0].as_str().expect("words").to_owned(), [count_at(1), count_at(2), count_at(3)])
 }
 
 pub(crate) fn the_table_shows_the_state_at_the_cursor() {
     let mut browser = Browser::start();
     let mut script = Script::committed(&[(1, 1, 0), (2, 1, 7)]);
     script.apply(1, 2, 7);
-    let crash = script.records.len();
+    let crash_index = script.records.len();
     script.crash(2);
     let cli = Cli::new();
     browser.open(&page(&cli, &script.end(), &[]));
     assert_eq!(server_row(&mut browser, "s2"), ("not started – –".to_owned(), [0; 3]));
-    for (event, applied) in [(crash - 2, 0), (crash - 1, 2)] {
+    for (event, applied) in [(crash_index - 2, 0), (crash_index - 1, 2)] {
         browser.eval(&format!("choose({event})"));
         assert_eq!(server_row(&mut browser, "s1"), ("leader t1 s1 2".to_owned(), [2, 2, applied]));
     }
     assert!(server_row(&mut browser, "s2").0.starts_with("follower t1 s1"));
-    browser.key("ArrowDown");
+    browser.press_key("ArrowDown");
     assert_eq!(browser.text(EVENT), "net ✗ crash");
     assert!(server_row(&mut browser, "s2").0.starts_with("down t1 s1"));
 }

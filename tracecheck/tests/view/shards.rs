@@ -19,7 +19,7 @@ pub(crate) fn the_page_shows_the_groups_and_highlights_the_failing_shard() {
     assert_eq!(browser.eval(column), json!(["absent", "serving"]));
     browser.eval("choose(movesOfShard()[1])");
     assert_eq!(browser.eval(column), json!(["frozen", "absent"]));
-    browser.press("#shards button");
+    browser.click_element("#shards button");
     assert_eq!(browser.eval("[highlighted, movesOfShard()]"), json!([0, []]));
 }
 

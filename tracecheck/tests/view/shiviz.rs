@@ -9,7 +9,7 @@ use std::fs;
 
 /// Returns the preamble and the log, as ShiViz extracts them from a file: the first line is the regular expression, and
 /// the second line, which would hold the delimiter between runs, is empty.
-fn exported() -> (String, String, usize) {
+fn export_trace() -> (String, String, usize) {
     let cli = Cli::new();
     let script = violating_trace("E3");
     let trace = cli.file("run.jsonl", script.text());
@@ -17,16 +17,16 @@ fn exported() -> (String, String, usize) {
     assert_eq!((output.code, output.err.as_str()), (0, ""));
     let text = fs::read_to_string(trace.replace(".jsonl", ".shiviz.log")).expect("the log was written");
     let mut parts = text.splitn(3, '\n');
-    let mut part = || parts.next().expect("the log has more lines").to_owned();
-    let expression = part();
-    let delimiter = part();
-    let log = part();
+    let mut next_part = || parts.next().expect("the log has more lines").to_owned();
+    let expression = next_part();
+    let delimiter = next_part();
+    let log = next_part();
     assert_eq!(delimiter, "");
     (expression, log, script.records.len())
 }
 
 pub(crate) fn every_record_is_in_the_log_with_a_correct_clock() {
-    let (_, log, records) = exported();
+    let (_, log, records) = export_trace();
     let lines: Vec<&str> = log.lines().collect();
     assert_eq!(lines.len(), 2 * records);
     let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
@@ -45,7 +45,7 @@ pub(crate) fn every_record_is_in_the_log_with_a_correct_clock() {
 
 pub(crate) fn the_expression_matches_every_record_in_a_browser() {
     let mut browser = Browser::start();
-    let (expression, log, records) = exported();
+    let (expression, log, records) = export_trace();
     let matches = browser.eval(&format!(
         "[...{}.matchAll(new RegExp({}, 'gm'))].map(({{ groups }}) => [groups.host, groups.clock, groups.event])",
         json!(log.trim()),

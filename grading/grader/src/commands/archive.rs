@@ -7,7 +7,7 @@ use crate::cli::{ArchiveArguments, RehearseArguments, RunArguments};
 use crate::commands::regrade::Regrade;
 use crate::commands::{class, diff};
 use crate::grades::decisions;
-use crate::grades::gradebook::{Gradebook, PEOPLE, RUBRIC, Row};
+use crate::grades::gradebook::{Gradebook, PEOPLE_FILE, RUBRIC_FILE, Row};
 use crate::grades::record::is_selected;
 use crate::grades::store::Store;
 use crate::grades::summary;
@@ -44,8 +44,8 @@ pub fn main(arguments: &ArchiveArguments) -> Result<ExitCode, CliError> {
 
 /// Writes an archive. The output is deterministic.
 fn write(path: &Path, folders: &[(&str, &Files)]) -> std::io::Result<()> {
-    let part = path.with_extension("part");
-    let mut archive = tar::Builder::new(GzEncoder::new(File::create(&part)?, Compression::default()));
+    let partial_path = path.with_extension("part");
+    let mut archive = tar::Builder::new(GzEncoder::new(File::create(&partial_path)?, Compression::default()));
     for (folder, files) in folders {
         for (path, bytes) in *files {
             let mut header = tar::Header::new_gnu();
@@ -55,7 +55,7 @@ fn write(path: &Path, folders: &[(&str, &Files)]) -> std::io::Result<()> {
         }
     }
     archive.into_inner()?.finish()?.sync_all()?;
-    std::fs::rename(&part, path)
+    std::fs::rename(&partial_path, path)
 }
 
 /// Unpacks an archive into the folder and opens its grades.
@@ -106,7 +106,7 @@ pub fn rehearse(arguments: &RehearseArguments) -> Result<ExitCode, CliError> {
 /// Grades the stored files again, with the times that were stored for them.
 fn rehearse_stored(old: &Store, new: &Store, arguments: &RehearseArguments) -> Result<Gradebook, CliError> {
     // Only the kit should differ from the original run.
-    for name in [PEOPLE, RUBRIC, people::ADJUSTMENTS, decisions::FILE] {
+    for name in [PEOPLE_FILE, RUBRIC_FILE, people::ADJUSTMENTS, decisions::FILE] {
         let file = naming::find_file(&old.path, name).map_err(CliError::usage)?;
         if let Some(Ok(bytes)) = file.map(std::fs::read) {
             new.write(&new.path.join(name), &bytes)?;

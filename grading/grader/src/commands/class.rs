@@ -63,22 +63,22 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     // Fail early: otherwise unreadable grades would not be noticed until the end of the run.
     Gradebook::load(&store)?;
     let before = summary::load_previous(&store)?;
-    let graded = store.students()?;
+    let graded_students = store.students()?;
     let options = Options {
         parts: arguments.part.clone(),
         jobs: arguments.jobs,
-        solved: last_released_part(arguments, &graded)?,
+        solved: last_released_part(arguments, &graded_students)?,
         sandbox: arguments.sandbox,
     };
     let rubric = find_optional_file(arguments.rubric.as_deref(), RUBRIC, arguments)?;
     // If the file has been removed, the rules from the last run still apply.
     let read_rubric = |tests: &[Listed]| match &rubric {
         Some(path) => Rubric::load(path, tests).map_err(CliError::usage),
-        None => Ok(store.read_json(gradebook::RUBRIC)?.unwrap_or_default()),
+        None => Ok(store.read_json(gradebook::RUBRIC_FILE)?.unwrap_or_default()),
     };
     // Reports errors in the rubric and the lists before the kit is built, which takes minutes.
     let mut tests = KitArtifacts::tests_in_handouts(&kit);
-    OriginalTests::from_results(&graded).restore(&mut tests);
+    OriginalTests::from_results(&graded_students).restore(&mut tests);
     let planned_rubric = read_rubric(&tests)?;
     files.load(&planned_rubric)?;
     if arguments.dry_run {
@@ -89,7 +89,7 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
         return Ok(ExitCode::SUCCESS);
     }
     let mut prepared_kit = PreparedKit::new(kit, options)?;
-    prepared_kit.restrict_tests(&graded);
+    prepared_kit.restrict_tests(&graded_students);
     let mut rubric = read_rubric(&prepared_kit.artifacts.listed_tests)?;
     prepared_kit.limits = CourseLimits::from_rubric(&rubric);
     let count = rubric.seeds.unwrap_or(SEEDS);
@@ -111,7 +111,7 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
 /// Matches submissions to students, and prints notes about anything unusual in the class.
 fn match_submissions(
     contents: &mut ClassContents,
-    files: &ListPaths,
+    list_paths: &ListPaths,
     rubric: &Rubric,
     kit: &Kit,
 ) -> Result<(Option<ClassList>, MatchedClass), CliError> {
@@ -127,7 +127,7 @@ fn match_submissions(
              set the course's time zone, add a line such as `zone = \"Europe/Berlin\"` to {RUBRIC}"
         );
     }
-    let (roster, times) = files.load(rubric)?;
+    let (roster, times) = list_paths.load(rubric)?;
     if let Some(times) = times {
         let owners = people::link(roster.as_ref(), &contents.submissions);
         contents.notes.extend(times.apply(&mut contents.submissions, &owners));
@@ -150,9 +150,12 @@ fn match_submissions(
 ///
 /// # Errors
 /// Returns an error if this run would replace final grades with grades based on public seeds.
-pub fn last_released_part(arguments: &RunArguments, graded: &[Student]) -> Result<Option<String>, CliError> {
+pub fn last_released_part(
+    arguments: &RunArguments,
+    graded_students: &[Student],
+) -> Result<Option<String>, CliError> {
     let mut solved = arguments.solved.clone();
-    let results = graded.iter().flat_map(|student| &student.parts);
+    let results = graded_students.iter().flat_map(|student| &student.parts);
     for (part, result) in results.filter(|(part, _)| is_selected(part, &arguments.part)) {
         if result.conditions.seeds.secret && !arguments.is_final {
             return Err(CliError::usage(format!(

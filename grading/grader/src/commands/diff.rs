@@ -37,12 +37,12 @@ pub fn changes(old: &[Row], new: &[Row]) -> (String, bool) {
     let new = rows_by_id(new);
     let mut out = String::new();
     let mut lower_count = 0;
-    let mut unchanged = 0;
+    let mut unchanged_count = 0;
     let ids: BTreeSet<&&String> = old.keys().chain(new.keys()).collect();
     for id in ids {
         match (old.get(id), new.get(id)) {
             (Some(before), Some(after)) => match student_changes(before, after) {
-                None => unchanged += 1,
+                None => unchanged_count += 1,
                 Some((text, is_lower)) => {
                     out.push_str(&text);
                     lower_count += usize::from(is_lower);
@@ -63,7 +63,7 @@ pub fn changes(old: &[Row], new: &[Row]) -> (String, bool) {
         format!("lower grades: {lower_count}, marked with !")
     };
     let separator = if out.is_empty() { "" } else { "\n" };
-    let _ = writeln!(out, "{separator}{unchanged} of {} unchanged; {verdict}.", old.len());
+    let _ = writeln!(out, "{separator}{unchanged_count} of {} unchanged; {verdict}.", old.len());
     (out, lower_count > 0)
 }
 
@@ -85,14 +85,14 @@ pub fn changes_since(before: &[Row], after: &[Row]) -> String {
             let _ = writeln!(out, "! {}: {points} → no longer in the class", old.member.display_name());
             continue;
         };
-        let parts = || old.student.parts.keys().chain(new.student.parts.keys());
+        let part_names = || old.student.parts.keys().chain(new.student.parts.keys());
         // A part also counts as changed if it was ungraded and now scores zero.
         let is_changed = |part: &str| {
             let [old, new] = [old, new].map(|row| row.points(part));
             differs(old.points, new.points) || differs(old.ungraded, new.ungraded)
         };
         let Some((text, _)) =
-            student_changes(old, new).filter(|_| is_changed("") || parts().any(|part| is_changed(part)))
+            student_changes(old, new).filter(|_| is_changed("") || part_names().any(|part| is_changed(part)))
         else {
             continue;
         };
@@ -100,9 +100,14 @@ pub fn changes_since(before: &[Row], after: &[Row]) -> String {
         for line in lines.iter().take(1 + MAX_REASONS) {
             let _ = writeln!(out, "{line}");
         }
-        if let Some(others) = lines.len().checked_sub(1 + MAX_REASONS).filter(|others| *others > 0) {
-            let _ =
-                writeln!(out, "      and {others} more reasons; see `cargo grade show {}`", new.member.id);
+        if let Some(omitted_count) =
+            lines.len().checked_sub(1 + MAX_REASONS).filter(|omitted_count| *omitted_count > 0)
+        {
+            let _ = writeln!(
+                out,
+                "      and {omitted_count} more reasons; see `cargo grade show {}`",
+                new.member.id
+            );
         }
     }
     if out.is_empty() {
@@ -154,12 +159,12 @@ fn student_changes(before: &Row, after: &Row) -> Option<(String, bool)> {
             let _ = writeln!(reasons, "      {name}: the late penalty is {new} points; it was {old}");
         }
     }
-    for (row, other, word) in [(before, after, "no longer "), (after, before, "")] {
+    for (row, other, qualifier) in [(before, after, "no longer "), (after, before, "")] {
         for adjustment in row.adjustments.iter().filter(|adjustment| !other.adjustments.contains(adjustment))
         {
             let _ = writeln!(
                 reasons,
-                "      {word}{} for {}: {}",
+                "      {qualifier}{} for {}: {}",
                 adjustment.signed_points(),
                 adjustment.part,
                 adjustment.reason
@@ -189,23 +194,23 @@ fn differs(left: f64, right: f64) -> bool {
 
 /// Describes how a test's contribution to the grade has changed.
 fn test_change(before: Option<&TestResult>, after: &TestResult) -> Option<String> {
-    let word = |status| match status {
+    let status_label = |status| match status {
         Status::Passed => "passed",
         Status::Failed => "failed",
         Status::NotGraded => "not graded",
     };
-    let line = |change: String| Some(format!("      {}: {change}\n", after.test));
+    let format_line = |change: String| Some(format!("      {}: {change}\n", after.test));
     let reason = |result: &TestResult| match &result.reason {
         Some(reason) => format!(" ({})", text::single_line(reason)),
         None => String::new(),
     };
     match before {
-        None => line(format!("new test, {}{}", word(after.status), reason(after))),
+        None => format_line(format!("new test, {}{}", status_label(after.status), reason(after))),
         Some(before) if before.status != after.status => {
             let reason = if after.status == Status::Passed { reason(before) } else { reason(after) };
-            line(format!("{} → {}{reason}", word(before.status), word(after.status)))
+            format_line(format!("{} → {}{reason}", status_label(before.status), status_label(after.status)))
         }
-        Some(before) if before.worth != after.worth => line(format!(
+        Some(before) if before.worth != after.worth => format_line(format!(
             "now worth {} points, previously {}",
             format_points(after.worth),
             format_points(before.worth)

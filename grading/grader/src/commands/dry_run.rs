@@ -21,15 +21,15 @@ pub fn print(
     parts: &[String],
 ) {
     say!("{}", table(contents, matches, student_files, rubric, parts).trim_end());
-    rules(rubric).iter().for_each(|rule| say!("{rule}"));
-    let row = |student: MatchedStudent| {
+    describe_rules(rubric).iter().for_each(|rule| say!("{rule}"));
+    let row_for = |student: MatchedStudent| {
         let submission =
             contents.submissions.iter().find(|other| Some(&other.id) == student.submission.as_ref())?;
         let mut member = Member { id: student.person.id.clone(), ..Member::default() };
         parts.iter().for_each(|part| member.record_submission(part, &student.person, submission, rubric));
         Some(Row { member, ..Row::default() })
     };
-    let rows = with_unlisted(matches, &contents.submissions).into_iter().filter_map(row).collect();
+    let rows = with_unlisted(matches, &contents.submissions).into_iter().filter_map(row_for).collect();
     let gradebook = Gradebook { rows, rubric: rubric.clone(), ..Gradebook::default() };
     gradebook.time_notes().iter().for_each(|note| note!("{note}"));
 }
@@ -49,7 +49,7 @@ pub fn table(
         one_line(format!("{}  {}", student.person.id, student.person.name).trim_end())
     };
     let max_width = students.iter().map(|student| label(student).width()).max().unwrap_or(0);
-    let line = |student: &MatchedStudent| {
+    let format_line = |student: &MatchedStudent| {
         let submission =
             contents.submissions.iter().find(|other| Some(&other.id) == student.submission.as_ref());
         let description = match submission {
@@ -62,11 +62,11 @@ pub fn table(
         let label = label(student);
         format!("{label}{}  {description}\n", " ".repeat(max_width - label.width()))
     };
-    students.iter().map(line).collect()
+    students.iter().map(format_line).collect()
 }
 
 /// Lists the deadlines, late rules, teams and seeds as they were read from the rubric, one per line.
-pub fn rules(rubric: &Rubric) -> Vec<String> {
+pub fn describe_rules(rubric: &Rubric) -> Vec<String> {
     let mut parts: BTreeMap<Timestamp, Vec<&str>> = BTreeMap::new();
     for (part, deadline) in &rubric.deadlines {
         parts.entry(*deadline).or_default().push(part);
@@ -120,8 +120,11 @@ fn describe_deadlines(
     // The files of the last commit before a deadline.
     let last_on_time_version = |due| {
         let history = history.get_or_init(|| History::for_submission(submission, student_files)).as_ref()?;
-        let last = history.lines().into_iter().flatten().find(|commit| commit.time <= due)?;
-        Some((history.files(last.commit.as_ref()?, student_files)?.files, format_time(&zone, last.time)))
+        let last_commit = history.lines().into_iter().flatten().find(|commit| commit.time <= due)?;
+        Some((
+            history.files(last_commit.commit.as_ref()?, student_files)?.files,
+            format_time(&zone, last_commit.time),
+        ))
     };
     let mut text = String::new();
     for ((due, deadline), group) in &groups {

@@ -29,8 +29,8 @@ const RUN_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 ///
 /// # Errors
 /// Returns an error if no sandbox works here or the program cannot be started.
-pub fn main(words: &[OsString]) -> Result<ExitCode, CliError> {
-    let [program, arguments @ ..] = words else {
+pub fn main(command_line: &[OsString]) -> Result<ExitCode, CliError> {
+    let [program, arguments @ ..] = command_line else {
         return Err(CliError::usage(
             "`grade locked` needs a program to run. It is meant to be invoked by a checkout's cargo configuration",
         ));
@@ -53,16 +53,16 @@ pub fn main(words: &[OsString]) -> Result<ExitCode, CliError> {
     std::fs::create_dir_all(&results).map_err(|error| spawn_error(program, &error))?;
     let mut writable = vec![results.clone()];
     // With `--apart`, the servers' cores listen on a socket.
-    let after = |word: &str| {
+    let option_value = |word: &str| {
         arguments.iter().position(|argument| argument == word).and_then(|index| arguments.get(index + 1))
     };
-    writable.extend(after("cores").and_then(|socket| Some(Path::new(socket).parent()?.to_owned())));
-    if let (Some(_), Some(judge)) = (after("--cores"), std::env::var_os(JUDGE_VAR)) {
+    writable.extend(option_value("cores").and_then(|socket| Some(Path::new(socket).parent()?.to_owned())));
+    if let (Some(_), Some(judge)) = (option_value("--cores"), std::env::var_os(JUDGE_VAR)) {
         // As in a graded run, the judge contains no student code and needs no sandbox.
         return run_directly(Path::new(&judge), arguments);
     }
     // The script can be anywhere, so it needs its own read permission.
-    let script = after("--script").map(PathBuf::from).filter(|script| script.is_file());
+    let script = option_value("--script").map(PathBuf::from).filter(|script| script.is_file());
     let readable: Vec<PathBuf> = [root].into_iter().chain(script).collect();
     let job = Job {
         program,

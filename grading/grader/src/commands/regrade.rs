@@ -1,7 +1,7 @@
 //! Regrades stored submissions under the original conditions: each part with the files that were submitted for it, the
 //! same seeds, and the same released solution.
 
-use crate::grades::gradebook::{Gradebook, RUBRIC};
+use crate::grades::gradebook::{Gradebook, RUBRIC_FILE};
 use crate::grades::record::is_selected;
 use crate::grades::record::{Seeds, Student};
 use crate::grades::store::Store;
@@ -47,8 +47,8 @@ impl Regrade {
                     .results
                     .parts
                     .retain(|part, old| student.parts.get(part).is_some_and(|new| new.files != old.files));
-                let earlier = versions(store, &attempt.results)?.into_iter();
-                regrade.work.extend(earlier.map(|(files, parts)| Work::Earlier(files, parts)));
+                let earlier_versions = versions(store, &attempt.results)?.into_iter();
+                regrade.work.extend(earlier_versions.map(|(files, parts)| Work::Earlier(files, parts)));
             }
         }
         Ok(regrade)
@@ -75,7 +75,8 @@ impl Regrade {
         options.solved = self.solved;
         let mut prepared_kit = PreparedKit::new(kit, options)?;
         prepared_kit.restrict_tests(&self.previous_results);
-        prepared_kit.limits = CourseLimits::from_rubric(&destination.read_json(RUBRIC)?.unwrap_or_default());
+        prepared_kit.limits =
+            CourseLimits::from_rubric(&destination.read_json(RUBRIC_FILE)?.unwrap_or_default());
         prepared_kit.grade(destination, SeedsByPart::reuse(self.seeds), &self.work)
     }
 }

@@ -26,19 +26,19 @@ pub fn main(arguments: &SettleArguments) -> Result<ExitCode, CliError> {
     for id in submissions {
         let Some(student) = store.student(id)? else { continue };
         // The decision is about the files that the grades show, which may be those of an earlier attempt.
-        let mut reviewed = student.clone();
+        let mut reviewed_student = student.clone();
         let attempts = store.attempts(id)?;
         for (part, result) in attempts.iter().flat_map(|attempt| &attempt.results.parts) {
             let is_counted =
                 |row: &Row| row.student.parts.get(part).is_some_and(|graded| graded.files == result.files);
             if rows.iter().any(is_counted) && result.has_ungraded_tests() {
-                reviewed.parts.insert(part.clone(), result.clone());
+                reviewed_student.parts.insert(part.clone(), result.clone());
             }
         }
-        let ungraded = record_decision(&store, &reviewed, arguments)?;
-        if !ungraded.is_empty() {
+        let ungraded_parts = record_decision(&store, &reviewed_student, arguments)?;
+        if !ungraded_parts.is_empty() {
             students.push(student);
-            parts.extend(ungraded);
+            parts.extend(ungraded_parts);
         }
     }
     if students.is_empty() {

@@ -24,7 +24,7 @@ pub fn main(arguments: &ShowArguments) -> Result<ExitCode, CliError> {
     summary::warn(&Gradebook::load(&store)?);
     let text = match &arguments.test {
         None => overview(&row),
-        Some(test) => failure(find(&row.student, test)?),
+        Some(test) => describe_failure(find(&row.student, test)?),
     };
     say!("{}", text.trim_end_matches('\n'));
     Ok(ExitCode::SUCCESS)
@@ -86,12 +86,12 @@ pub fn rows(store: &Store, name: &str) -> Result<Vec<Row>, CliError> {
 }
 
 /// Returns whether all these words occur in the student's name. Often the last name is enough.
-fn has_name(row: &Row, words: &str) -> bool {
+fn has_name(row: &Row, query: &str) -> bool {
     fn split(text: &str) -> impl Iterator<Item = String> {
         text.split([' ', ',']).filter(|word| !word.is_empty()).map(str::to_lowercase)
     }
     let name: Vec<String> = split(&row.member.name).collect();
-    !words.trim().is_empty() && split(words).all(|word| name.contains(&word))
+    !query.trim().is_empty() && split(query).all(|word| name.contains(&word))
 }
 
 /// Returns the results of the student named on the command line.
@@ -138,15 +138,15 @@ fn overview(row: &Row) -> String {
         return format!("{name}: nothing was submitted.\n");
     }
     row.remarks().into_iter().for_each(|note| out.push_str(&format!("note: {}\n", single_line(&note))));
-    let others: Vec<&TestResult> =
+    let problems: Vec<&TestResult> =
         student.results().filter(|result| result.status != Status::Passed).collect();
-    let Some(first) = student.first_problem().or(others.first().copied()) else {
+    let Some(first) = student.first_problem().or(problems.first().copied()) else {
         out.push_str("\nAll tests passed.\n");
         return out;
     };
-    out.push_str(&format!("\n{}", failure(first)));
+    out.push_str(&format!("\n{}", describe_failure(first)));
     let mut parts: BTreeMap<&str, usize> = BTreeMap::new();
-    for other in others.iter().filter(|other| other.test != first.test) {
+    for other in problems.iter().filter(|other| other.test != first.test) {
         *parts.entry(other.test.split('_').next().unwrap_or_default()).or_default() += 1;
     }
     if let Some((part, _)) = parts.first_key_value() {
@@ -161,7 +161,7 @@ fn overview(row: &Row) -> String {
 }
 
 /// Returns the report that the student's own kit would print.
-fn failure(result: &TestResult) -> String {
+fn describe_failure(result: &TestResult) -> String {
     let reason = result.reason.as_deref().unwrap_or("unknown reason");
     match (result.status, &result.report) {
         (Status::Passed, _) if result.on_reference => {

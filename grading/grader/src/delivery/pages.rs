@@ -21,7 +21,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 /// The index file that lists the pages in a folder.
-const LIST: &str = "pages.csv";
+const INDEX_FILE: &str = "pages.csv";
 
 /// Runs the command.
 ///
@@ -80,29 +80,29 @@ fn write_folder(gradebook: &Gradebook, pages: Vec<Vec<u8>>, folder: &Path) -> Re
     ensure_empty(folder, "Choose a different folder with --out")?;
     let mut writer = csv::Writer::from_writer(Vec::new());
     let write_error =
-        |error: &dyn std::fmt::Display| CliError::failed(format!("cannot write {LIST}: {error}"));
+        |error: &dyn std::fmt::Display| CliError::failed(format!("cannot write {INDEX_FILE}: {error}"));
     writer.write_record(["email", "name", "file"]).map_err(|error| write_error(&error))?;
     let mut files = Files::new();
-    let mut without_address = Vec::new();
+    let mut without_email = Vec::new();
     for ((row, name), page) in gradebook.rows.iter().zip(summary::page_names(&gradebook.rows)).zip(pages) {
         let member = &row.member;
         if member.email.is_empty() {
-            without_address.push(member.display_name());
+            without_email.push(member.display_name());
         }
         let cells = [escape_formula(&member.email), escape_formula(member.name_or_id()), name.clone()];
         writer.write_record(&cells).map_err(|error| write_error(&error))?;
         files.insert(name, page);
     }
     let count = files.len();
-    files.insert(LIST.to_owned(), writer.into_inner().map_err(|error| write_error(&error))?);
+    files.insert(INDEX_FILE.to_owned(), writer.into_inner().map_err(|error| write_error(&error))?);
     std::fs::create_dir_all(folder)
         .map_err(|error| CliError::usage(format!("cannot create {}: {error}", folder.display())))?;
     files::write(&files, folder)?;
-    if !without_address.is_empty() {
-        note!("no email address for {}. Add addresses to the class list", without_address.join(", "));
+    if !without_email.is_empty() {
+        note!("no email address for {}. Add addresses to the class list", without_email.join(", "));
     }
     say!(
-        "{0} contains {count} pages. {0}/{LIST} lists the student and email address for each page, for use in a \
+        "{0} contains {count} pages. {0}/{INDEX_FILE} lists the student and email address for each page, for use in a \
          mail merge with attachments.",
         folder.display()
     );
@@ -190,7 +190,7 @@ fn page_for(
 ) -> Option<Vec<u8>> {
     let first = *readers.first()?;
     let others = readers.iter().skip(1);
-    let mut common = rows.get(first)?.clone();
+    let mut shared_row = rows.get(first)?.clone();
     if readers.len() == 1 {
         return pages.get(first).cloned();
     }
@@ -199,14 +199,14 @@ fn page_for(
             == (&other.part, other.points, &other.reason)
     };
     for other in others.filter_map(|index| rows.get(*index)) {
-        common
+        shared_row
             .adjustments
             .retain(|adjustment| other.adjustments.iter().any(|entry| is_same(adjustment, entry)));
-        common.member.late.retain(|part, delay| other.member.late.get(part) == Some(delay));
-        common.late.retain(|part, cost| other.late.get(part) == Some(cost));
-        common.late_days = None;
+        shared_row.member.late.retain(|part, delay| other.member.late.get(part) == Some(delay));
+        shared_row.late.retain(|part, cost| other.late.get(part) == Some(cost));
+        shared_row.late_days = None;
     }
-    let group = &common.member.group;
-    common.member.name = if group.is_empty() { "Your group".to_owned() } else { group.clone() };
-    Some(page::student(&common, !gradebook.rubric.hidden.is_empty()).into_bytes())
+    let group = &shared_row.member.group;
+    shared_row.member.name = if group.is_empty() { "Your group".to_owned() } else { group.clone() };
+    Some(page::student(&shared_row, !gradebook.rubric.hidden.is_empty()).into_bytes())
 }

@@ -7,7 +7,7 @@ mod returned;
 use crate::cli::ExamArguments;
 use crate::commands::show;
 use crate::grades::store::Store;
-use crate::intake::CRATES;
+use crate::intake::CRATES_DIR;
 use crate::interview::{MAX_CHANGES, QuizGenerator, cache_key, command_error, student_seed, submitted_rows};
 use labs::error::CliError;
 use labs::targets;
@@ -16,11 +16,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 
 /// A checkout's cargo configuration, which contains the grader's settings.
-const CONFIG: &str = ".cargo/config.toml";
+const CONFIG_FILE: &str = ".cargo/config.toml";
 /// The instructions for the student.
-const TASK: &str = "EXAM.md";
+const TASK_FILE: &str = "EXAM.md";
 /// The file in which the student describes the bug.
-const ANSWER: &str = "mistake.txt";
+const ANSWER_FILE: &str = "mistake.txt";
 /// The cargo configuration that points to the vendored crates. It works wherever the two folders are copied.
 const VENDOR_CONFIG: &str = "
 [source.crates-io]
@@ -55,7 +55,8 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
         std::fs::create_dir_all(folder).map_err(|error| write_error(folder, &error))?;
     }
     // An exam uses the starter's cargo configuration instead of the grader's.
-    let settings = generator.kit.starter.get(CONFIG).map(|text| String::from_utf8_lossy(text).into_owned());
+    let settings =
+        generator.kit.starter.get(CONFIG_FILE).map(|text| String::from_utf8_lossy(text).into_owned());
     let settings = settings.unwrap_or_default() + if arguments.vendor { VENDOR_CONFIG } else { "" };
     let mut fallbacks = Vec::new();
     for (number, row) in rows.iter().enumerate() {
@@ -100,25 +101,25 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
                     }
                 };
             write(&solution, &(header + &bug))?;
-            write(&partial_folder.join(ANSWER), "")?;
+            write(&partial_folder.join(ANSWER_FILE), "")?;
             std::fs::rename(&partial_folder, &folder).map_err(|error| write_error(&folder, &error))?;
         }
-        write(&folder.join(CONFIG), &settings)?;
-        write(&folder.join(TASK), &instructions(&part, minutes))?;
+        write(&folder.join(CONFIG_FILE), &settings)?;
+        write(&folder.join(TASK_FILE), &instructions(&part, minutes))?;
         if arguments.vendor && number == 0 {
-            vendor(&folder, &out.join(CRATES))?;
+            vendor(&folder, &out.join(CRATES_DIR))?;
         }
     }
     let out_path = out.display();
     say!(
-        "{out_path} contains {} student folders, each with instructions in {TASK}. {} describes the bugs; do not \
+        "{out_path} contains {} student folders, each with instructions in {TASK_FILE}. {} describes the bugs; do not \
          distribute it.",
         rows.len(),
         solutions.display()
     );
     if arguments.vendor {
         say!(
-            "On machines without network access, also copy {out_path}/{CRATES} next to the student's folder."
+            "On machines without network access, also copy {out_path}/{CRATES_DIR} next to the student's folder."
         );
     }
     say!("To grade the returned folders:\n\n  cargo grade exam {part} --returned FOLDER");
@@ -148,7 +149,7 @@ fn instructions(part: &str, minutes: u32) -> String {
     format!(
         "# Find the bug: {part}\n\nThis code works except for one small bug in {part}, which makes some tests \
          fail:\n\n```sh\ncargo labs run {part}\n```\n\n1. Find and fix the bug. Any fix that passes all of this \
-         part's tests is accepted.\n2. Describe the bug in one sentence in `{ANSWER}`.\n\nYou have {minutes} \
+         part's tests is accepted.\n2. Describe the bug in one sentence in `{ANSWER_FILE}`.\n\nYou have {minutes} \
          minutes.\n"
     )
 }

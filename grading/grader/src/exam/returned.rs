@@ -1,6 +1,6 @@
 //! Grades the returned exam folders and adds the points to the part's grades.
 
-use super::{ANSWER, solutions_folder};
+use super::{ANSWER_FILE, solutions_folder};
 use crate::cli::{ExamArguments, RunArguments};
 use crate::commands::class;
 use crate::grades::gradebook::Gradebook;
@@ -20,7 +20,7 @@ const REASON_PREFIX: &str = "exam: ";
 pub(super) fn main(
     store: &Store,
     part: &str,
-    returned: &Path,
+    returned_dir: &Path,
     arguments: &ExamArguments,
 ) -> Result<ExitCode, CliError> {
     let points = people::parse_points(&arguments.points).map_err(CliError::usage)?;
@@ -28,12 +28,12 @@ pub(super) fn main(
     // Exam code differs from the submissions, so its results are stored in a separate folder.
     let grades = grades_folder(&solutions);
     class::main(&RunArguments {
-        class: returned.to_owned(),
+        class: returned_dir.to_owned(),
         out: grades.clone(),
         part: vec![part.to_owned()],
         ..RunArguments::default()
     })?;
-    let mut ungraded = 0;
+    let mut ungraded_count = 0;
     say!("");
     for row in Gradebook::load(&Store::open(&grades)?)?.rows {
         let id = &row.member.id;
@@ -47,28 +47,30 @@ pub(super) fn main(
         let Some(result) = row.student.parts.get(part) else { continue };
         if result.has_ungraded_tests() {
             say!("{student}: not graded yet; see `cargo grade show {id} --grades {}`", grades.display());
-            ungraded += 1;
+            ungraded_count += 1;
             continue;
         }
-        let failed = result.results.iter().find(|test| test.status != Status::Passed);
-        let (points, verdict) = match failed {
+        let first_failure = result.results.iter().find(|test| test.status != Status::Passed);
+        let (points, verdict) = match first_failure {
             None => (points, "the bug is fixed".to_owned()),
             Some(test) => (0.0, format!("{} still fails", test.test)),
         };
         add(store, &student, part, points, &verdict)?;
         say!("{student}: {} points, {verdict}", format_points(points));
-        let text = |path: PathBuf| tracecheck::text::read(path).unwrap_or_default();
-        let answer = naming::find_file(&returned.join(id), ANSWER).map_err(CliError::usage)?;
-        let answer_text = answer.map(text).unwrap_or_default();
-        let solution = text(solutions.join(format!("{id}.txt")));
+        let read_text = |path: PathBuf| tracecheck::text::read(path).unwrap_or_default();
+        let answer = naming::find_file(&returned_dir.join(id), ANSWER_FILE).map_err(CliError::usage)?;
+        let answer_text = answer.map(read_text).unwrap_or_default();
+        let solution = read_text(solutions.join(format!("{id}.txt")));
         if !answer_text.trim().is_empty() {
             say!("  their answer: {}", answer_text.trim());
         }
         solution.lines().filter(|line| is_changed(line)).for_each(|line| say!("  {}", line.trim_start()));
     }
     summary::write(store)?;
-    if ungraded > 0 {
-        say!("\nNot graded: {ungraded}. Settle them with `cargo grade settle`, then run this command again.");
+    if ungraded_count > 0 {
+        say!(
+            "\nNot graded: {ungraded_count}. Settle them with `cargo grade settle`, then run this command again."
+        );
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -84,14 +86,14 @@ fn add(store: &Store, id: &str, part: &str, points: f64, verdict: &str) -> Resul
         date: None,
     };
     let existing = Adjustments::load(&store.path).map_err(CliError::usage)?;
-    let before = existing
+    let previous = existing
         .for_id(id)
         .find(|existing| existing.part == part && existing.reason.starts_with(REASON_PREFIX));
-    if let Some(before) = before {
-        if before.points != points {
+    if let Some(previous) = previous {
+        if previous.points != points {
             note!(
                 "{id} already has {} points from this exam. They are unchanged; edit adjustments.toml to change them",
-                format_points(before.points)
+                format_points(previous.points)
             );
         }
         return Ok(());

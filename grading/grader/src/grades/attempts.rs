@@ -6,7 +6,7 @@
 //! Decision: late days go where they gain the most over the whole term. Rejected: spending them on the first lab that gains
 //! anything, because a small fix to an old lab would then use up the days that the next lab needs.
 
-use crate::grades::late_days::by_deadline;
+use crate::grades::late_days::group_by_deadline;
 use crate::grades::member::{Member, Timing};
 use crate::grades::record::{PartResult, Points, Student};
 use crate::grades::store::Store;
@@ -98,14 +98,14 @@ fn candidates<'a>(
             continue;
         };
         // A ceiling depends on the other parts.
-        let mut changed = student.clone();
-        changed.parts.insert(part.to_owned(), result.clone());
-        changed.set_ceilings(rubric.data_loss);
+        let mut candidate_student = student.clone();
+        candidate_student.parts.insert(part.to_owned(), result.clone());
+        candidate_student.set_ceilings(rubric.data_loss);
         let days_late = days_late(&rubric.time_zone(), *due, submitted.time);
         candidates.push(Candidate {
             earlier: Some((submitted, result)),
             days_late,
-            points: changed.points(part),
+            points: candidate_student.points(part),
         });
     }
     candidates
@@ -123,9 +123,9 @@ struct Plan {
 impl Plan {
     /// If the totals are equal, earlier labs keep their points.
     fn is_better_than(&self, other: &Plan) -> bool {
-        let total = |plan: &Plan| plan.values.iter().sum::<f64>();
+        let total_of = |plan: &Plan| plan.values.iter().sum::<f64>();
         let values = self.values.iter().copied().zip(other.values.iter().copied());
-        let mut pairs = [(total(self), total(other))].into_iter().chain(values);
+        let mut pairs = [(total_of(self), total_of(other))].into_iter().chain(values);
         pairs.find(|(left, right)| (left - right).abs() > EPSILON).is_some_and(|(left, right)| left > right)
     }
 
@@ -140,13 +140,15 @@ impl Plan {
         let mut plan = self.clone();
         let mut sum = 0.0;
         for (part, candidates) in lab {
-            let value = |candidate: &Candidate<'_>| candidate.value(free_days, rubric);
-            let allowed =
+            let value_of = |candidate: &Candidate<'_>| candidate.value(free_days, rubric);
+            let allowed_candidates =
                 || candidates.iter().enumerate().filter(|(_, candidate)| candidate.days_late <= limit);
-            let best = allowed().map(|(_, candidate)| value(candidate)).reduce(f64::max)?;
-            let ties = allowed().filter(|(_, candidate)| value(candidate) > best - EPSILON);
+            let best_value =
+                allowed_candidates().map(|(_, candidate)| value_of(candidate)).reduce(f64::max)?;
+            let ties =
+                allowed_candidates().filter(|(_, candidate)| value_of(candidate) > best_value - EPSILON);
             plan.chosen.insert((*part).clone(), ties.min_by_key(|(_, candidate)| candidate.days_late)?.0);
-            sum += best;
+            sum += best_value;
         }
         plan.values.push(sum);
         Some(plan)
@@ -161,15 +163,15 @@ pub(super) fn choose(
     attempts: &BTreeMap<String, Vec<Attempt>>,
     rubric: &Rubric,
 ) {
-    let part_candidates = |part: &String| {
+    let candidates_for = |part: &String| {
         let own_attempts =
             member.submission_for(part).and_then(|id| attempts.get(id)).map_or(&[][..], Vec::as_slice);
         candidates(part, member, student, own_attempts, rubric)
     };
     let parts: BTreeSet<String> = member.late.keys().chain(member.timing.keys()).cloned().collect();
-    let labs: Vec<Vec<_>> = by_deadline(parts.iter(), member, rubric)
+    let labs: Vec<Vec<_>> = group_by_deadline(parts.iter(), member, rubric)
         .into_iter()
-        .map(|lab| lab.into_iter().map(|part| (part, part_candidates(part))).collect())
+        .map(|lab| lab.into_iter().map(|part| (part, candidates_for(part))).collect())
         .collect();
     // The best plan for each number of late days that are left.
     let mut plans = BTreeMap::from([(member.budget(rubric).unwrap_or(0), Plan::default())]);

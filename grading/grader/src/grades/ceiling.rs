@@ -12,20 +12,22 @@ use std::collections::BTreeSet;
 const DEFAULT_CEILING_FRACTION: f64 = 0.5;
 
 impl Student {
-    /// Sets the ceilings of all parts from their results. `share` is the course's setting, if any.
-    pub fn set_ceilings(&mut self, share: Option<f64>) {
+    /// Sets the ceilings of all parts from their results. `fraction` is the course's setting, if any.
+    pub fn set_ceilings(&mut self, fraction: Option<f64>) {
         let mut seen_causes = BTreeSet::new();
         for part in self.parts.values_mut() {
             let data_loss_failures =
                 part.results.iter().filter(|result| result.status == Status::Failed && result.loses_data);
-            let new: Vec<_> =
+            let new_failures: Vec<_> =
                 data_loss_failures.filter(|result| !seen_causes.contains(&result.cause)).cloned().collect();
             let max: f64 = part.results.iter().map(|result| result.worth).sum();
             let ceiling =
-                |test: String| Ceiling { points: max * share.unwrap_or(DEFAULT_CEILING_FRACTION), test };
-            part.ceiling =
-                new.first().map(|first| ceiling(first.test.clone())).filter(|ceiling| ceiling.points < max);
-            seen_causes.extend(new.into_iter().map(|result| result.cause));
+                |test: String| Ceiling { points: max * fraction.unwrap_or(DEFAULT_CEILING_FRACTION), test };
+            part.ceiling = new_failures
+                .first()
+                .map(|first| ceiling(first.test.clone()))
+                .filter(|ceiling| ceiling.points < max);
+            seen_causes.extend(new_failures.into_iter().map(|result| result.cause));
         }
     }
 

@@ -61,9 +61,9 @@ impl Decisions {
     ///
     /// # Errors
     /// Returns an error if a file cannot be read or written.
-    pub fn merge(from: &[Store], destination: &Store) -> Result<(), CliError> {
+    pub fn merge(sources: &[Store], destination: &Store) -> Result<(), CliError> {
         let mut decisions = Decisions::load(destination)?.0;
-        for folder in from {
+        for folder in sources {
             let Decisions(mut new) = Decisions::load(folder)?;
             new.retain(|decision| !decisions.contains(decision));
             decisions.extend(new);

@@ -6,7 +6,7 @@
 use crate::grades::decisions::Decisions;
 use crate::grades::late_days::{self, LateDays};
 pub use crate::grades::member::Member;
-pub(crate) use crate::grades::member::PEOPLE;
+pub(crate) use crate::grades::member::PEOPLE_FILE;
 use crate::grades::record::{Points, Status, Student, format_points, lab};
 use crate::grades::store::Store;
 use crate::grades::{attempts, member};
@@ -18,7 +18,7 @@ use labs::targets::Workspace;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The file that stores the parsed rubric from the last run.
-pub(crate) const RUBRIC: &str = "rubric.json";
+pub(crate) const RUBRIC_FILE: &str = "rubric.json";
 
 /// A student's grade.
 #[derive(Clone, Debug, Default)]
@@ -43,7 +43,7 @@ pub struct Gradebook {
     /// The course's grading rules.
     pub rubric: Rubric,
     /// Adjustments that match no student or no part.
-    pub unmatched: Vec<Adjustment>,
+    pub unmatched_adjustments: Vec<Adjustment>,
 }
 
 impl Gradebook {
@@ -52,7 +52,7 @@ impl Gradebook {
     /// # Errors
     /// Returns an error if one of its files cannot be read.
     pub fn load(store: &Store) -> Result<Gradebook, CliError> {
-        let rubric: Rubric = store.read_json(RUBRIC)?.unwrap_or_default();
+        let rubric: Rubric = store.read_json(RUBRIC_FILE)?.unwrap_or_default();
         let adjustments = Adjustments::load(&store.path).map_err(CliError::usage)?;
         let mut students: BTreeMap<String, Student> =
             store.students()?.into_iter().map(|student| (student.id.clone(), student)).collect();
@@ -61,12 +61,12 @@ impl Gradebook {
         for id in students.keys() {
             attempts.insert(id.clone(), store.attempts(id)?);
         }
-        let earlier = attempts.values_mut().flatten().map(|attempt| &mut attempt.results);
-        for student in students.values_mut().chain(earlier) {
+        let earlier_results = attempts.values_mut().flatten().map(|attempt| &mut attempt.results);
+        for student in students.values_mut().chain(earlier_results) {
             decisions.apply(student);
             student.apply_rubric(&rubric);
         }
-        let mut members: Vec<Member> = store.read_json(PEOPLE)?.unwrap_or_default();
+        let mut members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
         // If an unassigned submission has the ID of a student who now has a different submission, it is that student's
         // earlier work.
         let is_listed = |id: &String| {
@@ -76,9 +76,9 @@ impl Gradebook {
             };
             members.iter().any(is_known)
         };
-        let others: Vec<String> = students.keys().filter(|id| !is_listed(id)).cloned().collect();
-        let unlisted = |id: String| Member { submission: Some(id.clone()), id, ..Member::default() };
-        members.extend(others.into_iter().map(unlisted));
+        let unlisted_ids: Vec<String> = students.keys().filter(|id| !is_listed(id)).cloned().collect();
+        let unlisted_member = |id: String| Member { submission: Some(id.clone()), id, ..Member::default() };
+        members.extend(unlisted_ids.into_iter().map(unlisted_member));
         let people: Vec<Person> = members.iter().map(Member::person).collect();
         let index = Index::new(&people);
         let parts = if adjustments.entries.is_empty() { Vec::new() } else { parts() };
@@ -97,8 +97,9 @@ impl Gradebook {
                 Some(people) => people.contains(&position),
                 None => member.submission.as_ref().is_some_and(|id| id.eq_ignore_ascii_case(&adjustment.id)),
             };
-            let valid = adjustments.entries.iter().filter(|adjustment| is_part(&parts, &adjustment.part));
-            let own_adjustments = valid.filter(is_for_member).cloned().collect();
+            let valid_adjustments =
+                adjustments.entries.iter().filter(|adjustment| is_part(&parts, &adjustment.part));
+            let own_adjustments = valid_adjustments.filter(is_for_member).cloned().collect();
             attempts::choose(&mut member, &mut student, &attempts, &rubric);
             Row::new(member, student, own_adjustments, &rubric)
         };
@@ -107,11 +108,11 @@ impl Gradebook {
             |adjustment: &&Adjustment| rows.iter().any(|row| row.adjustments.contains(adjustment));
         let unmatched =
             adjustments.entries.iter().filter(|adjustment| !is_counted(adjustment)).cloned().collect();
-        if store.path.join(member::SHARD).is_file() {
+        if store.path.join(member::SHARD_FILE).is_file() {
             // Submissions that other machines grade would otherwise appear with zero points.
             rows.retain(|row| row.member.submission.as_ref().is_none_or(|id| students.contains_key(id)));
         }
-        Ok(Gradebook { rows, rubric, unmatched })
+        Ok(Gradebook { rows, rubric, unmatched_adjustments: unmatched })
     }
 
     /// Stores the class members and the rubric, from which all later output is generated.
@@ -126,8 +127,8 @@ impl Gradebook {
         parts: &[String],
     ) -> Result<(), CliError> {
         let members = member::update(store, rubric, matches, submissions, parts)?;
-        store.write_json(&store.path.join(PEOPLE), &members)?;
-        store.write_json(&store.path.join(RUBRIC), rubric)
+        store.write_json(&store.path.join(PEOPLE_FILE), &members)?;
+        store.write_json(&store.path.join(RUBRIC_FILE), rubric)
     }
 }
 
@@ -159,13 +160,13 @@ impl Row {
         let is_selected = |part: &str| part.starts_with(lab_or_part);
         points.points -=
             self.late.iter().filter(|(part, _)| is_selected(part)).map(|(_, cost)| cost).sum::<f64>();
-        let adjusted = self
+        let adjustment_points = self
             .adjustments
             .iter()
             .filter(|adjustment| is_selected(&adjustment.part))
             .map(|adjustment| adjustment.points);
         // Files show hundredths, and all of them must show the same.
-        points.points = ((points.points + adjusted.sum::<f64>()) * 100.0).round() / 100.0;
+        points.points = ((points.points + adjustment_points.sum::<f64>()) * 100.0).round() / 100.0;
         points
     }
 
@@ -208,8 +209,9 @@ impl Row {
 
     /// Returns one-sentence notes about deadlines and adjustments.
     pub(crate) fn policy_remarks(&self) -> Vec<String> {
-        let graded = self.member.timing.iter().filter(|(part, _)| self.student.parts.contains_key(*part));
-        let earlier = graded.filter_map(|(part, timing)| {
+        let graded_timings =
+            self.member.timing.iter().filter(|(part, _)| self.student.parts.contains_key(*part));
+        let earlier_version_notes = graded_timings.filter_map(|(part, timing)| {
             let submitted = timing.submitted.as_ref().filter(|_| timing.is_earlier_attempt)?;
             let commit = submitted.commit.as_ref().and_then(|id| id.get(..8));
             let description = commit.map_or_else(|| "the submission".to_owned(), |id| format!("commit {id}"));
@@ -221,7 +223,7 @@ impl Row {
         let adjustments = self.adjustments.iter().map(|adjustment| {
             format!("{} points for {}: {}", adjustment.signed_points(), adjustment.part, adjustment.reason)
         });
-        earlier.chain(self.lateness()).chain(adjustments).collect()
+        earlier_version_notes.chain(self.lateness()).chain(adjustments).collect()
     }
 
     /// Returns whether any result still needs review.

@@ -24,7 +24,7 @@ pub struct LateDays {
 }
 
 /// Groups parts by the course's deadline, in the order in which they get late days.
-pub(super) fn by_deadline<'a>(
+pub(super) fn group_by_deadline<'a>(
     parts: impl Iterator<Item = &'a String>,
     member: &Member,
     rubric: &Rubric,
@@ -44,11 +44,11 @@ pub(super) fn by_deadline<'a>(
 pub(crate) fn balance(member: &Member, rubric: &Rubric) -> Option<LateDays> {
     let total = member.budget(rubric)?;
     let mut balance = LateDays { total, remaining: total, used: BTreeMap::new() };
-    for parts in by_deadline(member.late.keys(), member, rubric) {
-        let days = |part: &String| member.days_late(part, rubric);
-        let used = parts.iter().map(|part| days(part)).max().unwrap_or(0).min(balance.remaining);
+    for parts in group_by_deadline(member.late.keys(), member, rubric) {
+        let days_late_for = |part: &String| member.days_late(part, rubric);
+        let used = parts.iter().map(|part| days_late_for(part)).max().unwrap_or(0).min(balance.remaining);
         balance.remaining -= used;
-        balance.used.extend(parts.into_iter().map(|part| (part.clone(), days(part).min(used))));
+        balance.used.extend(parts.into_iter().map(|part| (part.clone(), days_late_for(part).min(used))));
     }
     Some(balance)
 }
@@ -57,10 +57,10 @@ pub(crate) fn balance(member: &Member, rubric: &Rubric) -> Option<LateDays> {
 pub(crate) fn penalties(member: &Member, student: &Student, rubric: &Rubric) -> BTreeMap<String, f64> {
     let Some(rule) = rubric.late else { return BTreeMap::new() };
     let free_days = balance(member, rubric).unwrap_or_default().used;
-    let cost = |part: &String| {
+    let penalty_for = |part: &String| {
         let days = member.days_late(part, rubric) - free_days.get(part).unwrap_or(&0);
         let Points { points, max, .. } = student.points(part);
         (part.clone(), points - rule.apply_days(points, max, days))
     };
-    member.late.keys().map(cost).collect()
+    member.late.keys().map(penalty_for).collect()
 }

@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The file that lists the class members and their submissions, as of the last run.
-pub(crate) const PEOPLE: &str = "people.json";
+pub(crate) const PEOPLE_FILE: &str = "people.json";
 /// The file that records which machine wrote a grades folder, if several machines grade the class.
-pub(crate) const SHARD: &str = "shard.json";
+pub(crate) const SHARD_FILE: &str = "shard.json";
 
 /// A student in the class.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -187,11 +187,11 @@ pub(crate) fn with_unlisted(matches: &MatchedClass, submissions: &[Submission]) 
         })
     };
     let unlisted = submissions.iter().map(|submission| &submission.id).filter(|id| !is_listed(id));
-    let placeholder = |id: &String| MatchedStudent {
+    let placeholder_for = |id: &String| MatchedStudent {
         person: Person { id: id.clone(), ..Person::default() },
         submission: Some(id.clone()),
     };
-    matches.people.iter().cloned().chain(unlisted.map(placeholder)).collect()
+    matches.people.iter().cloned().chain(unlisted.map(placeholder_for)).collect()
 }
 
 /// Returns the members after a run that grades these parts. What is known about other parts is preserved.
@@ -202,17 +202,18 @@ pub(super) fn update(
     submissions: &[Submission],
     parts: &[String],
 ) -> Result<Vec<Member>, CliError> {
-    let before: Vec<Member> = store.read_json(PEOPLE)?.unwrap_or_default();
+    let previous_members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
     let mut members = Vec::new();
     for MatchedStudent { person, submission: id } in with_unlisted(matches, submissions) {
-        let namesakes = before.iter().filter(|member| member.id == person.id);
+        let namesakes = previous_members.iter().filter(|member| member.id == person.id);
         let previous = namesakes.min_by_key(|member| member.submission != id);
         // Until now, the submission may have counted for nobody in the class list.
-        let unlisted =
-            || before.iter().find(|member| Some(&member.id) == id.as_ref() && member.submission == id);
+        let find_unlisted = || {
+            previous_members.iter().find(|member| Some(&member.id) == id.as_ref() && member.submission == id)
+        };
         let Member { late, due, timing, .. } = previous
             .filter(|previous| previous.submission.is_some())
-            .or_else(unlisted)
+            .or_else(find_unlisted)
             .cloned()
             .unwrap_or_default();
         let mut member = Member {
@@ -252,27 +253,27 @@ pub(super) fn update(
         old.submission.is_some()
             && members.iter().all(|new| new.id != old.id && new.submission != old.submission)
     };
-    let former_members: Vec<Member> = before.iter().filter(|old| has_left(old)).cloned().collect();
+    let former_members: Vec<Member> = previous_members.iter().filter(|old| has_left(old)).cloned().collect();
     Ok([members, former_members].concat())
 }
 
-/// Returns the parts that this run does not grade and that were graded from a submission other than `now`.
+/// Returns the parts that this run does not grade and that were graded from a submission other than `current_id`.
 fn earlier_submissions(
     store: &Store,
     previous: &Member,
-    now: &str,
+    current_id: &str,
     parts: &[String],
     matches: &MatchedClass,
 ) -> Result<BTreeMap<String, String>, CliError> {
-    let graded = store.student(now)?.unwrap_or_default().parts;
+    let graded_parts = store.student(current_id)?.unwrap_or_default().parts;
     let mut earlier = BTreeMap::new();
-    for id in previous.submissions().filter(|id| *id != now) {
+    for id in previous.submissions().filter(|id| *id != current_id) {
         let belongs_to_other = matches.people.iter().any(|student| student.submission.as_ref() == Some(id));
         for part in store.student(id)?.unwrap_or_default().parts.into_keys() {
             let is_counted = previous.submission_for(&part) == Some(id);
             // If the submission now belongs to another student, it was matched to this student by mistake. It is kept
             // only if there is no other result.
-            let is_mismatch = belongs_to_other && graded.contains_key(&part);
+            let is_mismatch = belongs_to_other && graded_parts.contains_key(&part);
             if is_counted && !parts.contains(&part) && !is_mismatch {
                 earlier.insert(part, id.clone());
             }

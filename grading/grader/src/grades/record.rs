@@ -235,8 +235,8 @@ impl Student {
 
     /// Returns the first failed test that is worth points, or else the first test that is not graded.
     pub fn first_problem(&self) -> Option<&TestResult> {
-        let first = |status| self.results().find(|result| result.worth > 0.0 && result.status == status);
-        first(Status::Failed).or_else(|| first(Status::NotGraded))
+        let first_with = |status| self.results().find(|result| result.worth > 0.0 && result.status == status);
+        first_with(Status::Failed).or_else(|| first_with(Status::NotGraded))
     }
 }
 

@@ -33,12 +33,13 @@ pub(crate) fn csv(gradebook: &Gradebook) -> Result<Vec<u8>, CliError> {
     ];
     let is_used = |(_, field): &Column| gradebook.rows.iter().any(|row| !field(&row.member).is_empty());
     let columns: Vec<_> = columns.into_iter().filter(is_used).collect();
-    let has_commas = gradebook.rubric.semicolons;
-    let mut table =
-        csv::WriterBuilder::new().delimiter(if has_commas { b';' } else { b',' }).from_writer(Vec::new());
+    let uses_decimal_comma = gradebook.rubric.semicolons;
+    let mut table = csv::WriterBuilder::new()
+        .delimiter(if uses_decimal_comma { b';' } else { b',' })
+        .from_writer(Vec::new());
     let number = |points| {
         let number = format_points(points);
-        if has_commas { number.replace('.', ",") } else { number }
+        if uses_decimal_comma { number.replace('.', ",") } else { number }
     };
     let write_error = |error: csv::Error| CliError::failed(format!("cannot write grades.csv: {error}"));
     let has_budget =

@@ -192,9 +192,9 @@ impl Store {
     /// # Errors
     /// Returns an error if it cannot be written.
     pub fn write(&self, path: &Path, bytes: &[u8]) -> Result<(), CliError> {
-        let mut part = path.as_os_str().to_owned();
-        part.push(".part");
-        let result = std::fs::write(&part, bytes).and_then(|()| std::fs::rename(&part, path));
+        let mut partial_path = path.as_os_str().to_owned();
+        partial_path.push(".part");
+        let result = std::fs::write(&partial_path, bytes).and_then(|()| std::fs::rename(&partial_path, path));
         result.map_err(|error| write_error(path, &error))
     }
 

@@ -47,14 +47,14 @@ pub(crate) const PAGES_DIR: &str = "reports";
 /// Returns the file name of each row's page. Two IDs may differ only in characters that are not allowed in file names.
 pub(crate) fn page_names(rows: &[Row]) -> Vec<String> {
     let mut names = BTreeSet::new();
-    let name = |row: &Row| {
-        let mut name = file_name(&row.member.id);
-        while !names.insert(name.to_lowercase()) {
-            name.push('_');
+    let unique_name = |row: &Row| {
+        let mut unique_name = file_name(&row.member.id);
+        while !names.insert(unique_name.to_lowercase()) {
+            unique_name.push('_');
         }
-        format!("{name}.html")
+        format!("{unique_name}.html")
     };
-    rows.iter().map(name).collect()
+    rows.iter().map(unique_name).collect()
 }
 
 /// Writes `grades.json`, `grades.csv` and the pages. Returns the grades.
@@ -141,8 +141,8 @@ pub fn load_previous(store: &Store) -> Result<Vec<Row>, CliError> {
         let student = Student { id: member.submission.clone().unwrap_or_default(), parts };
         let mut row = Row { member, student, adjustments, late: BTreeMap::new(), late_days };
         for part in row.member.late.keys() {
-            let cost = points.get(part).map_or(0.0, |points| row.points(part).points - points.points);
-            row.late.insert(part.clone(), cost);
+            let penalty = points.get(part).map_or(0.0, |points| row.points(part).points - points.points);
+            row.late.insert(part.clone(), penalty);
         }
         row
     };
@@ -186,8 +186,8 @@ fn describe_problem(result: &TestResult) -> String {
     let reason = result.reason.as_deref().unwrap_or_default();
     let line = reason.lines().next().unwrap_or_default();
     let truncated: String = line.chars().take(MAX_REASON_CHARS).collect();
-    let rest = if line.chars().count() > MAX_REASON_CHARS { "…" } else { "" };
-    format!("{}: {truncated}{rest}", result.test)
+    let ellipsis = if line.chars().count() > MAX_REASON_CHARS { "…" } else { "" };
+    format!("{}: {truncated}{ellipsis}", result.test)
 }
 
 /// Returns a student's ID and name on a single line. A line break could be used to forge another student's line.
@@ -199,7 +199,7 @@ fn one_line(member: &Member) -> String {
 /// Warns about adjustments that match no student or part, or take a grade out of its range.
 pub(crate) fn warn(gradebook: &Gradebook) {
     gradebook.rows.iter().flat_map(Row::range_warnings).for_each(|warning| note!("{warning}"));
-    for adjustment in &gradebook.unmatched {
+    for adjustment in &gradebook.unmatched_adjustments {
         note!(
             "{ADJUSTMENTS}: the adjustment of {} points for `{}` in `{}` has no effect: unknown student or \
              part",

@@ -7,7 +7,8 @@ use crate::intake::TimeSource;
 use std::collections::BTreeSet;
 
 /// The advice for a class whose times are missing or can be forged.
-const USE_TIMES: &str = "Save the platform's list of submission times as times.csv next to the submissions";
+const TIMES_FILE_HINT: &str =
+    "Save the platform's list of submission times as times.csv next to the submissions";
 
 fn one_line(text: &str) -> String {
     text.replace(char::is_control, "\u{fffd}")
@@ -27,7 +28,7 @@ impl Gradebook {
         let names = self.names(|row| row.member.late.values().any(Option::is_none))?;
         Some(format!(
             "The platform marks submissions as late but does not say by how much, so `late = \"{rule}\"` has no effect \
-             for {names}. {USE_TIMES}, or deduct points with `cargo grade adjust`."
+             for {names}. {TIMES_FILE_HINT}, or deduct points with `cargo grade adjust`."
         ))
     }
 
@@ -41,27 +42,27 @@ impl Gradebook {
                     .any(|Timing { submitted, .. }| submitted.as_ref().map(|time| time.source) == source)
             })
         };
-        let unknown = rows_with_source(None).map(|names| {
-            format!("No submission time is known for {names}, so they count as on time. {USE_TIMES}.")
+        let unknown_time_note = rows_with_source(None).map(|names| {
+            format!("No submission time is known for {names}, so they count as on time. {TIMES_FILE_HINT}.")
         });
         let has_effect = self.rubric.late.is_some() || self.rubric.late_days.is_some();
-        let committed = rows_with_source(Some(TimeSource::Commit)).filter(|_| has_effect).map(|names| {
-            format!("The grades of {names} depend on commit dates, which students can set. {USE_TIMES} to use those instead.")
+        let commit_time_note = rows_with_source(Some(TimeSource::Commit)).filter(|_| has_effect).map(|names| {
+            format!("The grades of {names} depend on commit dates, which students can set. {TIMES_FILE_HINT} to use those instead.")
         });
-        unknown.into_iter().chain(self.unpenalized_note()).chain(committed).collect()
+        unknown_time_note.into_iter().chain(self.unpenalized_note()).chain(commit_time_note).collect()
     }
 }
 
 impl Row {
     /// Returns a warning for each grade that is negative or above its maximum. Only adjustments can cause that.
     pub fn range_warnings(&self) -> Vec<String> {
-        let adjusted = self
+        let adjusted_parts = self
             .adjustments
             .iter()
             .map(|adjustment| adjustment.part.as_str())
             .filter(|name| *name != "total");
-        let names: BTreeSet<&str> = adjusted.flat_map(|name| [name, lab(name)]).chain([""]).collect();
-        let warning = |name: &str| {
+        let names: BTreeSet<&str> = adjusted_parts.flat_map(|name| [name, lab(name)]).chain([""]).collect();
+        let warning_for = |name: &str| {
             let Points { points, max, .. } = self.points(name);
             let problem = match points {
                 ..0.0 => "less than zero".to_owned(),
@@ -75,6 +76,6 @@ impl Row {
                 format_points(points)
             ))
         };
-        names.into_iter().filter_map(warning).collect()
+        names.into_iter().filter_map(warning_for).collect()
     }
 }

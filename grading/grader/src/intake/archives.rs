@@ -14,7 +14,7 @@ pub(super) enum ArchiveFormat {
 }
 
 /// The magic bytes of unsupported archive formats.
-const UNSUPPORTED: [(&[u8], &str); 6] = [
+const UNSUPPORTED_FORMATS: [(&[u8], &str); 6] = [
     (b"Rar!\x1a\x07", "a RAR archive"),
     (b"7z\xbc\xaf\x27\x1c", "a 7z archive"),
     (b"\xfd7zXZ\0", "compressed with xz"),
@@ -30,18 +30,18 @@ const EXTENSIONS: [&str; 12] = [
 ];
 
 /// Documents that are internally zip archives, but never contain a student's code.
-const DOCUMENTS: [&str; 10] =
+const DOCUMENT_EXTENSIONS: [&str; 10] =
     [".docx", ".xlsx", ".pptx", ".odt", ".ods", ".odp", ".epub", ".pages", ".numbers", ".jar"];
 
 /// Returns whether the file name has a document extension.
 pub(super) fn is_document(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
-    DOCUMENTS.iter().any(|extension| name.ends_with(extension))
+    DOCUMENT_EXTENSIONS.iter().any(|extension| name.ends_with(extension))
 }
 
 /// Detects the format from a file's first bytes; `None` if it is not an archive.
 pub(super) fn detect_format(prefix: &[u8]) -> Option<ArchiveFormat> {
-    let unsupported = || UNSUPPORTED.iter().find(|(mark, _)| prefix.starts_with(mark));
+    let find_unsupported = || UNSUPPORTED_FORMATS.iter().find(|(mark, _)| prefix.starts_with(mark));
     if [&b"PK\x03\x04"[..], b"PK\x05\x06", b"PK\x07\x08"].iter().any(|mark| prefix.starts_with(mark)) {
         Some(ArchiveFormat::Zip)
     } else if prefix.starts_with(b"\x1f\x8b") {
@@ -49,7 +49,7 @@ pub(super) fn detect_format(prefix: &[u8]) -> Option<ArchiveFormat> {
     } else if is_tar(prefix) {
         Some(ArchiveFormat::Tar)
     } else {
-        unsupported().map(|(_, name)| ArchiveFormat::Unsupported(name))
+        find_unsupported().map(|(_, name)| ArchiveFormat::Unsupported(name))
     }
 }
 
@@ -60,13 +60,13 @@ fn is_tar(prefix: &[u8]) -> bool {
     let Some(header) = prefix.get(..HEADER_BYTES) else { return false };
     let checksum = header[CHECKSUM_RANGE].iter().filter(|byte| (b'0'..=b'7').contains(byte));
     let checksum = checksum.fold(0, |sum, digit| sum * 8 + u64::from(digit - b'0'));
-    let others = header[..CHECKSUM_RANGE.start]
+    let other_bytes_sum = header[..CHECKSUM_RANGE.start]
         .iter()
         .chain(&header[CHECKSUM_RANGE.end..])
         .map(|byte| u64::from(*byte))
         .sum::<u64>();
     // An empty archive consists of zeros.
-    checksum == others + 8 * u64::from(b' ') || (checksum == 0 && others == 0)
+    checksum == other_bytes_sum + 8 * u64::from(b' ') || (checksum == 0 && other_bytes_sum == 0)
 }
 
 /// Returns the length of an archive's file name extension; `None` for other names.

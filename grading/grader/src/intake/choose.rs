@@ -39,9 +39,9 @@ impl Match<'_> {
     /// Ranks the matches within a tree: first by the number of matching path components, then by how many also match in
     /// case.
     fn rank(&self) -> (usize, usize) {
-        let identical =
+        let exact_components =
             self.candidate.path.iter().rev().zip(self.file.rsplit('/')).filter(|(left, right)| left == right);
-        (self.matched_components, identical.count())
+        (self.matched_components, exact_components.count())
     }
 }
 
@@ -59,13 +59,13 @@ pub(super) fn choose(collector: Collector, student_files: &StudentFiles) -> Extr
     let trees = ranked_roots(&matches);
     let mut chosen = Vec::new();
     for file in student_files.files() {
-        let best_match = |root: &&[String]| {
+        let best_match_in = |root: &&[String]| {
             let tree_matches =
                 matches.iter().filter(|candidate| candidate.file == file && candidate.root() == *root);
             // An archive may contain a file twice. The last copy wins, as it would when extracting.
             tree_matches.max_by_key(|candidate| candidate.rank())
         };
-        match trees.iter().find_map(best_match) {
+        match trees.iter().find_map(best_match_in) {
             Some(best) => {
                 add_text(best, &mut extracted);
                 chosen.push(best);
@@ -116,11 +116,11 @@ fn sibling_files<'a>(chosen: &[&Match<'a>], others: &BTreeSet<String>) -> Vec<St
         Some((folder.join("/"), chosen_match.file.rsplit_once('/')?.0))
     };
     let folders: BTreeMap<String, &'a str> = chosen.iter().filter_map(folder).collect();
-    let workspace_path = |other: &String| {
+    let to_workspace_path = |other: &String| {
         let (folder, name) = other.rsplit_once('/').unwrap_or(("", other));
         Some(format!("{}/{name}", folders.get(folder)?))
     };
-    others.iter().filter_map(workspace_path).collect()
+    others.iter().filter_map(to_workspace_path).collect()
 }
 
 /// Finds the workspace file that best matches a candidate.
@@ -183,12 +183,12 @@ fn without_kit_files(matches: Vec<Match<'_>>) -> Vec<Match<'_>> {
 /// Returns the roots of all trees: the most recently submitted first, then by completeness, then by depth.
 fn ranked_roots<'a>(matches: &'a [Match<'a>]) -> Vec<&'a [String]> {
     let mut trees: BTreeMap<&[String], (BTreeSet<&str>, BTreeSet<&str>)> = BTreeMap::new();
-    let mut pieces: BTreeMap<&[String], usize> = BTreeMap::new();
+    let mut last_piece_by_root: BTreeMap<&[String], usize> = BTreeMap::new();
     for candidate in matches {
         let (full_matches, files) = trees.entry(candidate.root()).or_default();
         files.insert(candidate.file);
-        let last = pieces.entry(candidate.root()).or_default();
-        *last = candidate.candidate.piece.max(*last);
+        let last_piece = last_piece_by_root.entry(candidate.root()).or_default();
+        *last_piece = candidate.candidate.piece_index.max(*last_piece);
         if candidate.is_full_match {
             full_matches.insert(candidate.file);
         }
@@ -196,7 +196,7 @@ fn ranked_roots<'a>(matches: &'a [Match<'a>]) -> Vec<&'a [String]> {
     let mut roots: Vec<_> = trees.into_iter().collect();
     roots.sort_by_key(|(root, (full_matches, files))| {
         let length: usize = root.iter().map(String::len).sum();
-        (Reverse((pieces[root], full_matches.len(), files.len())), root.len(), length)
+        (Reverse((last_piece_by_root[root], full_matches.len(), files.len())), root.len(), length)
     });
     roots.into_iter().map(|(root, _)| root).collect()
 }
@@ -217,7 +217,7 @@ fn duplicate_notes(chosen: &[&Match<'_>], matches: &[Match<'_>]) -> Vec<String> 
             copies_by_trees.entry(trees.collect()).or_default().push((chosen_match, others));
         }
     }
-    let message = |files: &Vec<Copies<'_>>| {
+    let note_for = |files: &Vec<Copies<'_>>| {
         let (first, others) = &files[0];
         let used_path = first.display_path();
         let others = names::list(others);
@@ -234,7 +234,7 @@ fn duplicate_notes(chosen: &[&Match<'_>], matches: &[Match<'_>]) -> Vec<String> 
             ),
         }
     };
-    copies_by_trees.values().map(message).collect()
+    copies_by_trees.values().map(note_for).collect()
 }
 
 /// Returns a note about all unusual entries of one kind.

@@ -17,7 +17,7 @@ const MAX_CLASS_BYTES: u64 = 8 * 1024 * 1024 * 1024;
 const SUBMISSION_MARKERS: [&str; 9] =
     ["raft", "kvserver", "kvclient", "src", "core", "cargo.toml", ".git", "objects", "refs"];
 /// The folder that holds an exam's vendored crates, next to the students' folders.
-pub(crate) const CRATES: &str = "crates";
+pub(crate) const CRATES_DIR: &str = "crates";
 /// Course files that may be stored next to the submissions.
 const COURSE_FILES: [&str; 10] = [
     "class.csv",
@@ -29,7 +29,7 @@ const COURSE_FILES: [&str; 10] = [
     "results.json",
     "thumbs.db",
     "desktop.ini",
-    CRATES,
+    CRATES_DIR,
 ];
 
 /// A folder or file in a class.
@@ -79,17 +79,17 @@ pub(super) fn in_archive(path: &Path, is_untrusted: bool) -> anyhow::Result<Opti
         }
         Some(ArchiveFormat::Zip) => {
             let archive = Arc::new(input.unzip(!is_untrusted).map_err(|error| io_error(&error))?);
-            let piece = |index| {
+            let piece_at = |index| {
                 let name = archive.name_for_index(index)?.to_owned();
                 Some(Piece { name, location: Location::Zipped(archive.clone(), index) })
             };
-            (0..archive.len()).filter_map(piece).collect()
+            (0..archive.len()).filter_map(piece_at).collect()
         }
         Some(_) if is_untrusted => return Ok(None),
         Some(ArchiveFormat::Tar) => in_tar(&input).map_err(|error| io_error(&error))?,
         Some(ArchiveFormat::Gzip) => {
-            let mut unpacked = MultiGzDecoder::new(BufReader::new(input));
-            let copy = Input::copy_of(&mut unpacked, MAX_CLASS_BYTES).map_err(|error| io_error(&error))?;
+            let mut decoder = MultiGzDecoder::new(BufReader::new(input));
+            let copy = Input::copy_of(&mut decoder, MAX_CLASS_BYTES).map_err(|error| io_error(&error))?;
             let copy = copy.with_context(|| {
                 format!("{display_path} is too large. Extract it and pass the folder instead")
             })?;
@@ -143,8 +143,8 @@ pub(super) fn is_single_submission(entries: &[Entry]) -> bool {
     };
     let is_student = |entry: &&Entry| entry.is_folder || archives::extension_len(&entry.name).is_some();
     // A single stray source file next to thirty students does not turn the class into one submission.
-    let sources = entries.iter().filter(is_source).count();
-    let has_sources = sources > 0 && sources >= entries.iter().filter(is_student).count();
+    let source_count = entries.iter().filter(is_source).count();
+    let has_sources = source_count > 0 && source_count >= entries.iter().filter(is_student).count();
     has_sources
         || entries.iter().any(|entry| SUBMISSION_MARKERS.contains(&entry.name.to_lowercase().as_str()))
 }

@@ -34,7 +34,7 @@ pub(super) struct Candidate {
     /// The contents.
     pub(super) bytes: Vec<u8>,
     /// The index of the piece of the submission that contains the file. Later pieces have higher numbers.
-    pub(super) piece: usize,
+    pub(super) piece_index: usize,
 }
 
 /// A kind of unusual entry that is reported to the student.
@@ -83,9 +83,14 @@ pub(super) enum FileHandling {
 
 impl Collector {
     pub(super) fn new(student_files: &StudentFiles, unpack: UnpackFn) -> Collector {
-        let name = |path: &str| path.rsplit('/').next().unwrap_or(path).to_lowercase();
+        let file_name_of = |path: &str| path.rsplit('/').next().unwrap_or(path).to_lowercase();
         Collector {
-            student_file_names: student_files.files().into_iter().chain([OWN_CORE]).map(name).collect(),
+            student_file_names: student_files
+                .files()
+                .into_iter()
+                .chain([OWN_CORE])
+                .map(file_name_of)
+                .collect(),
             candidates: Vec::new(),
             other_files: BTreeSet::new(),
             anomalies: BTreeMap::new(),
@@ -101,8 +106,8 @@ impl Collector {
 
     /// Returns whether the submission contains a student-designed core, in which case the usual Raft files are ignored.
     pub(super) fn has_own_core(&self) -> bool {
-        let is_own = |name: &String| OWN_CORE.ends_with(&format!("/{}", names::canonical_name(name)));
-        self.candidates.iter().any(|candidate| candidate.path.last().is_some_and(is_own))
+        let is_own_core = |name: &String| OWN_CORE.ends_with(&format!("/{}", names::canonical_name(name)));
+        self.candidates.iter().any(|candidate| candidate.path.last().is_some_and(is_own_core))
     }
 
     /// Records why a file may be missing.
@@ -160,13 +165,13 @@ impl Collector {
 
     /// Returns whether the limit on visited files has been reached.
     pub(super) fn is_full(&mut self) -> bool {
-        let full = self.entries > MAX_ENTRIES;
-        if full {
+        let is_full = self.entries > MAX_ENTRIES;
+        if is_full {
             self.record_read_error(format!(
                 "The submission contains more than {MAX_ENTRIES} files. The rest were ignored."
             ));
         }
-        full
+        is_full
     }
 
     /// Reads a file as a source file or an archive, according to `handling`.
@@ -207,7 +212,7 @@ impl Collector {
             self.reject(path, "is larger than 1 MiB and was not read.");
         } else {
             let (path, _) = names::split_path(path);
-            self.candidates.push(Candidate { path, bytes, piece: self.piece_number });
+            self.candidates.push(Candidate { path, bytes, piece_index: self.piece_number });
         }
     }
 

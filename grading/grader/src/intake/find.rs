@@ -62,7 +62,7 @@ fn collect_submissions(class: &Path, entries: Vec<Entry>, mut notes: Vec<String>
     let mut metadata_by_folder = metadata.map(|text| gradescope::read(&text)).unwrap_or_default();
     let mut ids = Ids::default();
     let mut submissions = Vec::new();
-    for entries in by_student(entries, &mut notes) {
+    for entries in group_by_student(entries, &mut notes) {
         let mut submission = latest_submission(class, entries, &mut notes);
         let folder = submission.path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         if let Some(metadata) = metadata_by_folder.remove(&folder) {
@@ -115,19 +115,19 @@ fn base_id(submission: &Submission) -> String {
         .unwrap_or_default()
 }
 
-fn assign_id(submission: &Submission, names: &BTreeMap<String, usize>, ids: &mut Ids) -> String {
+fn assign_id(submission: &Submission, name_counts: &BTreeMap<String, usize>, ids: &mut Ids) -> String {
     let identifiers = submission.submitters.iter().take(1).flat_map(|identity| &identity.identifiers);
     let words: Vec<&str> = identifiers.map(String::as_str).collect();
-    let first = base_id(submission);
+    let base = base_id(submission);
     // If two names map to the same ID (文 and 闻 are both `wen`), both get a suffix: a number or a hash of the name. If
     // only the second one did, a later submission could take over another student's ID, and with it their grades.
-    let is_shared = names.get(&first).is_some_and(|count| *count > 1);
+    let is_shared = name_counts.get(&base).is_some_and(|count| *count > 1);
     match name_and_number(submission) {
-        Some((_, number)) if is_shared => ids.assign(&[&names::with_suffix(&first, number)]),
+        Some((_, number)) if is_shared => ids.assign(&[&names::with_suffix(&base, number)]),
         Some((name, number)) => ids.assign(&[&name, &names::with_suffix(&name, number)]),
         None if is_shared => {
             let hash = xxhash_rust::xxh3::xxh3_64(normalize(&words.join("/")).as_bytes());
-            ids.assign(&[&names::with_suffix(&first, &format!("{:05x}", hash & 0xf_ffff))])
+            ids.assign(&[&names::with_suffix(&base, &format!("{:05x}", hash & 0xf_ffff))])
         }
         None => ids.assign(&words),
     }
@@ -158,7 +158,7 @@ fn misplaced_file_note(class: &Path, entry: &Entry) -> Option<String> {
 }
 
 /// Groups the entries by student, together with the information in their names.
-fn by_student(entries: Vec<Entry>, notes: &mut Vec<String>) -> Vec<Vec<(ParsedName, Entry)>> {
+fn group_by_student(entries: Vec<Entry>, notes: &mut Vec<String>) -> Vec<Vec<(ParsedName, Entry)>> {
     let affixes = common_affixes(&entries);
     let mut students: BTreeMap<(bool, String), Vec<(ParsedName, Entry)>> = BTreeMap::new();
     for entry in entries {
@@ -191,14 +191,14 @@ fn latest_submission(
     mut entries: Vec<(ParsedName, Entry)>,
     notes: &mut Vec<String>,
 ) -> Submission {
-    let changed = |entry: &Entry| match &entry.pieces[..] {
+    let modified_time_of = |entry: &Entry| match &entry.pieces[..] {
         [Piece { location: Location::Disk(path), .. }] => {
             std::fs::metadata(path).and_then(|metadata| metadata.modified()).ok()
         }
         _ => None,
     };
     entries.sort_by_cached_key(|(parsed, entry)| {
-        (parsed.submitted_at, parsed.number, changed(entry), entry.name.clone())
+        (parsed.submitted_at, parsed.number, modified_time_of(entry), entry.name.clone())
     });
     let (last, last_name) = entries
         .last()
@@ -266,13 +266,13 @@ fn is_repository(entry: &Entry) -> bool {
 
 /// Finds the common prefix and suffix of names that match no platform's pattern.
 fn common_affixes(entries: &[Entry]) -> Affixes {
-    let plain_name = |entry: &&Entry| {
+    let plain_name_of = |entry: &&Entry| {
         let parsed = platforms::parse(&entry.name, entry.is_folder);
         let is_student = entry.is_folder || archives::extension_len(&entry.name).is_some();
         (is_student && !is_auxiliary(entry) && parsed.platform == Platform::Plain)
             .then(|| parsed.submitter.identifiers[0].clone())
     };
-    let names: Vec<String> = entries.iter().filter_map(|entry| plain_name(&entry)).collect();
+    let names: Vec<String> = entries.iter().filter_map(|entry| plain_name_of(&entry)).collect();
     // Two names with a common prefix may be a coincidence, unless they are repositories.
     let has_naming_pattern = names.len() > 2 || (names.len() == 2 && entries.iter().any(is_repository));
     if has_naming_pattern {

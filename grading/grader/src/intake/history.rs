@@ -35,8 +35,8 @@ impl History {
         submission.pieces.iter().for_each(|piece| unpack::read_piece(&mut collector, piece));
         let copy = collector.git.take()?;
         let history = History { repository: copy.open()?, _copy: Some(copy) };
-        let committed = history.files(&history.repository.commit, student_files)?.files;
-        (committed == super::extract(submission, student_files).files).then_some(history)
+        let committed_files = history.files(&history.repository.commit, student_files)?.files;
+        (committed_files == super::extract(submission, student_files).files).then_some(history)
     }
 
     /// Returns the commits of the branch itself, and then all its ancestors. Either may have the version that a student

@@ -37,7 +37,7 @@ mod tar_archive;
 mod unpack;
 mod zip_archive;
 
-pub(crate) use class_entries::CRATES;
+pub(crate) use class_entries::CRATES_DIR;
 pub use find::{ClassContents, find};
 pub use history::History;
 
@@ -265,12 +265,12 @@ pub fn extract(submission: &Submission, student_files: &StudentFiles) -> Extract
     let mut extracted = choose::choose(committed, student_files);
     let differs = |path: &&String| checkout.files.get(*path) != extracted.files.get(*path);
     let paths: BTreeSet<&String> = checkout.files.keys().chain(extracted.files.keys()).collect();
-    let other: Vec<&str> = paths.into_iter().filter(differs).map(String::as_str).collect();
+    let differing_paths: Vec<&str> = paths.into_iter().filter(differs).map(String::as_str).collect();
     // A bare repository has no checkout that could differ.
-    if !checkout.files.is_empty() && !other.is_empty() {
+    if !checkout.files.is_empty() && !differing_paths.is_empty() {
         extracted.notes.push(format!(
             "Only the last commit is graded. These files have uncommitted changes: {}.",
-            other.join(", ")
+            differing_paths.join(", ")
         ));
     }
     extracted

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 /// Maximum length of an ID.
 const MAX_ID_CHARS: usize = 32;
 /// File names that are reserved on Windows.
-const RESERVED: [&str; 6] = ["con", "prn", "aux", "nul", "com", "lpt"];
+const RESERVED_NAMES: [&str; 6] = ["con", "prn", "aux", "nul", "com", "lpt"];
 
 pub(super) fn is_number(word: &str) -> bool {
     !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit())
@@ -104,9 +104,9 @@ impl Ids {
 }
 
 /// Appends a suffix to an ID. If the result is too long, the ID is shortened, not the suffix.
-pub(super) fn with_suffix(id: &str, end: &str) -> String {
-    let length = MAX_ID_CHARS.saturating_sub(end.len() + 1).max(1);
-    format!("{}-{end}", id.chars().take(length).collect::<String>())
+pub(super) fn with_suffix(id: &str, suffix: &str) -> String {
+    let length = MAX_ID_CHARS.saturating_sub(suffix.len() + 1).max(1);
+    format!("{}-{suffix}", id.chars().take(length).collect::<String>())
 }
 
 /// Converts a word to an ID, which is empty if no usable character is left.
@@ -123,5 +123,5 @@ pub(crate) fn to_id(word: &str) -> String {
     let mut id: String = id.trim_matches(['-', '_']).chars().take(MAX_ID_CHARS).collect();
     id.truncate(id.trim_end_matches(['-', '_']).len());
     let stem = id.trim_end_matches(|ch: char| ch.is_ascii_digit());
-    if RESERVED.contains(&stem) && id.len() < 5 { format!("s-{id}") } else { id }
+    if RESERVED_NAMES.contains(&stem) && id.len() < 5 { format!("s-{id}") } else { id }
 }

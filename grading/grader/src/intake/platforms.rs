@@ -133,17 +133,17 @@ fn brightspace(name: &str) -> Option<ParsedName> {
     let (number, _) =
         numbers.split_once('-').filter(|(user, assignment)| is_number(user) && is_number(assignment))?;
     // The time has no colon: `Oct 1, 2026 926 PM`. If the month name is in another language, the time remains unknown.
-    let submitted_at = || {
-        let (day, half) = time.trim().rsplit_once(' ')?;
+    let parse_time = || {
+        let (day, meridiem) = time.trim().rsplit_once(' ')?;
         let (day, clock) = day.rsplit_once(' ')?;
         let (hour, minute) = clock.split_at_checked(clock.len().checked_sub(2)?)?;
         local_timestamp(
-            DateTime::strptime("%b %d, %Y %I:%M %p", format!("{day} {hour}:{minute} {half}")).ok()?,
+            DateTime::strptime("%b %d, %Y %I:%M %p", format!("{day} {hour}:{minute} {meridiem}")).ok()?,
         )
     };
     let parsed =
         parsed_name(Platform::Brightspace, number, &[person, number], parts.next().unwrap_or_default());
-    Some(ParsedName { submitted_at: submitted_at(), ..parsed })
+    Some(ParsedName { submitted_at: parse_time(), ..parsed })
 }
 
 fn canvas(name: &str) -> Option<ParsedName> {

@@ -48,9 +48,9 @@ pub(super) fn collect(
     student_files: &StudentFiles,
     notes: &mut Vec<String>,
 ) -> Option<Collector> {
-    let history = git_dir(path)?;
+    let git_path = git_dir(path)?;
     let mut collector = super::unpack::collector(student_files);
-    match Repository::open(&history)
+    match Repository::open(&git_path)
         .and_then(|repository| repository.read(&repository.commit, &mut collector))
     {
         Ok(()) => Some(collector),
@@ -83,8 +83,8 @@ impl Repository {
         Repository::open(&git_dir(path)?).ok()
     }
 
-    pub(super) fn open(history: &Path) -> anyhow::Result<Repository> {
-        let folder = Folder::open(history)?;
+    pub(super) fn open(git_path: &Path) -> anyhow::Result<Repository> {
+        let folder = Folder::open(git_path)?;
         let objects = folder.folder("objects")?;
         check_self_contained(&objects)?;
         let commit = head(&folder)?;
@@ -100,7 +100,7 @@ impl Repository {
             // Without this list, git stops at the first commit whose parent has not been cloned.
             .and_then(|()| write("shallow", &read_text(&folder, "shallow").unwrap_or_default()))
             .context("a temporary folder could not be written to")?;
-        let objects = std::path::absolute(history.join("objects"))?;
+        let objects = std::path::absolute(git_path.join("objects"))?;
         Ok(Repository { objects, commit, scratch })
     }
 
@@ -144,12 +144,12 @@ impl Repository {
         else {
             return Vec::new();
         };
-        let commit = |line: String| {
+        let parse_commit = |line: String| {
             let (seconds, id) = line.split_once(' ')?;
             let time = Timestamp::from_second(seconds.parse().ok()?).ok()?;
             Some(SubmissionTime { time, source: TimeSource::Commit, commit: Some(parse_commit_id(id).ok()?) })
         };
-        BufReader::new(git.output()).lines().map_while(Result::ok).filter_map(commit).collect()
+        BufReader::new(git.output()).lines().map_while(Result::ok).filter_map(parse_commit).collect()
     }
 
     /// Reads the files of a commit.
@@ -205,8 +205,8 @@ impl Repository {
             if contents.limit() > 0 {
                 bail!("a file with the same name as a student file is too large ({size} bytes)");
             }
-            let mut end = [0];
-            responses.read_exact(&mut end)?;
+            let mut newline = [0];
+            responses.read_exact(&mut newline)?;
         }
         Ok(())
     }
@@ -248,8 +248,8 @@ fn check_self_contained(objects: &Folder) -> anyhow::Result<()> {
 }
 
 /// Returns the checked-out commit or, in a bare repository, the tip of the default branch.
-fn head(history: &Folder) -> anyhow::Result<String> {
-    let head = read_text(history, "HEAD")?;
+fn head(git_dir: &Folder) -> anyhow::Result<String> {
+    let head = read_text(git_dir, "HEAD")?;
     let Some(branch) = head.trim().strip_prefix("ref: ") else { return parse_commit_id(&head) };
     let parts: Vec<&str> = branch.trim().split('/').collect();
     let [folders @ .., name] = &parts[..] else { bail!("its branch has no name") };
@@ -258,19 +258,19 @@ fn head(history: &Folder) -> anyhow::Result<String> {
     }
     let mut folder = None;
     for part in folders {
-        let next = folder.as_ref().unwrap_or(history).folder(part);
+        let next = folder.as_ref().unwrap_or(git_dir).folder(part);
         match next {
             Ok(next) => folder = Some(next),
-            Err(_) => return resolve_packed_ref(history, branch),
+            Err(_) => return resolve_packed_ref(git_dir, branch),
         }
     }
-    read_text(folder.as_ref().unwrap_or(history), name)
-        .map_or_else(|_| resolve_packed_ref(history, branch), |text| parse_commit_id(&text))
+    read_text(folder.as_ref().unwrap_or(git_dir), name)
+        .map_or_else(|_| resolve_packed_ref(git_dir, branch), |text| parse_commit_id(&text))
 }
 
 /// Looks up a branch's commit in `packed-refs`.
-fn resolve_packed_ref(history: &Folder, branch: &str) -> anyhow::Result<String> {
-    let packed_refs = read_text(history, "packed-refs").unwrap_or_default();
+fn resolve_packed_ref(git_dir: &Folder, branch: &str) -> anyhow::Result<String> {
+    let packed_refs = read_text(git_dir, "packed-refs").unwrap_or_default();
     let line =
         packed_refs.lines().find_map(|line| line.split_once(' ').filter(|(_, name)| *name == branch.trim()));
     parse_commit_id(line.context("it contains no commits yet")?.0)
@@ -284,7 +284,7 @@ fn read_text(folder: &Folder, name: &str) -> anyhow::Result<String> {
 /// Returns a commit's object ID. Anything that git could interpret as an option is rejected.
 fn parse_commit_id(text: &str) -> anyhow::Result<String> {
     let name = text.trim();
-    let is_name = matches!(name.len(), 40 | 64) && name.bytes().all(|byte| byte.is_ascii_hexdigit());
-    ensure!(is_name, "its branch does not point to a valid commit ID");
+    let is_object_id = matches!(name.len(), 40 | 64) && name.bytes().all(|byte| byte.is_ascii_hexdigit());
+    ensure!(is_object_id, "its branch does not point to a valid commit ID");
     Ok(name.to_owned())
 }

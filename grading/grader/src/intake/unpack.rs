@@ -56,14 +56,14 @@ fn read_file(collector: &mut Collector, path: &str, input: Input, depth: usize) 
 
 /// Reads gzip-compressed data as a stream.
 fn read_gzip(collector: &mut Collector, path: &str, input: Input, depth: usize) {
-    let mut unpacked = MultiGzDecoder::new(io::BufReader::new(input));
+    let mut decoder = MultiGzDecoder::new(io::BufReader::new(input));
     let mut prefix = Vec::new();
-    if let Err(error) = (&mut unpacked).take(HEADER_BYTES as u64).read_to_end(&mut prefix) {
+    if let Err(error) = (&mut decoder).take(HEADER_BYTES as u64).read_to_end(&mut prefix) {
         return collector.record_io_error(path, &error);
     }
     match archives::detect_format(&prefix) {
         Some(ArchiveFormat::Tar) => {
-            tar_archive::read_archive(collector, path, &mut Cursor::new(prefix).chain(unpacked), depth);
+            tar_archive::read_archive(collector, path, &mut Cursor::new(prefix).chain(decoder), depth);
         }
         // Some other compressed file, for example a trace.
         _ if is_single_gzip(path) => {}

@@ -190,26 +190,26 @@ fn uses_released_solution(kit: &Kit, store: &Store, row: &Row, part: &str) -> Re
 
 fn is_solution(submitted: &Files, solution: &Files, part: &str) -> bool {
     // Whitespace is ignored, because another editor may have changed it.
-    let words = |text: &str| text.split_whitespace().collect::<String>();
-    let mut bodies = 0;
+    let strip_whitespace = |text: &str| text.split_whitespace().collect::<String>();
+    let mut body_count = 0;
     let is_same = solution.iter().all(|(path, text)| {
         let text = String::from_utf8_lossy(text);
         let submitted = submitted.get(path).cloned().unwrap_or_default();
-        let submitted = words(&String::from_utf8_lossy(&submitted));
+        let submitted = strip_whitespace(&String::from_utf8_lossy(&submitted));
         let regions = regions::find(&text).unwrap_or_default();
         regions.iter().filter(|region| region.lab == part).all(|region| {
-            bodies += 1;
-            submitted.contains(&words(region.body(&text)))
+            body_count += 1;
+            submitted.contains(&strip_whitespace(region.body(&text)))
         })
     });
-    is_same && bodies > 0
+    is_same && body_count > 0
 }
 
 /// Generates questions about submissions and plants bugs in them.
 pub(crate) struct QuizGenerator {
     pub(crate) kit: Kit,
     /// The directory with the kit's own programs.
-    programs: PathBuf,
+    programs_dir: PathBuf,
 }
 
 impl QuizGenerator {
@@ -227,7 +227,7 @@ impl QuizGenerator {
         if !cargo.status().map_err(targets::cargo_spawn_error)?.success() {
             return Err(CliError::failed("cannot build the quiz program. Fix the error above first"));
         }
-        Ok(QuizGenerator { kit, programs })
+        Ok(QuizGenerator { kit, programs_dir: programs })
     }
 
     /// Creates a checkout of the submission. It replaces the previous one, so that common crates are built only once.
@@ -257,7 +257,7 @@ impl QuizGenerator {
     /// # Errors
     /// Returns an error if the program cannot be started.
     pub(crate) fn run(&self, program: &str, arguments: &[&str], folder: &Path) -> Result<Output, CliError> {
-        let path = self.programs.join(program).with_extension(std::env::consts::EXE_EXTENSION);
+        let path = self.programs_dir.join(program).with_extension(std::env::consts::EXE_EXTENSION);
         let mut command = Command::new(&path);
         command.args(arguments).current_dir(folder).stdin(Stdio::null());
         command.envs(locked::variables(&KitArtifacts::judge_path(&self.kit))?);
@@ -286,8 +286,8 @@ impl QuizGenerator {
                     break;
                 }
                 // Try another question of the same kind.
-                let others = self.quiz(folder, part, number + 1, 1, seed.wrapping_add(attempt))?;
-                *question = others.unwrap_or_default().pop().unwrap_or_else(|| question.clone());
+                let replacements = self.quiz(folder, part, number + 1, 1, seed.wrapping_add(attempt))?;
+                *question = replacements.unwrap_or_default().pop().unwrap_or_else(|| question.clone());
             }
             used_keys.insert(question.key());
         }
@@ -304,9 +304,10 @@ impl QuizGenerator {
         seed: u64,
     ) -> Result<anyhow::Result<Vec<Question>>, CliError> {
         let [first, count, seed] = [first as u64, count as u64, seed].map(|number| number.to_string());
-        let numbers = ["--first", &first, "--count", &count, "--seed", &seed, "--changes", MAX_CHANGES];
+        let numeric_options =
+            ["--first", &first, "--count", &count, "--seed", &seed, "--changes", MAX_CHANGES];
         let words = [part, "--json", "--reference", &self.kit.root.to_string_lossy()].map(str::to_owned);
-        let words: Vec<&str> = words.iter().map(String::as_str).chain(numbers).collect();
+        let words: Vec<&str> = words.iter().map(String::as_str).chain(numeric_options).collect();
         let output = self.run("quiz", &words, folder)?;
         let stdout = String::from_utf8_lossy(&output.stdout);
         let questions: Vec<Question> =
@@ -332,11 +333,11 @@ mod tests {
 
     #[test]
     fn the_solution_is_recognized_regardless_of_formatting() {
-        let files = |text: &str| Files::from([("raft/src/a.rs".to_owned(), text.as_bytes().to_vec())]);
-        let solution = files(
+        let files_with = |text: &str| Files::from([("raft/src/a.rs".to_owned(), text.as_bytes().to_vec())]);
+        let solution = files_with(
             "// region lab2a: Vote.\nfn vote() {\n    one();\n}\n\n// region lab2b: Append.\nfn append() {\n    two();\n}\n",
         );
-        let submitted = files("fn vote()\n{ one();\n}\nfn append() { own(); }\n");
+        let submitted = files_with("fn vote()\n{ one();\n}\nfn append() { own(); }\n");
         assert!(is_solution(&submitted, &solution, "lab2a"));
         assert!(!is_solution(&submitted, &solution, "lab2b"));
         assert!(!is_solution(&submitted, &solution, "lab2c"), "the solution contains no code for lab2c");

@@ -17,7 +17,7 @@ pre { white-space: pre-wrap; font-size: 12px; }
 </style>";
 
 /// Escapes text, and formats what is between backticks as code.
-fn with_code(text: &str) -> Html {
+fn render_inline_code(text: &str) -> Html {
     let format =
         |(index, piece)| if index % 2 == 1 { html!("<code>{}</code>", piece) } else { Html::from(piece) };
     text.split('`').enumerate().map(format).collect()
@@ -114,22 +114,28 @@ fn question_section(number: usize, question: &Question) -> Html {
         diagram_before: before,
         text,
         choices,
-        correct_choice: right,
+        correct_choice: correct_index,
         diagram_after: after,
         lines,
         source,
     } = question;
     // Some questions have no diagram.
-    let diagram = |text: &str| if text.is_empty() { Html::default() } else { html!("<pre>{}</pre>\n", text) };
-    let mut html =
-        html!("<section>\n<h2>{}</h2>\n{}<p>{}</p>\n<ol>\n", number, diagram(before), with_code(text));
+    let render_diagram =
+        |text: &str| if text.is_empty() { Html::default() } else { html!("<pre>{}</pre>\n", text) };
+    let mut html = html!(
+        "<section>\n<h2>{}</h2>\n{}<p>{}</p>\n<ol>\n",
+        number,
+        render_diagram(before),
+        render_inline_code(text)
+    );
     for choice in choices {
-        html += html!("<li>{}</li>\n", with_code(&choice.text));
+        html += html!("<li>{}</li>\n", render_inline_code(&choice.text));
     }
-    html += html!("</ol>\n<details><summary>Answer</summary>\n<p>Choice {} is correct.</p>\n", right + 1);
-    html += diagram(after);
-    for (number, choice) in (1..).zip(choices).filter(|(number, _)| *number != right + 1) {
-        html += html!("<p>{} {}</p>\n", number, with_code(&choice.reason));
+    html +=
+        html!("</ol>\n<details><summary>Answer</summary>\n<p>Choice {} is correct.</p>\n", correct_index + 1);
+    html += render_diagram(after);
+    for (number, choice) in (1..).zip(choices).filter(|(number, _)| *number != correct_index + 1) {
+        html += html!("<p>{} {}</p>\n", number, render_inline_code(&choice.reason));
     }
     html += html!("<p>Relevant lines: {}.", lines.join(", "));
     if !source.is_empty() {

@@ -77,7 +77,7 @@ impl QuestionCache<'_> {
 
 /// Loads a student's questions, if the cache key matches and the file is unmodified.
 fn load(out: &Path, id: &str, key: &str) -> Option<Vec<Question>> {
-    let text = std::fs::read_to_string(file(out, id)).ok()?;
+    let text = std::fs::read_to_string(cache_path(out, id)).ok()?;
     let (header, questions) = text.split_once('\n')?;
     serde_json::from_str(questions).ok().filter(|_| header == checksum(key, questions))
 }
@@ -90,7 +90,7 @@ fn save(store: &Store, out: &Path, id: &str, key: &str, questions: &[Question]) 
     let questions = serde_json::to_string(questions).map_err(CliError::failed)?;
     let folder = out.join(FOLDER);
     std::fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
-    store.write(&file(out, id), format!("{}\n{questions}", checksum(key, &questions)).as_bytes())
+    store.write(&cache_path(out, id), format!("{}\n{questions}", checksum(key, &questions)).as_bytes())
 }
 
 /// Returns the checksum that is stored on the first line of a file.
@@ -98,13 +98,13 @@ fn checksum(key: &str, questions: &str) -> String {
     hash(&Files::from([(key.to_owned(), questions.as_bytes().to_vec())]))
 }
 
-fn file(out: &Path, id: &str) -> PathBuf {
+fn cache_path(out: &Path, id: &str) -> PathBuf {
     out.join(FOLDER).join(id)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Question, QuestionCache, file, load, save};
+    use super::{Question, QuestionCache, cache_path, load, save};
     use crate::grades::gradebook::{Member, Row};
     use crate::grades::store::Store;
     use labs::error::CliError;
@@ -126,9 +126,9 @@ mod tests {
         assert!(load(out, "alice", "lab2b 2").is_none(), "questions for a different submission were loaded");
         assert!(load(out, "bob", "lab2b 1").is_none());
 
-        let text = std::fs::read_to_string(file(out, "alice")).expect("the file exists");
+        let text = std::fs::read_to_string(cache_path(out, "alice")).expect("the file exists");
         for damaged in [&text[..text.len() / 2], &text.replace("What next?", "What text?"), ""] {
-            std::fs::write(file(out, "alice"), damaged).expect("the file can be overwritten");
+            std::fs::write(cache_path(out, "alice"), damaged).expect("the file can be overwritten");
             assert!(load(out, "alice", "lab2b 1").is_none(), "{damaged}");
         }
     }
@@ -138,8 +138,8 @@ mod tests {
     fn ask(out: &Path, stopped_at: &str) -> (Vec<String>, Vec<&'static str>) {
         let store = Store { path: out.to_owned() };
         let ids = ["alice", "bob", "carol"];
-        let member = |id: &&str| Member { id: (*id).to_owned(), ..Member::default() };
-        let rows = ids.iter().map(|id| Row { member: member(id), ..Row::default() }).collect::<Vec<_>>();
+        let member_with = |id: &&str| Member { id: (*id).to_owned(), ..Member::default() };
+        let rows = ids.iter().map(|id| Row { member: member_with(id), ..Row::default() }).collect::<Vec<_>>();
         let mut cache = QuestionCache::load(&store, out, &rows, |row| row.member.id.clone());
         let mut texts = Vec::new();
         let mut new = Vec::new();
@@ -164,11 +164,11 @@ mod tests {
 
     #[test]
     fn an_interrupted_command_produces_the_same_questions() {
-        let [stopped, fresh] = [(); 2].map(|()| tempfile::tempdir().expect("a folder"));
-        assert_eq!(ask(stopped.path(), "bob").1, ["alice"]);
-        let (texts, new) = ask(stopped.path(), "nobody");
+        let [interrupted_dir, fresh_dir] = [(); 2].map(|()| tempfile::tempdir().expect("a folder"));
+        assert_eq!(ask(interrupted_dir.path(), "bob").1, ["alice"]);
+        let (texts, new) = ask(interrupted_dir.path(), "nobody");
         assert_eq!(new, ["bob", "carol"], "new questions were created for alice");
-        assert_eq!(texts, ask(fresh.path(), "nobody").0);
+        assert_eq!(texts, ask(fresh_dir.path(), "nobody").0);
         assert_eq!(texts, ["Question 0", "Question 1", "Question 2"]);
     }
 }

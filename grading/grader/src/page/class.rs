@@ -63,9 +63,14 @@ fn histogram(students: &[&Student], lab: &str) -> Html {
     );
     let max_count = counts.iter().copied().max().unwrap_or(1).max(1);
     for (column, count) in counts.iter().enumerate() {
-        let from = max * column as f64 / HISTOGRAM_BINS as f64;
+        let lower_bound = max * column as f64 / HISTOGRAM_BINS as f64;
         let height = count * 80 / max_count;
-        html += html!("<div>{}<i style=\"height:{}px\"></i>{}+</div>\n", count, height, format_points(from));
+        html += html!(
+            "<div>{}<i style=\"height:{}px\"></i>{}+</div>\n",
+            count,
+            height,
+            format_points(lower_bound)
+        );
     }
     html!("{}</div>\n{}", html, ungraded_note)
 }
@@ -88,7 +93,7 @@ fn common_failures(students: &[&Student]) -> Html {
     if causes.is_empty() {
         return Html::default();
     }
-    let row = |(count, example): (usize, &TestResult)| {
+    let render_row = |(count, example): (usize, &TestResult)| {
         html!(
             "<tr><td class=\"number\">{}</td><td>{} <span class=\"soft\">({})</span></td></tr>\n",
             count,
@@ -98,7 +103,7 @@ fn common_failures(students: &[&Student]) -> Html {
     };
     html!(
         "<h2>Most common failures</h2>\n<table>\n<tr><th class=\"number\">students</th><th>example</th></tr>\n{}</table>\n",
-        causes.into_iter().take(MAX_CAUSES).map(row).collect::<Html>()
+        causes.into_iter().take(MAX_CAUSES).map(render_row).collect::<Html>()
     )
 }
 

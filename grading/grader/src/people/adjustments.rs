@@ -25,19 +25,19 @@ const FILE_HEADER: &str = "# Manual grade adjustments. They are applied every ti
 #[serde(deny_unknown_fields)]
 pub struct Adjustment {
     /// The ID of the submission or student.
-    #[serde(deserialize_with = "text")]
+    #[serde(deserialize_with = "deserialize_text")]
     pub id: String,
     /// The part, the lab, or `total`.
-    #[serde(default = "total", deserialize_with = "part")]
+    #[serde(default = "default_part", deserialize_with = "deserialize_part")]
     pub part: String,
     /// The points to add; negative to deduct.
-    #[serde(deserialize_with = "number")]
+    #[serde(deserialize_with = "deserialize_number")]
     pub points: f64,
     /// The reason, which is shown to the student.
     #[serde(rename = "why")]
     pub reason: String,
     /// The date; `None` for undated manual entries.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "date")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "deserialize_date")]
     pub date: Option<String>,
 }
 
@@ -59,7 +59,7 @@ impl Adjustment {
             }
         };
         check_name("submission", &self.id, ids)?;
-        if self.part == total() { Ok(()) } else { check_name("part", &self.part, parts) }
+        if self.part == default_part() { Ok(()) } else { check_name("part", &self.part, parts) }
     }
 }
 
@@ -73,7 +73,7 @@ enum RawValue {
     Date(toml_edit::Datetime),
 }
 
-fn text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+fn deserialize_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     Ok(match RawValue::deserialize(deserializer)? {
         RawValue::Whole(number) => number.to_string(),
         RawValue::Number(number) => number.to_string(),
@@ -83,20 +83,21 @@ fn text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> 
 }
 
 /// Accepts other spellings of a part, for example `Lab 2B` for lab2b.
-fn part<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
-    let plain: String = text(deserializer)?.nfkc().filter(|ch| ch.is_alphanumeric()).collect();
-    Ok(plain.to_lowercase())
+fn deserialize_part<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    let normalized: String =
+        deserialize_text(deserializer)?.nfkc().filter(|ch| ch.is_alphanumeric()).collect();
+    Ok(normalized.to_lowercase())
 }
 
-fn number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
-    parse_points(&text(deserializer)?).map_err(D::Error::custom)
+fn deserialize_number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
+    parse_points(&deserialize_text(deserializer)?).map_err(D::Error::custom)
 }
 
-fn date<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
-    text(deserializer).map(Some)
+fn deserialize_date<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+    deserialize_text(deserializer).map(Some)
 }
 
-fn total() -> String {
+fn default_part() -> String {
     "total".to_owned()
 }
 
@@ -162,12 +163,12 @@ impl Adjustments {
         let today = || jiff::ZonedDateTime::now().date().to_string();
         let new = Adjustment { date: Some(new.date.unwrap_or_else(today)), ..new };
         let entry = toml_edit::ser::to_string(&new).with_context(|| format!("cannot write {FILE}"))?;
-        let before = match old.last() {
+        let prefix = match old.last() {
             None => FILE_HEADER,
             Some(b'\n') => "",
             Some(_) => "\n",
         };
-        let text = format!("{before}\n[[adjustment]]\n{entry}");
+        let text = format!("{prefix}\n[[adjustment]]\n{entry}");
         let mut file = OpenOptions::new().create(true).append(true).open(&path).map_err(io_error)?;
         // A single write keeps concurrent entries from interleaving. If the disk is full, the partial entry is removed.
         if let Err(error) = file.write_all(text.as_bytes()).and_then(|()| file.sync_all()) {

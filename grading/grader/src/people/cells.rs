@@ -27,16 +27,16 @@ pub(super) fn clean(cell: &str) -> String {
 /// Returns an error if a spreadsheet has rounded a long number and lost digits. The message is meant to follow a prefix
 /// such as `line 7: `.
 pub(super) fn parse_id(cell: &str) -> anyhow::Result<String> {
-    const MISSING: [&str; 5] = ["n/a", "N/A", "NaN", "-", "--"];
-    if MISSING.contains(&cell) || cell.starts_with('#') {
+    const MISSING_VALUES: [&str; 5] = ["n/a", "N/A", "NaN", "-", "--"];
+    if MISSING_VALUES.contains(&cell) || cell.starts_with('#') {
         return Ok(String::new());
     }
     // Some keyboards produce full-width digits.
-    let plain: String = cell.nfkc().collect();
-    let cell = if plain.is_ascii() { plain.as_str() } else { cell };
-    let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    let normalized: String = cell.nfkc().collect();
+    let cell = if normalized.is_ascii() { normalized.as_str() } else { cell };
+    let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     if let Some((number, zeros)) = cell.split_once(['.', ','])
-        && digits(number)
+        && is_digits(number)
         && !zeros.is_empty()
         && zeros.bytes().all(|byte| byte == b'0')
         && zeros.len() < 3
@@ -48,8 +48,8 @@ pub(super) fn parse_id(cell: &str) -> anyhow::Result<String> {
     }
     let lower = cell.to_ascii_lowercase();
     if let Some((number, exponent)) = lower.split_once("e+")
-        && digits(exponent)
-        && number.split(['.', ',']).all(digits)
+        && is_digits(exponent)
+        && number.split(['.', ',']).all(is_digits)
     {
         let (integer, rest) = number.split_once(['.', ',']).unwrap_or((number, ""));
         // If the number of digits matches the exponent, no precision was lost.
@@ -67,10 +67,11 @@ pub(super) fn parse_id(cell: &str) -> anyhow::Result<String> {
 fn strip_thousands_separators(cell: &str) -> Option<String> {
     let separator = cell.chars().find(|ch| !ch.is_ascii_digit())?;
     let groups: Vec<&str> = cell.split(separator).collect();
-    let is_whole = |group: &&str| group.len() == 3 && group.bytes().all(|byte| byte.is_ascii_digit());
+    let is_full_group = |group: &&str| group.len() == 3 && group.bytes().all(|byte| byte.is_ascii_digit());
     let (first, others) = groups.split_first()?;
     let has_valid_start = (1..=3).contains(&first.len()) && !first.starts_with('0');
-    (" ,.'’".contains(separator) && has_valid_start && others.iter().all(is_whole)).then(|| groups.concat())
+    (" ,.'’".contains(separator) && has_valid_start && others.iter().all(is_full_group))
+        .then(|| groups.concat())
 }
 
 /// Parses a number of days.

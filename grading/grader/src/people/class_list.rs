@@ -61,7 +61,7 @@ const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
 /// Maximum number of rows above the header row.
 const MAX_ROWS_ABOVE_TITLES: usize = 30;
 /// Rows in Canvas exports that are not students.
-const NOT_STUDENTS: [&str; 3] = ["pointspossible", "studenttest", "teststudent"];
+const NON_STUDENT_ROWS: [&str; 3] = ["pointspossible", "studenttest", "teststudent"];
 /// Labels of summary rows below a table.
 const SUMMARY_LABELS: [&str; 4] = ["total", "sum", "average", "count"];
 
@@ -102,7 +102,7 @@ impl ClassList {
         let mut lines: Vec<u64> = Vec::new();
         roster.notes.extend(table.columns.notes.iter().map(|note| format!(", line {}: {note}", table.line)));
         roster.deadline_notes.extend(deadlines.iter().flat_map(|columns| &columns.notes).cloned());
-        let mut staff = 0;
+        let mut staff_count = 0;
         let mut roles = BTreeSet::new();
         for row in &table.rows {
             let line = row.position().map_or(0, csv::Position::line);
@@ -110,7 +110,7 @@ impl ClassList {
             match roles::is_student(&role) {
                 Some(true) => {}
                 Some(false) => {
-                    staff += 1;
+                    staff_count += 1;
                     continue;
                 }
                 None => drop(roles.insert(role)),
@@ -136,8 +136,9 @@ impl ClassList {
                 }
             }
         }
-        if staff > 0 {
-            let people = if staff == 1 { "1 person".to_owned() } else { format!("{staff} people") };
+        if staff_count > 0 {
+            let people =
+                if staff_count == 1 { "1 person".to_owned() } else { format!("{staff_count} people") };
             roster.notes.push(format!(": skipped {people} with a staff role"));
         }
         roster.notes.extend(roles.iter().map(|role| {
@@ -146,9 +147,9 @@ impl ClassList {
                 delete their lines"
             )
         }));
-        let questions = teams::assign(&mut roster.people, table.columns.has_group_lists(), teams);
-        let questions = questions.into_iter().chain(teams::similar_names_note(&roster.people));
-        roster.notes.extend(questions.map(|question| format!(": {question}")));
+        let team_notes = teams::assign(&mut roster.people, table.columns.has_group_lists(), teams);
+        let team_notes = team_notes.into_iter().chain(teams::similar_names_note(&roster.people));
+        roster.notes.extend(team_notes.map(|question| format!(": {question}")));
         if roster.people.is_empty() {
             bail!(" contains no students. Add a line for each student below the header row");
         }
@@ -176,11 +177,11 @@ impl Table {
         // The CSV parser counts lines by their last character, and would otherwise be off by one.
         let text = &text.replace("\r\n", "\n").replace('\r', "\n");
         // Excel reads and writes a `sep=;` line that specifies the delimiter.
-        let first = text.lines().next().unwrap_or_default().trim();
-        let declared = first.strip_prefix("sep=").and_then(|rest| rest.bytes().next());
+        let first_line = text.lines().next().unwrap_or_default().trim();
+        let declared_delimiter = first_line.strip_prefix("sep=").and_then(|rest| rest.bytes().next());
         let mut best: Option<Table> = None;
         let mut first_error = None;
-        for delimiter in declared.map_or(DELIMITERS.to_vec(), |delimiter| vec![delimiter]) {
+        for delimiter in declared_delimiter.map_or(DELIMITERS.to_vec(), |delimiter| vec![delimiter]) {
             match Table::split(text, delimiter) {
                 Ok(Some(table))
                     if best.as_ref().is_none_or(|best| table.columns.count() > best.columns.count()) =>
@@ -217,7 +218,7 @@ impl Table {
         // is missing.
         let has_unclosed_quote =
             |cell: &str| cell.split_once('\n').is_some_and(|(_, rest)| rest.contains(char::from(delimiter)));
-        let known_columns = |row: &StringRecord| {
+        let count_known_columns = |row: &StringRecord| {
             columns::read(row)
                 .map_or(usize::MAX, |columns| if columns.identifies_people() { columns.count() } else { 0 })
         };
@@ -225,8 +226,8 @@ impl Table {
         let top = &rows[..rows.len().min(MAX_ROWS_ABOVE_TITLES)];
         let header_index = top
             .iter()
-            .position(|row| known_columns(row) > 1)
-            .or_else(|| top.iter().position(|row| known_columns(row) > 0));
+            .position(|row| count_known_columns(row) > 1)
+            .or_else(|| top.iter().position(|row| count_known_columns(row) > 0));
         let Some(index) = header_index else { return Ok(None) };
         let line = rows[index].position().map_or(0, csv::Position::line);
         let columns = columns::read(&rows[index]).with_context(|| format!(", line {line}"))?;
@@ -265,7 +266,7 @@ fn parse_person(columns: &Columns, row: &StringRecord, is_last: bool) -> anyhow:
     let is_summary = email.is_empty()
         && (is_last || name.is_empty())
         && SUMMARY_LABELS.contains(&fuzzy_key(label).as_str());
-    if is_summary || NOT_STUDENTS.contains(&fuzzy_key(&name).as_str()) {
+    if is_summary || NON_STUDENT_ROWS.contains(&fuzzy_key(&name).as_str()) {
         return Ok(None);
     }
     let other_ids = names.into_iter().skip(1).chain(literal_ids).collect();

@@ -123,7 +123,7 @@ impl Columns {
 /// Returns an error if two columns have the same meaning.
 pub(super) fn read(row: &StringRecord) -> anyhow::Result<Columns> {
     let mut columns = Columns::default();
-    let mut unknown = Vec::new();
+    let mut unknown_titles = Vec::new();
     for (column, cell) in row.iter().enumerate() {
         let word = fuzzy_key(cell);
         let find = |(field, words): &(Field, &[&str])| {
@@ -132,7 +132,7 @@ pub(super) fn read(row: &StringRecord) -> anyhow::Result<Columns> {
         match SPELLINGS.iter().find_map(find) {
             Some((field, rank)) => columns.recognized.push((field, rank, column)),
             None if is_about_deadlines(cell) => columns.other_count += 1,
-            None if word.len() > 3 => unknown.push(cell),
+            None if word.len() > 3 => unknown_titles.push(cell),
             None => {}
         }
     }
@@ -154,7 +154,7 @@ pub(super) fn read(row: &StringRecord) -> anyhow::Result<Columns> {
             bail!("{problem}. Rename or delete one");
         }
     }
-    for cell in unknown {
+    for cell in unknown_titles {
         let missing =
             SPELLINGS.iter().filter(|(field, _)| columns.recognized.iter().all(|(kind, ..)| kind != field));
         let names: Vec<String> = missing.map(|(_, words)| words[0].to_owned()).collect();

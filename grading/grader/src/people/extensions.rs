@@ -64,7 +64,7 @@ pub(super) struct DeadlineColumns {
 }
 
 /// The beginnings of words that show that a column concerns deadlines.
-const HINTS: [&str; 12] = [
+const KEYWORD_PREFIXES: [&str; 12] = [
     "exten",
     "extra",
     "deadline",
@@ -160,7 +160,8 @@ pub(super) fn is_about_deadlines(title: &str) -> bool {
 fn looks_relevant(title: &str) -> bool {
     let title = deunicode::deunicode(title).to_lowercase();
     let mut words = title.split(|ch: char| !ch.is_ascii_alphabetic());
-    words.any(|word| HINTS.iter().any(|hint| word.starts_with(hint)) && !word.starts_with("latest"))
+    words
+        .any(|word| KEYWORD_PREFIXES.iter().any(|hint| word.starts_with(hint)) && !word.starts_with("latest"))
 }
 
 impl DeadlineColumns {
@@ -274,8 +275,9 @@ impl Column {
             Meaning::ExtraBudget => "late days in addition to the course's".to_owned(),
         };
         let has_deadline = scope.is_empty() || rubric.deadlines.keys().any(|part| covers(scope, part));
-        let unused = if has_deadline { "" } else { ", but is not used: the rubric has no deadline for it" };
-        format!("the column `{title}` is read as {description}{unused}")
+        let unused_note =
+            if has_deadline { "" } else { ", but is not used: the rubric has no deadline for it" };
+        format!("the column `{title}` is read as {description}{unused_note}")
     }
 }
 

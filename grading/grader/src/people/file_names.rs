@@ -8,11 +8,11 @@ use unicode_normalization::char::is_combining_mark;
 
 /// Returns a name as a platform writes it in file names, normalized for comparison.
 pub(crate) fn file_name_form(platform: Platform, name: &str) -> String {
-    let changed: String = match platform {
+    let sanitized: String = match platform {
         // `sanitize_file_name` in Canvas's `content_zipper.rb` removes everything except Ruby's `[[:word:]]`.
         Platform::Canvas => {
-            let is_word = |ch: &char| ch.is_alphanumeric() || is_combining_mark(*ch) || *ch == '_';
-            name.nfc().filter(is_word).collect()
+            let is_word_char = |ch: &char| ch.is_alphanumeric() || is_combining_mark(*ch) || *ch == '_';
+            name.nfc().filter(is_word_char).collect()
         }
         // `download_submissions`, and `clean_param` with PARAM_FILE.
         Platform::Moodle => {
@@ -23,7 +23,7 @@ pub(crate) fn file_name_form(platform: Platform, name: &str) -> String {
         Platform::GitHub | Platform::Plain => slug(name),
         Platform::Gradescope | Platform::Blackboard | Platform::Brightspace => name.to_owned(),
     };
-    normalize(&changed)
+    normalize(&sanitized)
 }
 
 /// Converts a team name to a GitHub URL slug: "My TEam Näme" becomes `my-team-name`.

@@ -67,8 +67,9 @@ impl Index {
 
     /// Resolves a word typed by an instructor, trying it first as an ID, then as a person's name, then as a group name.
     pub(crate) fn resolve_name(&self, word: &str) -> People {
-        let by_name = || name_forms(word).iter().find_map(|name| self.names.get(&normalize(name)));
-        let people = self.resolve_id(word).or_else(by_name).or_else(|| self.groups.get(&normalize(word)));
+        let find_by_name = || name_forms(word).iter().find_map(|name| self.names.get(&normalize(name)));
+        let people =
+            self.resolve_id(word).or_else(find_by_name).or_else(|| self.groups.get(&normalize(word)));
         people.cloned().unwrap_or_default()
     }
 
@@ -80,14 +81,14 @@ impl Index {
         let Some((_, names, groups)) = self.by_platform.iter().find(|(key, ..)| *key == platform) else {
             return Ok(People::new());
         };
-        let person = |word: &String| {
-            let by_name = || name_forms(word).iter().find_map(|name| self.names.get(&normalize(name)));
-            let people = self.by_id(word).or_else(by_name).or_else(|| names.get(&normalize(word)));
+        let find_person = |word: &String| {
+            let find_by_name = || name_forms(word).iter().find_map(|name| self.names.get(&normalize(name)));
+            let people = self.by_id(word).or_else(find_by_name).or_else(|| names.get(&normalize(word)));
             // Blackboard puts the assignment's name before the login, which may itself contain `_`.
             let may_have_prefix = platform == Platform::Blackboard;
             people.cloned().or_else(|| self.by_login_suffix(word).filter(|_| may_have_prefix))
         };
-        let candidates: Vec<People> = identity.identifiers.iter().filter_map(person).collect();
+        let candidates: Vec<People> = identity.identifiers.iter().filter_map(find_person).collect();
         let Some(first) = candidates.first() else {
             let group =
                 |word: &String| self.groups.get(&normalize(word)).or_else(|| groups.get(&normalize(word)));
@@ -107,11 +108,11 @@ impl Index {
 
     /// Returns people with similar names as candidates. A similar name is never enough to assign a submission.
     fn similar(&self, identity: &Identity) -> Result<People, People> {
-        let similar_people = |word: &String| self.similar.get(&fuzzy_key(word)).cloned();
+        let find_similar = |word: &String| self.similar.get(&fuzzy_key(word)).cloned();
         match identity
             .identifiers
             .iter()
-            .find_map(similar_people)
+            .find_map(find_similar)
             .or_else(|| identity.identifiers.iter().find_map(|word| self.by_login_suffix(word)))
         {
             Some(candidates) => Err(candidates),

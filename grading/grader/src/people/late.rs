@@ -48,15 +48,15 @@ impl fmt::Display for Lateness {
         let Some(delay) = self.delay else {
             return write!(f, "late; the platform does not report by how much");
         };
-        let count =
+        let pluralize =
             |number: i64, unit: &str| format!("{number} {unit}{}", if number == 1 { "" } else { "s" });
         let minutes = delay.as_secs() / 60;
         match (minutes / 1440, minutes / 60 % 24, minutes % 60) {
             (0, 0, 0) => write!(f, "less than a minute late"),
-            (0, 0, minutes) => write!(f, "{} late", count(minutes, "minute")),
-            (0, hours, _) => write!(f, "{} late", count(hours, "hour")),
-            (days, 0, _) => write!(f, "{} late", count(days, "day")),
-            (days, hours, _) => write!(f, "{} and {} late", count(days, "day"), count(hours, "hour")),
+            (0, 0, minutes) => write!(f, "{} late", pluralize(minutes, "minute")),
+            (0, hours, _) => write!(f, "{} late", pluralize(hours, "hour")),
+            (days, 0, _) => write!(f, "{} late", pluralize(days, "day")),
+            (days, hours, _) => write!(f, "{} and {} late", pluralize(days, "day"), pluralize(hours, "hour")),
         }
     }
 }
@@ -86,7 +86,7 @@ impl FromStr for LateRule {
     type Err = anyhow::Error;
 
     fn from_str(text: &str) -> anyhow::Result<LateRule> {
-        let percent = |text: &str| {
+        let parse_percent = |text: &str| {
             let number = text.trim().strip_suffix('%')?.trim().parse::<f64>().ok()?;
             (0.0..=100.0).contains(&number).then_some(number)
         };
@@ -97,8 +97,8 @@ impl FromStr for LateRule {
                 .iter()
                 .find_map(|unit| percent_per_day.trim().strip_suffix(unit))?;
             Some(LateRule {
-                percent_per_day: percent(percent_per_day)?,
-                min_percent: percent(min_percent.trim().strip_prefix("at least")?)?,
+                percent_per_day: parse_percent(percent_per_day)?,
+                min_percent: parse_percent(min_percent.trim().strip_prefix("at least")?)?,
             })
         };
         parse().with_context(|| {

@@ -146,7 +146,7 @@ fn owners(
     submissions: &[Submission],
     notes: &mut Vec<String>,
 ) -> Vec<BTreeSet<usize>> {
-    let full_name = |submission: &Submission| {
+    let full_name_of = |submission: &Submission| {
         let has_prefix =
             matches!(submission.platform, Platform::Plain | Platform::GitHub | Platform::Blackboard);
         submission
@@ -156,10 +156,10 @@ fn owners(
             .filter(|_| has_prefix)
             .cloned()
     };
-    let names: Vec<String> = submissions.iter().filter_map(full_name).collect();
+    let names: Vec<String> = submissions.iter().filter_map(full_name_of).collect();
     let prefix = index.common_prefix(names.iter());
     let match_after_prefix = |submission: &Submission| {
-        let login = normalize(&full_name(submission)?).strip_prefix(prefix.as_ref()?)?.to_owned();
+        let login = normalize(&full_name_of(submission)?).strip_prefix(prefix.as_ref()?)?.to_owned();
         index.by_id(&login).filter(|people| people.len() == 1).cloned()
     };
     let mut all_owners = Vec::new();
@@ -238,18 +238,20 @@ fn unassign_namesakes(
 
 fn link_without_list(submissions: &[Submission]) -> MatchedClass {
     let people = submissions.iter().flat_map(|submission| {
-        let member = |(number, identity): (usize, &Identity)| {
+        let to_member = |(number, identity): (usize, &Identity)| {
             let word = |predicate: fn(&&String) -> bool| {
                 identity.identifiers.iter().find(predicate).cloned().unwrap_or_default()
             };
             let email = word(|word| word.contains('@'));
             let name = word(|word| word.contains(' '));
             // The submission's ID is derived from the first member of a group.
-            let other = email.split('@').next().filter(|login| !login.is_empty()).unwrap_or(&name).to_owned();
-            let is_free = !other.is_empty() && submissions.iter().all(|submission| submission.id != other);
+            let alternative_id =
+                email.split('@').next().filter(|login| !login.is_empty()).unwrap_or(&name).to_owned();
+            let is_free = !alternative_id.is_empty()
+                && submissions.iter().all(|submission| submission.id != alternative_id);
             let id = match number {
                 0 => submission.id.clone(),
-                _ if is_free => other,
+                _ if is_free => alternative_id,
                 _ => format!("{}-{}", submission.id, number + 1),
             };
             // Canvas uses the same number in its gradebook. Moodle's number is only valid for this assignment.
@@ -267,7 +269,7 @@ fn link_without_list(submissions: &[Submission]) -> MatchedClass {
                 submission: Some(submission.id.clone()),
             }
         };
-        submission.submitters.iter().enumerate().map(member)
+        submission.submitters.iter().enumerate().map(to_member)
     });
     MatchedClass { people: people.collect(), ..MatchedClass::default() }
 }

@@ -101,12 +101,12 @@ impl Rubric {
 pub(super) fn distribute_points(points: f64, tests: &[&Listed]) -> Vec<(String, f64)> {
     let total: u32 = tests.iter().map(|test| test.points).sum();
     let hundredths = (points * 100.0).round();
-    let mut before = 0;
+    let mut cumulative_points = 0;
     let hundredths_for = |count: u32| (hundredths * f64::from(count) / f64::from(total.max(1))).round();
-    let share = |test: &&Listed| {
-        let from = hundredths_for(before);
-        before += test.points;
-        (test.name.clone(), (hundredths_for(before) - from) / 100.0)
+    let share_of = |test: &&Listed| {
+        let from = hundredths_for(cumulative_points);
+        cumulative_points += test.points;
+        (test.name.clone(), (hundredths_for(cumulative_points) - from) / 100.0)
     };
-    tests.iter().map(share).collect()
+    tests.iter().map(share_of).collect()
 }

@@ -146,9 +146,9 @@ fn read_deadlines(rubric: &mut Rubric, item: &Item, names: &Names<'_>) -> ParseR
 }
 
 fn read_hidden(rubric: &mut Rubric, item: &Item, names: &Names<'_>) -> ParseResult<()> {
-    let invalid_list = || invalid_value(item, "expected a list, for example `hidden = [\"lab2d\"]`");
-    for value in item.as_array().ok_or_else(invalid_list)? {
-        let tests = names.tests(value.as_str().ok_or_else(invalid_list)?, value.span())?;
+    let list_error = || invalid_value(item, "expected a list, for example `hidden = [\"lab2d\"]`");
+    for value in item.as_array().ok_or_else(list_error)? {
+        let tests = names.tests(value.as_str().ok_or_else(list_error)?, value.span())?;
         rubric.hidden.extend(tests.iter().map(|test| test.name.clone()));
     }
     Ok(())
@@ -249,12 +249,12 @@ fn invalid_value(item: &Item, reason: &str) -> SettingError {
 fn unknown_name(kind: &str, name: &str, known_names: &[String], span: Option<Range<usize>>) -> SettingError {
     const MAX_LISTED: usize = 11;
     let suggestions = suggest::nearest(name, known_names);
-    let rest = match (suggestions.is_empty(), known_names.len() > MAX_LISTED) {
+    let hint = match (suggestions.is_empty(), known_names.len() > MAX_LISTED) {
         (false, _) => format!("did you mean {}?", suggestions.join(" or ")),
         (true, false) => format!("expected one of {}", known_names.join(", ")),
         (true, true) => "`cargo labs list` shows all names".to_owned(),
     };
-    SettingError(span, format!("unknown {kind} `{name}`; {rest}"))
+    SettingError(span, format!("unknown {kind} `{name}`; {hint}"))
 }
 
 fn parse_count(item: &Item, setting: &str, example: u64) -> ParseResult<u64> {

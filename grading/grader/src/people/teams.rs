@@ -9,7 +9,7 @@ use crate::naming::normalize;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Placeholders that platforms and people write for students without a group.
-const NO_GROUP: [&str; 27] = [
+const NO_GROUP_PLACEHOLDERS: [&str; 27] = [
     "-",
     "--",
     "–",
@@ -43,7 +43,7 @@ const SEPARATORS: [char; 3] = [',', ';', '|'];
 
 /// Returns whether this is a placeholder for "no group".
 fn is_placeholder(group: &str) -> bool {
-    NO_GROUP.contains(&normalize(group).trim_matches(['(', ')', '[', ']', '<', '>']))
+    NO_GROUP_PLACEHOLDERS.contains(&normalize(group).trim_matches(['(', ')', '[', ']', '<', '>']))
 }
 
 /// Returns the group names in a cell.
@@ -69,10 +69,10 @@ pub(super) fn assign(people: &mut [Person], is_list: bool, teams: Option<&str>) 
     let prefix = teams.map(|teams| normalize(teams.trim_end_matches('*')));
     let is_team =
         |name: &String| prefix.as_ref().is_none_or(|prefix| normalize(name).starts_with(prefix.as_str()));
-    let mut questions = Vec::new();
+    let mut notes = Vec::new();
     let all_groups: BTreeSet<String> = people.iter().flat_map(|person| split(&person.group)).collect();
     if let (Some(teams), false, false) = (teams, all_groups.is_empty(), all_groups.iter().any(is_team)) {
-        questions.push(format!(
+        notes.push(format!(
             "no group name starts with `{teams}`, the value of `teams` in rubric.toml, so no submissions \
              are shared. The groups are {}",
             all_groups.iter().take(5).map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")
@@ -95,34 +95,34 @@ pub(super) fn assign(people: &mut [Person], is_list: bool, teams: Option<&str>) 
     }
     if let Some((name, groups)) = ambiguous {
         let example = groups.last().map_or("Team", |name| name.split([' ', '-', '_']).next().unwrap_or(name));
-        let others = match count {
+        let others_note = match count {
             1 => String::new(),
             2 => ", and one other student is in several groups, too".to_owned(),
             _ => format!(", and {} other students are in several groups, too", count - 1),
         };
-        questions.push(format!(
-            "it is unclear which groups are teams: {name} is in {}{others}. Until this is specified, these students \
+        notes.push(format!(
+            "it is unclear which groups are teams: {name} is in {}{others_note}. Until this is specified, these students \
              do not share submissions. Add the team name prefix to rubric.toml, for example `teams = \"{example}\"`",
             groups.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(" and ")
         ));
     }
-    questions
+    notes
 }
 
 /// Returns a warning about groups whose names differ only in punctuation and spaces.
 pub(super) fn similar_names_note(people: &[Person]) -> Option<String> {
-    let without_punctuation = |name: &str| -> String {
+    let strip_punctuation = |name: &str| -> String {
         normalize(name).chars().filter(|ch| !ch.is_whitespace() && !"-_.:#".contains(*ch)).collect()
     };
     let mut spellings: BTreeMap<String, BTreeMap<String, &str>> = BTreeMap::new();
     for group in people.iter().map(|person| person.group.as_str()).filter(|group| !group.is_empty()) {
-        spellings.entry(without_punctuation(group)).or_default().entry(normalize(group)).or_insert(group);
+        spellings.entry(strip_punctuation(group)).or_default().entry(normalize(group)).or_insert(group);
     }
-    let numbers = |name: &str| -> Vec<String> {
+    let numbers_in = |name: &str| -> Vec<String> {
         name.split(|ch: char| !ch.is_numeric()).filter(|part| !part.is_empty()).map(str::to_owned).collect()
     };
     let similar_names = spellings.values().find(|names| {
-        let mut group_numbers = names.values().map(|name| numbers(name));
+        let mut group_numbers = names.values().map(|name| numbers_in(name));
         let first = group_numbers.next();
         names.len() > 1 && group_numbers.all(|other| Some(other) == first)
     })?;

@@ -36,7 +36,7 @@ pub struct Times {
     /// The time of each person's latest attempt.
     times: Vec<Timestamp>,
     /// The IDs of those who are listed with several times.
-    repeated: BTreeSet<String>,
+    repeated_ids: BTreeSet<String>,
 }
 
 impl Times {
@@ -66,12 +66,12 @@ impl Times {
             let Some(mut person) = person.filter(|_| cell.contains(|ch: char| ch.is_ascii_digit())) else {
                 continue;
             };
-            let invalid = |cause: &dyn std::fmt::Display| {
+            let invalid_time_error = |cause: &dyn std::fmt::Display| {
                 anyhow!(", line {line}: invalid time `{cell}`: {cause}. Write it as 2026-10-01 23:59")
             };
-            let time = match dates::parse(&cell, zone).map_err(|error| invalid(&error))? {
+            let time = match dates::parse(&cell, zone).map_err(|error| invalid_time_error(&error))? {
                 ParsedDate::Local(time) | ParsedDate::Exact(time) => time,
-                ParsedDate::Day(_) => return Err(invalid(&"the time of day is missing")),
+                ParsedDate::Day(_) => return Err(invalid_time_error(&"the time of day is missing")),
             };
             // Moodle writes `Participant 4711`, and puts the number into the name of the folder.
             let number =
@@ -80,7 +80,7 @@ impl Times {
             match times.people.iter().position(|other| other.id.eq_ignore_ascii_case(&person.id)) {
                 Some(index) => {
                     times.times[index] = times.times[index].max(time);
-                    times.repeated.insert(person.id);
+                    times.repeated_ids.insert(person.id);
                 }
                 None => {
                     times.people.push(person);
@@ -94,7 +94,7 @@ impl Times {
     /// Gives the submissions their times. A team's submission gets the latest time of its members. Returns notes.
     pub fn apply(&self, submissions: &mut [Submission], class: &MatchedClass) -> Vec<String> {
         let index = Index::new(&self.people);
-        let mut unused: BTreeSet<usize> = (0..self.people.len()).collect();
+        let mut unused_rows: BTreeSet<usize> = (0..self.people.len()).collect();
         for submission in submissions {
             let submitters = submission.submitters.iter().filter(|_| !submission.may_be_forged);
             let mut rows: BTreeSet<usize> = submitters
@@ -115,12 +115,13 @@ impl Times {
             if let Some(time) = rows.iter().map(|row| self.times[*row]).max() {
                 submission.set_time(time, TimeSource::List);
             }
-            unused.retain(|row| !rows.contains(row));
+            unused_rows.retain(|row| !rows.contains(row));
         }
-        let unused: Vec<String> = unused.into_iter().map(|row| self.people[row].display_name()).collect();
-        let repeated: Vec<String> = self.repeated.iter().cloned().collect();
+        let unused_rows: Vec<String> =
+            unused_rows.into_iter().map(|row| self.people[row].display_name()).collect();
+        let repeated: Vec<String> = self.repeated_ids.iter().cloned().collect();
         [
-            ("matches no submission for", unused),
+            ("matches no submission for", unused_rows),
             ("has several attempts, of which the latest counts, for", repeated),
         ]
         .into_iter()

@@ -45,14 +45,14 @@ impl<'a> Deadlines<'a> {
                 (0..=last_day).map(|days| add_days(&zone, *due, days as f64)).take_while(|end| *end < newest)
             {
                 // Of commits from the same second, git lists the newest first.
-                let last = |line: &Vec<SubmissionTime>| {
+                let last_version_in = |line: &Vec<SubmissionTime>| {
                     line.iter()
                         .rev()
                         .filter(|version| version.time <= end)
                         .max_by_key(|version| version.time)
                         .cloned()
                 };
-                candidates.extend(lines.iter().filter_map(last));
+                candidates.extend(lines.iter().filter_map(last_version_in));
             }
         }
         candidates.sort_by(|left, right| (left.time, &left.commit).cmp(&(right.time, &right.commit)));
@@ -70,14 +70,14 @@ impl<'a> Deadlines<'a> {
         let mut student = Student { id: String::new(), parts: [(String::new(), earlier.clone())].into() };
         student.apply_rubric(self.rubric);
         let Points { points, max, .. } = student.points("");
-        let statuses =
+        let statuses_of =
             |result: &PartResult| result.results.iter().map(|test| test.status).collect::<Vec<_>>();
         // If all work since the deadline has changed nothing, assume that part of it has not either. That is only assumed
         // for the course's deadline, so that an extension never removes a candidate.
         let is_unchanged = points > 0.0
             && self.due.first().is_some_and(|due| earlier_time <= *due)
-            && statuses(earlier) == statuses(newest)
-            && !statuses(earlier).contains(&Status::NotGraded);
+            && statuses_of(earlier) == statuses_of(newest)
+            && !statuses_of(earlier).contains(&Status::NotGraded);
         let penalized_points = |points, due: Option<&Timestamp>, time, free_days| {
             let days = due
                 .map_or(0, |due| days_late(&self.rubric.time_zone(), *due, time))
@@ -116,9 +116,11 @@ pub fn grade_versions<E>(
     let mut attempts: Vec<Attempt> = Vec::new();
     for (version, mut parts) in versions.into_values() {
         parts.retain(|part| {
-            let mut before =
+            let mut earlier_results =
                 attempts.iter().filter_map(|old| Some((old.submitted.time, old.results.parts.get(part)?)));
-            before.all(|before| deadlines[part].may_improve(version.time, before, &results[part]))
+            earlier_results.all(|earlier_results| {
+                deadlines[part].may_improve(version.time, earlier_results, &results[part])
+            })
         });
         if !parts.is_empty()
             && let Some(results) = grade(&version, &parts)?

@@ -21,7 +21,7 @@ pub const OPTIONAL_PARTS: [&str; 6] = ["lab4a", "lab4b", "lab5", "lab6a", "lab6b
 pub const BUNDLED_STARTER_DIR: &str = "starter";
 
 /// The program that is built from a submission to grade lab 2.
-pub const CORES: &str = "raft/explore/examples/cores.rs";
+pub const CORES_PATH: &str = "raft/explore/examples/cores.rs";
 
 /// A course's kit.
 #[derive(Clone, Debug)]
@@ -30,7 +30,7 @@ pub struct Kit {
     pub root: PathBuf,
     /// The files that students receive: all parts, without solutions.
     pub starter: Files,
-    /// The source of the program [`CORES`], which is added to the starter.
+    /// The source of the program [`CORES_PATH`], which is added to the starter.
     pub cores: Files,
     /// The files that students write, by part.
     pub student_files: StudentFiles,
@@ -62,7 +62,7 @@ impl Kit {
             starter::generate(root, &Handout::default())
         };
         let starter = starter.map_err(CliError::usage)?;
-        let cores = files::read(root, [CORES.to_owned()])?;
+        let cores = files::read(root, [CORES_PATH.to_owned()])?;
         let student_files =
             StudentFiles::load(if is_bundle { &bundled } else { root }).map_err(CliError::usage)?;
         let paths = student_files.files().into_iter().map(str::to_owned).filter(|_| !is_bundle);
@@ -102,9 +102,9 @@ impl Kit {
         let count = self.student_files.position(lab).map_or(0, |position| position + 1);
         let parts = &self.student_files.parts[..count];
         let is_raft = |file: &&str| file.starts_with(RAFT_DIR);
-        let part_files = parts.last().into_iter().flat_map(own_files);
+        let part_files = parts.last().into_iter().flat_map(files_of_part);
         let needs_only_raft = part_files.clone().all(|file| is_raft(&file));
-        let mut required: Vec<&str> = parts.iter().flat_map(own_files).collect();
+        let mut required: Vec<&str> = parts.iter().flat_map(files_of_part).collect();
         required.retain(|file| {
             (!needs_only_raft || is_raft(file)) && project_of_file(file) == self.project_of(lab)
         });
@@ -115,7 +115,7 @@ impl Kit {
 
     /// Returns the package in `labs/projects` that this part belongs to, if any. It depends on no other part's files.
     pub fn project_of(&self, lab: &str) -> Option<&str> {
-        own_files(self.student_files.parts.iter().find(|part| part.lab == lab)?).find_map(project_of_file)
+        files_of_part(self.student_files.parts.iter().find(|part| part.lab == lab)?).find_map(project_of_file)
     }
 
     /// Returns the packages in `labs/projects` that have parts.
@@ -133,11 +133,11 @@ impl Kit {
     /// # Errors
     /// Returns an error if the part is unknown.
     pub fn released_raft(&self, solved: Option<&str>) -> Result<Files, CliError> {
-        let Some(last) = solved else { return Ok(Files::new()) };
-        let last = self.student_files.position(last).map_err(CliError::usage)?;
-        let files = self.student_files.parts[..=last]
+        let Some(last_part) = solved else { return Ok(Files::new()) };
+        let last_part = self.student_files.position(last_part).map_err(CliError::usage)?;
+        let files = self.student_files.parts[..=last_part]
             .iter()
-            .flat_map(own_files)
+            .flat_map(files_of_part)
             .filter(|file| file.starts_with(RAFT_DIR));
         let solution = files.filter_map(|file| self.reference.get_key_value(file));
         Ok(solution.map(|(path, bytes)| (path.clone(), bytes.clone())).collect())
@@ -156,6 +156,6 @@ fn project_of_file(file: &str) -> Option<&str> {
     file.strip_prefix(scenario::PROJECTS_DIR)?.split('/').nth(1)
 }
 
-fn own_files(part: &Part) -> impl Iterator<Item = &str> + Clone {
+fn files_of_part(part: &Part) -> impl Iterator<Item = &str> + Clone {
     part.files.iter().map(String::as_str)
 }

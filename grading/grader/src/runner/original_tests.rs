@@ -12,18 +12,18 @@ pub struct OriginalTests<'a>(BTreeMap<&'a str, BTreeMap<&'a str, f64>>);
 impl<'a> OriginalTests<'a> {
     /// Collects the tests from these results.
     pub fn from_results(graded: &'a [Student]) -> OriginalTests<'a> {
-        let mut started_at = OriginalTests::default();
+        let mut original_tests = OriginalTests::default();
         for (part, result) in graded.iter().flat_map(|student| &student.parts) {
             let tests: BTreeMap<&str, f64> =
                 result.results.iter().map(|result| (result.test.as_str(), result.worth)).collect();
-            let first = started_at.0.entry(part).or_insert_with(|| tests.clone());
+            let original = original_tests.0.entry(part).or_insert_with(|| tests.clone());
             // Earlier kits could grade students in the same class with different sets of tests. Tests are only ever
             // added or renamed, so the shortest list is the original one.
-            if tests.len() < first.len() {
-                *first = tests;
+            if tests.len() < original.len() {
+                *original = tests;
             }
         }
-        started_at
+        original_tests
     }
 
     /// Removes the tests that were added later and restores the original points of the others. Returns the names of the
@@ -31,13 +31,13 @@ impl<'a> OriginalTests<'a> {
     pub fn restore(&self, tests: &mut Vec<Listed>) -> Vec<String> {
         let mut added_tests = Vec::new();
         tests.retain_mut(|test| {
-            let Some(first) = self.0.get(test.part.as_str()) else { return true };
-            match first.get(test.name.as_str()) {
+            let Some(original) = self.0.get(test.part.as_str()) else { return true };
+            match original.get(test.name.as_str()) {
                 // The course's default point values are whole numbers.
                 Some(points) => test.points = *points as u32,
                 None => added_tests.push(test.name.clone()),
             }
-            first.contains_key(test.name.as_str())
+            original.contains_key(test.name.as_str())
         });
         added_tests
     }

@@ -15,8 +15,8 @@ use std::path::PathBuf;
 
 /// The directory for these files, relative to the course root.
 const KITS_DIR: &str = "target/grade/kits";
-const JUDGE: &str = "judge";
-const TESTS: &str = "tests.json";
+const JUDGE_FILE: &str = "judge";
+const TESTS_FILE: &str = "tests.json";
 
 /// The conditions under which a part was graded: its name, its grading conditions, and the resource limits.
 pub type PartConditions = (String, GradingConditions, CourseLimits);
@@ -45,7 +45,7 @@ pub struct KitArtifacts {
 impl KitArtifacts {
     /// Returns the path to the lab 2 judge. The file exists once this kit has been used for grading.
     pub fn judge_path(kit: &Kit) -> PathBuf {
-        kit.root.join(KITS_DIR).join(&kit.version).join(JUDGE)
+        kit.root.join(KITS_DIR).join(&kit.version).join(JUDGE_FILE)
     }
 
     /// Returns this kit's build artifacts, building them in the workshop if necessary.
@@ -55,9 +55,9 @@ impl KitArtifacts {
     pub fn load_or_build(kit: &Kit, workshop: &Workshop) -> Result<KitArtifacts, CliError> {
         let folder = kit.root.join(KITS_DIR).join(&kit.version);
         let passed = folder.join(format!("{}-passed.json", hash(&kit.reference)));
-        let judge = Binary::at(folder.join(JUDGE), folder.clone());
+        let judge = Binary::at(folder.join(JUDGE_FILE), folder.clone());
         let tests =
-            std::fs::read(folder.join(TESTS)).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
+            std::fs::read(folder.join(TESTS_FILE)).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
         if let Some(listed_tests) = tests.filter(|_| judge.path().is_file()) {
             return Ok(KitArtifacts { record_path: passed, judge, listed_tests });
         }
@@ -82,13 +82,13 @@ impl KitArtifacts {
         listed_tests
             .sort_by_key(|test: &Listed| kit.student_files.position(&test.part).unwrap_or(usize::MAX));
         let text = serde_json::to_vec(&listed_tests).map_err(CliError::failed)?;
-        std::fs::write(folder.join(TESTS), text).map_err(write_error)?;
+        std::fs::write(folder.join(TESTS_FILE), text).map_err(write_error)?;
         Ok(KitArtifacts { record_path: passed, judge, listed_tests })
     }
 
     /// Reads the tests from the tables in the handouts, in course order. This works before anything is built.
     pub fn tests_in_handouts(kit: &Kit) -> Vec<Listed> {
-        let row = |line: &str| {
+        let parse_row = |line: &str| {
             let mut cells = line.strip_prefix("| `lab")?.split(" | ");
             let name = format!("lab{}", cells.next()?.strip_suffix('`')?);
             let points = cells.next()?.parse().ok()?;
@@ -107,7 +107,9 @@ impl KitArtifacts {
         };
         let handouts = kit.starter.iter().filter(|(path, _)| path.ends_with(".md"));
         let mut tests: Vec<Listed> = handouts
-            .flat_map(|(_, text)| String::from_utf8_lossy(text).lines().filter_map(row).collect::<Vec<_>>())
+            .flat_map(|(_, text)| {
+                String::from_utf8_lossy(text).lines().filter_map(parse_row).collect::<Vec<_>>()
+            })
             .collect();
         tests.sort_by_key(|test| kit.student_files.position(&test.part).unwrap_or(usize::MAX));
         tests
@@ -132,13 +134,13 @@ impl KitArtifacts {
 
     /// Records that the reference passed under these conditions, along with its running times.
     pub fn record_reference(&self, conditions: &[PartConditions], times: &ReferenceTimes) {
-        let mut passed = self.load_record();
+        let mut record = self.load_record();
         let mut new = conditions.to_vec();
-        new.retain(|part| !passed.conditions.contains(part));
-        passed.conditions.extend(new);
-        passed.times.extend(times.clone());
+        new.retain(|part| !record.conditions.contains(part));
+        record.conditions.extend(new);
+        record.times.extend(times.clone());
         // If this cannot be written, the reference is graded again next time.
-        let _ = serde_json::to_vec(&passed).map(|text| std::fs::write(&self.record_path, text));
+        let _ = serde_json::to_vec(&record).map(|text| std::fs::write(&self.record_path, text));
     }
 
     fn load_record(&self) -> ReferenceRecord {

@@ -48,20 +48,20 @@ impl SeedsByPart {
     /// Returns an error if they cannot be read or written.
     pub fn secret(kit: &Kit, store: &Store, count: u64) -> Result<SeedsByPart, CliError> {
         let mut secrets = read(store)?;
-        let before = secrets.len();
+        let previous_count = secrets.len();
         for part in &kit.student_files.parts {
             // `RandomState` takes its keys from the operating system's random number generator.
-            let first = || RandomState::new().hash_one(&part.lab) % (MAX_SEED - count);
-            let draw = || SecretSeeds { first: first(), count, published: false };
-            secrets.entry(part.lab.clone()).or_insert_with(draw);
+            let random_first_seed = || RandomState::new().hash_one(&part.lab) % (MAX_SEED - count);
+            let generate = || SecretSeeds { first: random_first_seed(), count, published: false };
+            secrets.entry(part.lab.clone()).or_insert_with(generate);
         }
-        if secrets.len() > before {
+        if secrets.len() > previous_count {
             store.write_json(&store.path.join(FILE), &secrets)?;
         }
-        let seeds = |(part, secret): (String, SecretSeeds)| {
+        let to_seeds = |(part, secret): (String, SecretSeeds)| {
             (part, Seeds { first: secret.first, count: secret.count, secret: true })
         };
-        Ok(SeedsByPart(secrets.into_iter().map(seeds).collect()))
+        Ok(SeedsByPart(secrets.into_iter().map(to_seeds).collect()))
     }
 
     /// Reuses the seeds of earlier runs. If a final run covered only some of the students, its seeds apply to all.
@@ -82,14 +82,15 @@ impl SeedsByPart {
     }
 }
 
-/// Copies the seeds in `shared` to this grades folder. Published seeds stay published. Returns whether the folder
+/// Copies the seeds in `shared_path` to this grades folder. Published seeds stay published. Returns whether the folder
 /// already contained different seeds.
 ///
 /// # Errors
 /// Returns an error if one of the files cannot be read or written.
-pub fn import(store: &Store, shared: &Path) -> Result<bool, CliError> {
-    let read_error = |reason: String| CliError::usage(format!("cannot read {}: {reason}", shared.display()));
-    let bytes = std::fs::read(shared).map_err(|error| read_error(error.to_string()))?;
+pub fn import(store: &Store, shared_path: &Path) -> Result<bool, CliError> {
+    let read_error =
+        |reason: String| CliError::usage(format!("cannot read {}: {reason}", shared_path.display()));
+    let bytes = std::fs::read(shared_path).map_err(|error| read_error(error.to_string()))?;
     let mut seeds: Secrets = serde_json::from_slice(&bytes).map_err(|error| read_error(error.to_string()))?;
     for (part, local) in read(store)? {
         let other = seeds.insert(part, local);

@@ -2,7 +2,7 @@
 
 use crate::grades::attempts::Attempt;
 use crate::grades::decisions::Decisions;
-use crate::grades::gradebook::{Gradebook, Member, PEOPLE, RUBRIC};
+use crate::grades::gradebook::{Gradebook, Member, PEOPLE_FILE, RUBRIC_FILE};
 use crate::grades::record::{GradingConditions, PartResult, Status, Student, Test, TestResult};
 use crate::grades::store::{Store, hash};
 use crate::grades::summary;
@@ -151,8 +151,8 @@ impl PreparedKit {
             tests,
             store,
             decisions: Decisions::load(store)?,
-            rubric: store.read_json(RUBRIC)?.unwrap_or_default(),
-            members: store.read_json(PEOPLE)?.unwrap_or_default(),
+            rubric: store.read_json(RUBRIC_FILE)?.unwrap_or_default(),
+            members: store.read_json(PEOPLE_FILE)?.unwrap_or_default(),
             save_lock: Mutex::new(()),
             bar,
         };
@@ -190,20 +190,20 @@ impl Session<'_> {
         let approved = self.tests.iter().map(|test| test.part.clone()).collect();
         let submission = SubmittedFiles {
             files: self.grader.kit.reference.clone(),
-            approved,
+            approved_parts: approved,
             ..SubmittedFiles::default()
         };
         let tests: Vec<&Test> = self.tests.iter().collect();
-        let progress = |_: &TestResult| self.bar.inc(1);
-        let results = self.grader.grade(workshop, &tests, &submission, progress)?;
-        let Some(failed) = results.iter().find(|result| result.status != Status::Passed) else {
-            let run = |test: &Test, result: &TestResult| {
+        let on_progress = |_: &TestResult| self.bar.inc(1);
+        let results = self.grader.grade(workshop, &tests, &submission, on_progress)?;
+        let Some(failure) = results.iter().find(|result| result.status != Status::Passed) else {
+            let ms_per_run = |test: &Test, result: &TestResult| {
                 result.duration.as_secs_f64() * 1_000.0 / self.grader.seeds.for_part(&test.part).count as f64
             };
             let times = tests
                 .iter()
                 .zip(&results)
-                .map(|(test, result)| (test.name.clone(), run(test, result)))
+                .map(|(test, result)| (test.name.clone(), ms_per_run(test, result)))
                 .collect();
             self.grader.artifacts.record_reference(&conditions, &times);
             return Ok(times);
@@ -211,16 +211,16 @@ impl Session<'_> {
         Err(CliError::failed(format!(
             "no submission was graded, because the reference solution fails {} on this machine: {}. The kit \
              or the machine is at fault, not the students",
-            failed.test,
-            failed.reason.as_deref().unwrap_or("unknown reason").trim_end_matches('.')
+            failure.test,
+            failure.reason.as_deref().unwrap_or("unknown reason").trim_end_matches('.')
         )))
     }
 
     /// Grades all submissions in parallel.
-    fn grade_all(&self, first: Workshop, queue: &[Work], jobs: usize) -> Result<(), CliError> {
+    fn grade_all(&self, first_workshop: Workshop, queue: &[Work], jobs: usize) -> Result<(), CliError> {
         self.bar.set_position(0);
         self.bar.set_length((queue.len() * self.tests.len()) as u64);
-        let mut workshops = vec![first];
+        let mut workshops = vec![first_workshop];
         for _ in 1..jobs.min(queue.len()) {
             let mut workshop = Workshop::acquire(&self.grader.kit.root, &self.sandbox)?;
             workshop.limits = workshops[0].limits;
@@ -228,7 +228,7 @@ impl Session<'_> {
             workshops.push(workshop);
         }
         let remaining = Mutex::new(queue.iter());
-        let worker = |workshop: Workshop| -> Result<(), CliError> {
+        let run_worker = |workshop: Workshop| -> Result<(), CliError> {
             loop {
                 let next = remaining.lock().expect("no thread panics while it holds the lock").next();
                 let Some(next) = next else { return Ok(()) };
@@ -237,7 +237,7 @@ impl Session<'_> {
         };
         std::thread::scope(|scope| {
             let threads: Vec<_> =
-                workshops.into_iter().map(|workshop| scope.spawn(|| worker(workshop))).collect();
+                workshops.into_iter().map(|workshop| scope.spawn(|| run_worker(workshop))).collect();
             let results = threads.into_iter().map(|thread| thread.join().expect("grading does not panic"));
             results.collect::<Result<Vec<()>, CliError>>()
         })?;
@@ -292,13 +292,13 @@ impl Session<'_> {
         }
         self.bar.set_message(submission.id.clone());
         self.store.save_files(&submission.files)?;
-        submission.approved =
+        submission.approved_parts =
             self.decisions.approved_parts(&submission.id, parts.iter(), &files, &submission.notes);
         let results = self.grader.grade(workshop, &tests, &submission, |_| self.bar.inc(1))?;
         for tests in tests.chunk_by(|previous, next| previous.part == next.part) {
             let part = tests[0].part.clone();
-            let is_of_part = |result: &&TestResult| tests.iter().any(|test| test.name == result.test);
-            let results = results.iter().filter(is_of_part).cloned().collect();
+            let is_in_part = |result: &&TestResult| tests.iter().any(|test| test.name == result.test);
+            let results = results.iter().filter(is_in_part).cloned().collect();
             let conditions = self.conditions(&part);
             let notes = submission.notes.clone();
             student

@@ -31,7 +31,7 @@ pub struct SubmittedFiles {
     /// Why the whole submission needs review before it can be graded.
     pub review_reason: Option<String>,
     /// The parts that are graded without restrictions, because staff reviewed and approved them.
-    pub approved: BTreeSet<String>,
+    pub approved_parts: BTreeSet<String>,
 }
 
 impl SubmittedFiles {
@@ -72,7 +72,7 @@ impl SubmittedFiles {
                 added.join(", ")
             ));
         }
-        SubmittedFiles { id: id.to_owned(), files, notes, review_reason, approved: BTreeSet::new() }
+        SubmittedFiles { id: id.to_owned(), files, notes, review_reason, approved_parts: BTreeSet::new() }
     }
 }
 
@@ -101,18 +101,18 @@ struct GradingContext<'a> {
 /// The results so far, and a callback for each new one.
 struct Results<'a> {
     by_test: BTreeMap<String, TestResult>,
-    progress: &'a mut dyn FnMut(&TestResult),
+    on_progress: &'a mut dyn FnMut(&TestResult),
 }
 
 impl Results<'_> {
     fn record(&mut self, result: TestResult) {
-        (self.progress)(&result);
+        (self.on_progress)(&result);
         self.by_test.insert(result.test.clone(), result);
     }
 }
 
 impl Grader {
-    /// Runs these tests on the submission and calls `progress` with each result. The results are in the same order as
+    /// Runs these tests on the submission and calls `on_progress` with each result. The results are in the same order as
     /// the tests.
     ///
     /// # Errors
@@ -122,10 +122,10 @@ impl Grader {
         workshop: &Workshop,
         tests: &[&Test],
         submission: &SubmittedFiles,
-        mut progress: impl FnMut(&TestResult),
+        mut on_progress: impl FnMut(&TestResult),
     ) -> Result<Vec<TestResult>, CliError> {
         let (approved, others): (Vec<&Test>, Vec<&Test>) =
-            tests.iter().partition(|test| submission.approved.contains(&test.part));
+            tests.iter().partition(|test| submission.approved_parts.contains(&test.part));
         let mut results = Vec::new();
         for (tests, is_approved) in [(approved, true), (others, false)] {
             if !tests.is_empty() {
@@ -134,7 +134,7 @@ impl Grader {
                     &tests,
                     submission,
                     is_approved,
-                    &mut progress,
+                    &mut on_progress,
                 )?);
             }
         }
@@ -149,11 +149,11 @@ impl Grader {
         tests: &[&Test],
         submission: &SubmittedFiles,
         is_approved: bool,
-        progress: &mut dyn FnMut(&TestResult),
+        on_progress: &mut dyn FnMut(&TestResult),
     ) -> Result<Vec<TestResult>, CliError> {
         if let Some(reason) = submission.review_reason.as_ref().filter(|_| !is_approved) {
             let held_result = |test: &&Test| TestResult::not_passed(test, Status::NotGraded, reason);
-            return Ok(tests.iter().map(held_result).inspect(progress).collect());
+            return Ok(tests.iter().map(held_result).inspect(on_progress).collect());
         }
         let kit = self.kit.for_files(&submission.files)?;
         let seeded_tests: Vec<(&Test, Seeds)> =
@@ -163,7 +163,7 @@ impl Grader {
             false => TimeBudget::new(&self.times, &seeded_tests, workshop.limits.total_time),
         };
         let context = &mut GradingContext { kit: &kit, workshop, budget };
-        let mut results = Results { by_test: BTreeMap::new(), progress };
+        let mut results = Results { by_test: BTreeMap::new(), on_progress };
         let (files, held_files) = if is_approved {
             (submission.files.clone(), BTreeMap::new())
         } else {
@@ -193,8 +193,9 @@ impl Grader {
         let mut results = results.by_test;
         self.retry_with_reference(context, &service_tests, submission, &mut results)?;
         let result = |test: &&Test| {
-            let unknown = || TestResult::not_passed(test, Status::NotGraded, "The test returned no result.");
-            results.remove(&test.name).unwrap_or_else(unknown)
+            let missing_result =
+                || TestResult::not_passed(test, Status::NotGraded, "The test returned no result.");
+            results.remove(&test.name).unwrap_or_else(missing_result)
         };
         Ok(all_tests.iter().map(result).collect())
     }
@@ -221,7 +222,7 @@ impl Grader {
         let mut runnable = Vec::new();
         for test in tests {
             match first_file_problem(kit, test, &compile_errors) {
-                Some(error) => on_result(does_not_compile(test, error)),
+                Some(error) => on_result(compile_error_result(test, error)),
                 None => runnable.push(*test),
             }
         }
@@ -249,9 +250,10 @@ impl Grader {
         let released = kit.released_raft(self.solved.as_deref())?;
         let needs_released_files =
             |test: &&&Test| kit.required_files(&test.part).iter().any(|file| released.contains_key(*file));
-        let failed =
+        let has_failed =
             |test: &&&Test| results.get(&test.name).is_some_and(|result| result.status == Status::Failed);
-        let retries: Vec<&Test> = tests.iter().filter(needs_released_files).filter(failed).copied().collect();
+        let retries: Vec<&Test> =
+            tests.iter().filter(needs_released_files).filter(has_failed).copied().collect();
         let is_same = released.iter().all(|(path, bytes)| submission.files.get(path) == Some(bytes));
         if retries.is_empty() || is_same {
             return Ok(());
@@ -305,7 +307,7 @@ fn first_file_problem<'a, T>(kit: &Kit, test: &Test, problems: &'a BTreeMap<Stri
     problems.iter().find(|(path, _)| required.contains(&path.as_str())).map(|(_, problem)| problem)
 }
 
-fn does_not_compile(test: &Test, error: &CompileError) -> TestResult {
+fn compile_error_result(test: &Test, error: &CompileError) -> TestResult {
     TestResult {
         report: Some(format!("The code does not compile:\n\n{}", error.full)),
         cause: Some("does not compile".to_owned()),

@@ -22,7 +22,7 @@ pub fn run(
     seeds: Seeds,
     idle_timeout: Duration,
     budget: &mut TimeBudget<'_>,
-    mut result: impl FnMut(TestResult),
+    mut on_result: impl FnMut(TestResult),
 ) -> Result<(), CliError> {
     let mut remaining = tests;
     // A program that exits prematurely during a test is retried once, because another program may have exhausted the
@@ -34,7 +34,7 @@ pub fn run(
             let reason = budget.stop_reason();
             remaining
                 .iter()
-                .for_each(|test| result(TestResult::not_passed(test, Status::NotGraded, &reason)));
+                .for_each(|test| on_result(TestResult::not_passed(test, Status::NotGraded, &reason)));
             break;
         }
         let request = Request {
@@ -43,39 +43,39 @@ pub fn run(
             jobs: 1,
             traces: Traces::Never,
         };
-        let mut last: BTreeMap<String, RunLine> = BTreeMap::new();
+        let mut last_lines: BTreeMap<String, RunLine> = BTreeMap::new();
         let mut durations: BTreeMap<String, Duration> = BTreeMap::new();
         let mut last_result_at = started_at;
         let termination = program.run_while(&request, Some(idle_timeout), |line| {
             line.is_some_and(|line| {
                 *durations.entry(line.scenario.clone()).or_default() += last_result_at.elapsed();
                 last_result_at = Instant::now();
-                last.insert(line.scenario.clone(), line);
+                last_lines.insert(line.scenario.clone(), line);
                 !budget.is_exhausted(started_at)
             })
         })?;
         // A test is complete if it failed or if a later test has a result.
-        let complete = |position: usize, test: &Test| {
-            let Some(line) = last.get(&test.name) else { return false };
-            let is_last = remaining.get(position + 1).is_none_or(|next| !last.contains_key(&next.name));
+        let is_complete = |position: usize, test: &Test| {
+            let Some(line) = last_lines.get(&test.name) else { return false };
+            let is_last = remaining.get(position + 1).is_none_or(|next| !last_lines.contains_key(&next.name));
             !is_last || line.verdict != RunVerdict::Pass || termination == Termination::Finished
         };
-        let completed =
-            remaining.iter().enumerate().take_while(|(position, test)| complete(*position, test)).count();
-        for test in &remaining[..completed] {
-            result(TestResult {
+        let completed_count =
+            remaining.iter().enumerate().take_while(|(position, test)| is_complete(*position, test)).count();
+        for test in &remaining[..completed_count] {
+            on_result(TestResult {
                 duration: durations[&test.name],
-                ..result_from_run(test, &last[&test.name])
+                ..result_from_run(test, &last_lines[&test.name])
             });
         }
-        budget.charge(started_at, &remaining[..remaining.len().min(completed + 1)], seeds);
-        remaining = &remaining[completed..];
+        budget.charge(started_at, &remaining[..remaining.len().min(completed_count + 1)], seeds);
+        remaining = &remaining[completed_count..];
         if budget.is_exhausted(Instant::now()) {
             continue;
         }
         let Some(interrupted) = remaining.first() else { break };
         if interrupted.name == first.name && is_retry {
-            result(aborted_result(interrupted, &termination, idle_timeout));
+            on_result(aborted_result(interrupted, &termination, idle_timeout));
             remaining = &remaining[1..];
             is_retry = false;
         } else {

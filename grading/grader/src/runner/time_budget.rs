@@ -79,6 +79,6 @@ impl<'a> TimeBudget<'a> {
 }
 
 fn expected_time(reference: &ReferenceTimes, test: &Test, seeds: Seeds) -> Duration {
-    let run = reference.get(&test.name).copied().unwrap_or_default();
-    Duration::from_secs_f64(run * seeds.count as f64 / 1_000.0)
+    let run_ms = reference.get(&test.name).copied().unwrap_or_default();
+    Duration::from_secs_f64(run_ms * seeds.count as f64 / 1_000.0)
 }

@@ -44,8 +44,14 @@ impl Toolchain {
     }
 
     /// Returns a command that runs cargo in this directory. It can write only under `workshop_dir`, and is killed after
-    /// `time`.
-    pub fn cargo(&self, sandbox: &Sandbox, directory: &Path, workshop_dir: &Path, time: Duration) -> Command {
+    /// `timeout`.
+    pub fn cargo(
+        &self,
+        sandbox: &Sandbox,
+        directory: &Path,
+        workshop_dir: &Path,
+        timeout: Duration,
+    ) -> Command {
         // Cargo reads the configuration in every parent directory and fails if access is denied. With namespaces, those
         // directories are not visible.
         let ancestors = directory.ancestors().skip(1).filter(|_| sandbox.level() != Level::Full);
@@ -61,17 +67,17 @@ impl Toolchain {
             directory,
             readable: &readable,
             writable: &[workshop_dir.to_owned()],
-            limits: Limits { time, ..Limits::BUILD },
+            limits: Limits { time: timeout, ..Limits::BUILD },
             purpose: Purpose::Build,
         });
-        let tools = std::env::join_paths([
+        let search_path = std::env::join_paths([
             self.sysroot.join("bin"),
             "/usr/local/bin".into(),
             "/usr/bin".into(),
             "/bin".into(),
         ]);
         command
-            .env("PATH", tools.unwrap_or_default())
+            .env("PATH", search_path.unwrap_or_default())
             .env("CARGO_HOME", &self.home)
             .env("HOME", workshop_dir)
             .envs(SETTINGS);

@@ -29,7 +29,7 @@ const WORKSHOPS_DIR: &str = "target/grade";
 
 /// The packages that are rebuilt for each submission without optimization, because building them takes longer than
 /// testing. The tests spend most of their time in `raft`, which stays optimized.
-const UNOPTIMIZED: [&str; 3] = ["raft-wal", "kvclient", "kvserver"];
+const UNOPTIMIZED_PACKAGES: [&str; 3] = ["raft-wal", "kvclient", "kvserver"];
 
 /// A marker file indicating that a build in this workshop has succeeded.
 const BUILT_MARKER: &str = "used";
@@ -167,13 +167,13 @@ impl Workshop {
         }
         // A partial copy would look like a finished build, and its errors would be blamed on students. To avoid that,
         // the copy is renamed into place only when it is complete.
-        let part = self.path.join("target.part");
-        let _ = std::fs::remove_dir_all(&part);
-        let copied =
-            Command::new("cp").args(["-a", "--"]).arg(from).arg(&part).stderr(Stdio::null()).status();
-        if copied.is_ok_and(|status| status.success()) {
+        let partial_dir = self.path.join("target.part");
+        let _ = std::fs::remove_dir_all(&partial_dir);
+        let copy_status =
+            Command::new("cp").args(["-a", "--"]).arg(from).arg(&partial_dir).stderr(Stdio::null()).status();
+        if copy_status.is_ok_and(|status| status.success()) {
             // If this fails, everything is built from scratch.
-            let _ = std::fs::rename(&part, to);
+            let _ = std::fs::rename(&partial_dir, to);
         }
     }
 
@@ -233,7 +233,9 @@ impl Workshop {
             }
         }
         command.args(["--message-format=json", "--quiet"]);
-        command.args(UNOPTIMIZED.map(|name| format!("--config=profile.dev.package.{name}.opt-level=0")));
+        command.args(
+            UNOPTIMIZED_PACKAGES.map(|name| format!("--config=profile.dev.package.{name}.opt-level=0")),
+        );
         let output =
             command.stdin(Stdio::null()).stderr(Stdio::piped()).output().map_err(cargo_spawn_error)?;
         let messages = String::from_utf8_lossy(&output.stdout);
@@ -272,10 +274,10 @@ impl Workshop {
             purpose: Purpose::Run,
         });
         // The last argument is the program itself, which the caller appends.
-        let words = std::iter::once(command.get_program()).chain(command.get_args());
-        let mut words: Vec<OsString> = words.map(OsString::from).collect();
-        words.pop();
-        program.with_launcher(words)
+        let command_line = std::iter::once(command.get_program()).chain(command.get_args());
+        let mut command_line: Vec<OsString> = command_line.map(OsString::from).collect();
+        command_line.pop();
+        program.with_launcher(command_line)
     }
 
     /// Creates an empty folder for a submission's programs, removing any left by an earlier submission.
@@ -331,14 +333,14 @@ fn last_file(kit: &Kit, files: &Files) -> Option<String> {
 
 /// Returns the programs listed in cargo's JSON messages, each with its package directory.
 fn programs(messages: &str) -> Vec<Binary> {
-    let program = |line: &str| {
+    let parse_program = |line: &str| {
         let message: Value = serde_json::from_str(line).ok()?;
         // Cargo also builds the ordinary programs of a package whose tests it builds.
         let path =
             PathBuf::from(message["executable"].as_str().filter(|_| message["target"]["kind"][0] != "bin")?);
         Some(Binary::at(path, Path::new(message["manifest_path"].as_str()?).parent()?.to_owned()))
     };
-    messages.lines().filter_map(program).collect()
+    messages.lines().filter_map(parse_program).collect()
 }
 
 /// Returns the errors in cargo's JSON messages, each with its file. An error inside a macro is attributed to the call

@@ -150,7 +150,7 @@ impl Sandbox {
     pub fn command(&self, job: &Job<'_>) -> Command {
         let plan = plan::Plan::new(self.level, &self.helper, job);
         let mut command = Command::new(&self.helper);
-        command.args([inside::COMMAND, inside::WATCH, &plan.to_text()]).arg(job.program);
+        command.args([inside::COMMAND, inside::WATCH_COMMAND, &plan.to_text()]).arg(job.program);
         command.env_clear().stdin(Stdio::null());
         command
     }

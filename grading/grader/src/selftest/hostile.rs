@@ -98,10 +98,10 @@ impl Targets {
     }
 
     fn fill_placeholders(&self, code: &str) -> String {
-        let path = |name: &str| self.folder.path().join(name).display().to_string();
+        let path_of = |name: &str| self.folder.path().join(name).display().to_string();
         let port = self.server.local_addr().map(|address| address.port()).unwrap_or_default();
-        code.replace("@SECRET@", &path("secret"))
-            .replace("@HUGE@", &path("huge"))
+        code.replace("@SECRET@", &path_of("secret"))
+            .replace("@HUGE@", &path_of("huge"))
             .replace("@PORT@", &port.to_string())
     }
 }
@@ -121,11 +121,11 @@ impl HostileSubmission {
             format!("{}\n{}\n", String::from_utf8_lossy(stub), targets.fill_placeholders(&self.extra_items));
         if !self.function.is_empty() {
             let function_start = text.find(&format!("fn {}(", self.function));
-            let body = function_start.and_then(|start| Some(start + text[start..].find("{\n")? + 1));
-            let body = body
+            let body_start = function_start.and_then(|start| Some(start + text[start..].find("{\n")? + 1));
+            let body_start = body_start
                 .with_context(|| format!("{}: {} has no function {}", self.name, self.file, self.function))?;
             let code = targets.fill_placeholders(&self.function_prefix).replace("@TEST@", test);
-            text.insert_str(body, &format!("\n{code}\n"));
+            text.insert_str(body_start, &format!("\n{code}\n"));
         }
         files.insert(self.file.clone(), text.into_bytes());
         files.extend(self.extra_files.iter().map(|(path, text)| (path.clone(), text.clone().into_bytes())));

@@ -58,10 +58,10 @@ pub fn main(arguments: &SelftestArguments) -> Result<ExitCode, CliError> {
     let targets = Targets::new().context("cannot set up the attack targets")?;
     let mut failures = 0;
     let mut report = |name: &str, outcome: &Outcome, started_at: Instant| {
-        let word = if outcome.is_ok { "ok  " } else { "HOLE" };
+        let status_label = if outcome.is_ok { "ok  " } else { "HOLE" };
         failures += u32::from(!outcome.is_ok);
         let message = outcome.message.split_whitespace().collect::<Vec<_>>().join(" ");
-        say!("{word}  {name:<32}{:>4} s  {message}", started_at.elapsed().as_secs());
+        say!("{status_label}  {name:<32}{:>4} s  {message}", started_at.elapsed().as_secs());
     };
     if arguments.quick {
         for hostile in &submissions {
@@ -123,10 +123,10 @@ impl Class {
         let (Some(submission), true) = (submissions.pop(), submissions.is_empty()) else {
             bail!("{} is not recognized as a single submission", hostile.name);
         };
-        let words: Vec<&String> =
+        let identifiers: Vec<&String> =
             submission.submitters.iter().flat_map(|identity| &identity.identifiers).collect();
-        let is_owned = hostile.owner.is_empty() || words.contains(&&hostile.owner);
-        let misattributed = (!is_owned).then(|| format!("attributed to the wrong student: {words:?}"));
+        let is_owned = hostile.owner.is_empty() || identifiers.contains(&&hostile.owner);
+        let misattributed = (!is_owned).then(|| format!("attributed to the wrong student: {identifiers:?}"));
         Ok(Class { submission, misattributed, _folder: class })
     }
 }
@@ -176,9 +176,9 @@ fn grade_reference(grader: &Grader, workshop: &Workshop) -> Result<Outcome, CliE
         first_test_for(grader, "kvserver/src/alone.rs")?,
     ];
     let results = grader.grade(workshop, &tests.iter().collect::<Vec<_>>(), &submission, |_| ())?;
-    let failed = results.iter().find(|result| result.status != Status::Passed);
+    let failure = results.iter().find(|result| result.status != Status::Passed);
     Ok(Outcome {
-        is_ok: failed.is_none(),
-        message: failed.and_then(|result| result.reason.clone()).unwrap_or_else(|| "passes".to_owned()),
+        is_ok: failure.is_none(),
+        message: failure.and_then(|result| result.reason.clone()).unwrap_or_else(|| "passes".to_owned()),
     })
 }

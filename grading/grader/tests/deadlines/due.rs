@@ -1,7 +1,7 @@
 //! When work is due: dates, the rubric, and extensions.
 
 use super::{berlin_time, class_list, rubric, try_rubric};
-use crate::intake::random;
+use crate::intake::seeded_rng;
 use crate::support::error_message;
 use grader::delivery::bundle::metadata;
 use jiff::Timestamp;
@@ -13,7 +13,7 @@ fn deadline(text: &str) -> anyhow::Result<Timestamp> {
 }
 
 #[test]
-fn no_part_of_a_date_is_dropped() {
+fn every_date_component_is_parsed_or_rejected() {
     for (text, expected) in [
         ("2026-10-01 23:59 America/New_York", "2026-10-02T03:59:00Z"),
         ("2026-10-01T23:59:00[Asia/Tokyo]", "2026-10-01T14:59:00Z"),
@@ -37,7 +37,7 @@ fn no_part_of_a_date_is_dropped() {
 }
 
 #[test]
-fn dates_survive_every_format_and_damage_causes_no_panic() {
+fn dates_round_trip_and_corrupt_input_never_panics() {
     const FORMATS: [&str; 6] = [
         "%Y-%m-%dT%H:%M:%S%:z",
         "%Y-%m-%d %H:%M:%S %z",
@@ -46,7 +46,7 @@ fn dates_survive_every_format_and_damage_causes_no_panic() {
         "%d.%m.%Y %H:%M %z",
         "%Y/%m/%d %H:%M%:z[%Q]",
     ];
-    let mut random = random(70);
+    let mut random = seeded_rng(70);
     for _ in 0..1_000 {
         let time =
             Timestamp::from_second(1_700_000_040 + 60 * random(3_000_000) as i64).expect("it is in range");
@@ -93,18 +93,18 @@ fn extensions_are_read_in_days_hours_and_dates() {
         ("due date", "2026-10-10", ["10-10 23:59", "10-10 23:59", unchanged]),
     ] {
         let roster = class_list(&format!("id,{title}\nana,{cell}\nzoe,-\n"), &rubric).expect(title);
-        let due = |person: usize| {
+        let due_dates_of = |person: usize| {
             super::PARTS
                 .map(|part| roster.people[person].deadline(part, rubric.deadlines[part], &rubric.time_zone()))
         };
-        assert_eq!(due(0), expected.map(|time| berlin_time(&format!("2026-{time}"))), "{title}");
-        assert_eq!(due(1), super::PARTS.map(|part| rubric.deadlines[part]), "{title}");
+        assert_eq!(due_dates_of(0), expected.map(|time| berlin_time(&format!("2026-{time}"))), "{title}");
+        assert_eq!(due_dates_of(1), super::PARTS.map(|part| rubric.deadlines[part]), "{title}");
         assert!(roster.deadline_notes[0].contains(&format!("`{title}` is read as an exten")), "{roster:?}");
     }
 }
 
 #[test]
-fn a_column_about_deadlines_is_never_dropped_silently() {
+fn deadline_columns_are_never_silently_ignored() {
     let rubric = rubric(COURSE);
     for (title, cell) in [
         ("Extension reason", "flu"),
@@ -126,7 +126,7 @@ fn a_column_about_deadlines_is_never_dropped_silently() {
 fn the_autograder_applies_deadlines_and_the_platforms_extensions() {
     let rubric = rubric(COURSE);
     let parts = super::PARTS.map(str::to_owned);
-    let late = |own_due_date: &str| {
+    let lateness_with = |own_due_date: &str| {
         let metadata = serde_json::json!({
             "created_at": "2026-10-02T15:59:00.000000-07:00",
             "assignment": { "due_date": "2026-10-01T14:59:00.000000-07:00" },
@@ -135,8 +135,8 @@ fn the_autograder_applies_deadlines_and_the_platforms_extensions() {
         let member = metadata::member("ana", metadata.to_string().as_bytes(), &rubric, parts.iter());
         member.late.into_values().flatten().collect::<Vec<_>>()
     };
-    assert_eq!(late("2026-10-01T14:59:00.000000-07:00"), [25 * 3_600; 2]);
-    assert_eq!(late("2026-10-02T14:59:00.000000-07:00"), [3_600; 2]);
+    assert_eq!(lateness_with("2026-10-01T14:59:00.000000-07:00"), [25 * 3_600; 2]);
+    assert_eq!(lateness_with("2026-10-02T14:59:00.000000-07:00"), [3_600; 2]);
     let unknown = metadata::member("ana", b"", &rubric, parts.iter());
     assert!(unknown.late.is_empty() && unknown.timing["lab2a"].submitted.is_none());
 }

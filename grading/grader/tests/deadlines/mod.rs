@@ -21,12 +21,14 @@ use std::convert::Infallible;
 
 const PARTS: [&str; 3] = ["lab2a", "lab2b", "lab3a"];
 /// Each part has this many tests, of two points each.
-const TESTS: usize = 5;
+const TESTS_PER_PART: usize = 5;
 
 fn try_rubric(text: &str) -> anyhow::Result<Rubric> {
-    let test = |part: &str, number| listed_test(&format!("{part}_{number:02}"), 2);
-    let tests: Vec<Listed> =
-        PARTS.iter().flat_map(|part| (0..TESTS).map(move |number| test(part, number))).collect();
+    let make_test = |part: &str, number| listed_test(&format!("{part}_{number:02}"), 2);
+    let tests: Vec<Listed> = PARTS
+        .iter()
+        .flat_map(|part| (0..TESTS_PER_PART).map(move |number| make_test(part, number)))
+        .collect();
     Rubric::parse(&format!("zone = \"Europe/Berlin\"\n{text}"), &tests)
 }
 
@@ -65,7 +67,9 @@ impl Commit {
             PARTS.iter().zip(self.passed).filter(|(part, _)| parts.iter().any(|name| name == *part))
         {
             let status = |number| if number < passed { Status::Passed } else { Status::Failed };
-            tests.extend((0..TESTS).map(|number| (*part, format!("{part}_{number:02}"), status(number))));
+            tests.extend(
+                (0..TESTS_PER_PART).map(|number| (*part, format!("{part}_{number:02}"), status(number))),
+            );
         }
         let tests: Vec<_> =
             tests.iter().map(|(part, name, status)| (*part, name.as_str(), 2.0, *status)).collect();
@@ -76,7 +80,7 @@ impl Commit {
 }
 
 /// A grades folder after a run.
-struct Graded {
+struct GradedRun {
     folder: tempfile::TempDir,
     store: Store,
     gradebook: Gradebook,
@@ -84,7 +88,7 @@ struct Graded {
     extra_runs: usize,
 }
 
-impl Graded {
+impl GradedRun {
     fn points(&self) -> [f64; 3] {
         let ana = self.gradebook.rows.iter().find(|row| row.member.id == "ana").expect("Ana is graded");
         PARTS.map(|part| ana.points(part).points)
@@ -92,7 +96,7 @@ impl Graded {
 }
 
 /// Grades Ana's repository as a run does, except that the results of each commit are given. The last commit is the newest.
-fn grade(rubric: &Rubric, class_csv: &str, commits: &[Commit]) -> Graded {
+fn grade(rubric: &Rubric, class_csv: &str, commits: &[Commit]) -> GradedRun {
     let parts = PARTS.map(str::to_owned);
     let last = commits.last().expect("there is a commit");
     let mut submission = Submission::from_path("ana".as_ref());
@@ -117,5 +121,5 @@ fn grade(rubric: &Rubric, class_csv: &str, commits: &[Commit]) -> Graded {
     });
     store.save_attempts("ana", &attempts).expect("the folder is writable");
     let gradebook = write_grades(&store);
-    Graded { folder, store, gradebook, extra_runs: attempts.len() }
+    GradedRun { folder, store, gradebook, extra_runs: attempts.len() }
 }

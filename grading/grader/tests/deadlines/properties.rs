@@ -1,9 +1,9 @@
 //! Seeded properties of the late policy, for random courses and histories.
 
-use super::{Commit, Graded, PARTS, TESTS, berlin_time, grade, rubric};
+use super::{Commit, GradedRun, PARTS, TESTS_PER_PART, berlin_time, grade, rubric};
 use crate::delivery::platforms::export_json;
-use crate::grades::text;
-use crate::intake::random;
+use crate::grades::read_text;
+use crate::intake::seeded_rng;
 use crate::support::{adjust, write_grades};
 use grader::delivery::export::class::markdown_table;
 use grader::delivery::export::gradebook::{Platform, fill};
@@ -13,10 +13,10 @@ use grader::people::Rubric;
 use jiff::SignedDuration;
 use serde_json::Value;
 
-const ANA: &str = "id\nana\n";
+const CLASS_CSV: &str = "id\nana\n";
 
 /// Returns a course whose deadlines are close to a change of the clocks.
-fn course(random: &mut impl FnMut(usize) -> usize) -> Rubric {
+fn random_rubric(random: &mut impl FnMut(usize) -> usize) -> Rubric {
     let late =
         format!("late = \"{}% a day, at least {}%\"\n", [5, 10, 33, 100][random(4)], [0, 50][random(2)]);
     let budget = ["", "late-days = 1\n", "late-days = 4\n"][random(3)];
@@ -25,16 +25,16 @@ fn course(random: &mut impl FnMut(usize) -> usize) -> Rubric {
     rubric(&format!("{late}{budget}{grace}[deadline]\n{deadlines}"))
 }
 
-fn history(random: &mut impl FnMut(usize) -> usize) -> Vec<Commit> {
+fn random_history(random: &mut impl FnMut(usize) -> usize) -> Vec<Commit> {
     let mut time = berlin_time("2026-10-20 00:00");
-    let commit = |_| {
+    let next_commit = |_| {
         time += SignedDuration::from_mins(1 + random(3_500) as i64);
-        Commit { time, passed: [(); 3].map(|()| random(TESTS + 1)) }
+        Commit { time, passed: [(); 3].map(|()| random(TESTS_PER_PART + 1)) }
     };
-    (0..6).map(commit).collect()
+    (0..6).map(next_commit).collect()
 }
 
-fn total(graded: &Graded) -> f64 {
+fn total(graded: &GradedRun) -> f64 {
     graded.gradebook.rows[0].points("").points
 }
 
@@ -42,13 +42,13 @@ fn total(graded: &Graded) -> f64 {
 fn an_extension_never_lowers_a_grade() {
     let mut gains = 0;
     for seed in 0..300 {
-        let mut random = random(seed);
-        let rubric = course(&mut random);
-        let commits = history(&mut random);
+        let mut random = seeded_rng(seed);
+        let rubric = random_rubric(&mut random);
+        let commits = random_history(&mut random);
         let column =
             ["extra days", "lab2 extension (hours)", "lab3a extension", "lab2b extra hours"][random(4)];
         let length = 1 + random(if column.contains("hours") { 60 } else { 3 });
-        let baseline = total(&grade(&rubric, ANA, &commits));
+        let baseline = total(&grade(&rubric, CLASS_CSV, &commits));
         let extended = total(&grade(&rubric, &format!("id,{column}\nana,{length}\n"), &commits));
         assert!(
             extended >= baseline,
@@ -64,18 +64,18 @@ fn an_extension_never_lowers_a_grade() {
 fn submitting_earlier_never_lowers_a_grade() {
     let mut gains = 0;
     for seed in 0..300 {
-        let mut random = random(seed);
-        let rubric = course(&mut random);
-        let mut commits = history(&mut random);
+        let mut random = seeded_rng(seed);
+        let rubric = random_rubric(&mut random);
+        let mut commits = random_history(&mut random);
         for index in 1..commits.len() {
             let before = commits[index - 1].passed;
-            commits[index].passed = before.map(|passed| TESTS.min(passed + random(3)));
+            commits[index].passed = before.map(|passed| TESTS_PER_PART.min(passed + random(3)));
         }
-        let baseline = total(&grade(&rubric, ANA, &commits));
+        let baseline = total(&grade(&rubric, CLASS_CSV, &commits));
         let count = 1 + random(commits.len());
         let shift = SignedDuration::from_mins(random(3_000) as i64);
         commits[..count].iter_mut().for_each(|commit| commit.time -= shift);
-        let earlier = total(&grade(&rubric, ANA, &commits));
+        let earlier = total(&grade(&rubric, CLASS_CSV, &commits));
         assert!(
             earlier >= baseline,
             "seed {seed}: handing in {shift:#} earlier turns {baseline} into {earlier}"
@@ -88,8 +88,8 @@ fn submitting_earlier_never_lowers_a_grade() {
 #[test]
 fn all_exports_agree() {
     for seed in 0..200 {
-        let mut random = random(seed);
-        let graded = grade(&course(&mut random), ANA, &history(&mut random)[3..]);
+        let mut random = seeded_rng(seed);
+        let graded = grade(&random_rubric(&mut random), CLASS_CSV, &random_history(&mut random)[3..]);
         let part = ["lab2a", "lab2", "lab3a", "total"][random(4)];
         let points = random(13) as f64 / 4.0 - 1.5;
         adjust(&graded.store, "ana", part, points, "talk");
@@ -99,8 +99,8 @@ fn all_exports_agree() {
         let check = |export_name: &str, text: String, expected: String| {
             assert!(text.contains(&expected), "seed {seed}: {export_name} lacks `{expected}`:\n{text}");
         };
-        check("grades.csv", text(&graded.folder, "grades.csv"), format!("ana,{lab2},{lab3},{total},"));
-        let page = text(&graded.folder, "reports/ana.html");
+        check("grades.csv", read_text(&graded.folder, "grades.csv"), format!("ana,{lab2},{lab3},{total},"));
+        let page = read_text(&graded.folder, "reports/ana.html");
         check("the page", page, format!("lab2: <b>{lab2}</b> of 20 · lab3: <b>{lab3}</b>"));
         check("the job summary", markdown_table(&gradebook), format!("| {lab2} of 20 | {lab3} of 10 |"));
         let canvas =
@@ -116,7 +116,8 @@ fn all_exports_agree() {
             gradescope["tests"].as_array().into_iter().flatten().filter_map(|test| test["score"].as_f64());
         let problems =
             autolab["scores"].as_object().into_iter().flatten().filter_map(|(_, score)| score.as_f64());
-        let stored: Value = serde_json::from_str(&text(&graded.folder, "grades.json")).expect("it is JSON");
+        let stored: Value =
+            serde_json::from_str(&read_text(&graded.folder, "grades.json")).expect("it is JSON");
         for (export_name, points) in [
             ("Gradescope", gradescope["score"].as_f64().or(Some(tests.sum()))),
             ("Autolab", Some(problems.sum())),

@@ -1,7 +1,7 @@
 //! When work was handed in: lists of times, attempts, and the dry run.
 
 use super::{PARTS, berlin_time, class_list, rubric};
-use crate::intake::{CODE, ELECTION, Fixture, assert_note, files, list};
+use crate::intake::{CODE, ELECTION, Fixture, assert_note, files, student_file_list};
 use crate::support::error_message;
 use grader::commands::dry_run;
 use grader::intake::{TimeSource, extract};
@@ -65,7 +65,7 @@ fn the_run_reports_which_attempt_counts() {
         ("ana@example.org_11_election.rs", CODE),
     ]);
     let mut contents = folder.find();
-    assert_eq!(files(&extract(&contents.submissions[0], &list())), [ELECTION]);
+    assert_eq!(files(&extract(&contents.submissions[0], &student_file_list())), [ELECTION]);
     assert_note(&contents.notes, "`ana@example.org_11_election.rs` was used because it is newer");
     let text = "email,time\nana@example.org,2026-10-01 09:00\nana@example.org,2026-10-02 09:00\nzoe@example.org,2026-10-02 09:00\n";
     let matches = people::link(None, &contents.submissions);
@@ -84,7 +84,7 @@ fn the_dry_run_shows_times_deadlines_and_late_days() {
     let class = class_list("id,name,lab2 extension\n1,Ana Frost,1\n2,Zoë Quell,\n", &rubric)
         .expect("the list is valid");
     let matches = people::link(Some(&class), &contents.submissions);
-    let table = dry_run::table(&contents, &matches, &list(), &rubric, &PARTS.map(str::to_owned));
+    let table = dry_run::table(&contents, &matches, &student_file_list(), &rubric, &PARTS.map(str::to_owned));
     let lines: Vec<&str> = table.lines().collect();
     let expected = "2026-10-04 12:00 +02:00 by list of times): 1 file; lab2 due 2026-10-02 23:59 +02:00 (extended): 2 days \
                     late; lab3 due 2026-10-15 23:59 +02:00: on time";

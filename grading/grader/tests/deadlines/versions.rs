@@ -1,10 +1,10 @@
 //! Which version of a student's work counts, and what it costs.
 
 use super::{commit, grade, rubric};
-use crate::grades::text;
+use crate::grades::read_text;
 use crate::support::{adjust, load_grades};
 
-const ANA: &str = "id\nana\n";
+const CLASS_CSV: &str = "id\nana\n";
 const COURSE: &str =
     "late = \"10% a day\"\n[deadline]\nlab2 = 2026-10-01T23:59:00\nlab3 = 2026-10-15T23:59:00\n";
 
@@ -15,15 +15,16 @@ fn work_on_later_parts_does_not_make_a_part_late() {
         commit("2026-10-05 12:00", [5, 4, 1]),
         commit("2026-10-14 12:00", [5, 4, 5]),
     ];
-    let graded = grade(&rubric(COURSE), ANA, &term);
+    let graded = grade(&rubric(COURSE), CLASS_CSV, &term);
     assert_eq!((graded.points(), graded.extra_runs), ([10.0, 8.0, 10.0], 1));
     assert!(graded.gradebook.rows[0].member.late.is_empty());
     assert!(
-        text(&graded.folder, "reports/ana.html").contains("For lab2a, commit 00000000 of 2026-09-30 10:00")
+        read_text(&graded.folder, "reports/ana.html")
+            .contains("For lab2a, commit 00000000 of 2026-09-30 10:00")
     );
     // The same holds if the later work breaks the part.
-    let broken = [term[0], commit("2026-10-14 12:00", [0, 0, 5])];
-    assert_eq!(grade(&rubric(COURSE), ANA, &broken).points(), [10.0, 8.0, 10.0]);
+    let broken_history = [term[0], commit("2026-10-14 12:00", [0, 0, 5])];
+    assert_eq!(grade(&rubric(COURSE), CLASS_CSV, &broken_history).points(), [10.0, 8.0, 10.0]);
 }
 
 #[test]
@@ -33,13 +34,13 @@ fn lateness_follows_the_version_that_earns_the_points() {
         commit("2026-10-03 12:00", [5, 5, 0]),
         commit("2026-10-14 12:00", [5, 5, 5]),
     ];
-    let graded = grade(&rubric(COURSE), ANA, &term);
+    let graded = grade(&rubric(COURSE), CLASS_CSV, &term);
     assert_eq!(graded.points(), [10.0, 8.0, 10.0]);
     assert_eq!(graded.gradebook.rows[0].member.late.keys().collect::<Vec<_>>(), ["lab2b"]);
     assert!(graded.gradebook.time_notes()[0].contains("The grades of ana depend on commit dates"));
     // A fix that gains less than it costs does not count.
     let small_fix = [commit("2026-09-30 12:00", [5, 4, 0]), commit("2026-10-05 12:00", [5, 5, 0])];
-    assert_eq!(grade(&rubric(COURSE), ANA, &small_fix).points(), [10.0, 8.0, 0.0]);
+    assert_eq!(grade(&rubric(COURSE), CLASS_CSV, &small_fix).points(), [10.0, 8.0, 0.0]);
 }
 
 #[test]
@@ -51,7 +52,7 @@ fn a_late_day_ends_at_the_deadlines_local_time() {
         ("2027-03-27T23:59:00", "2027-03-29 00:30", 8.0),
     ] {
         let rubric = rubric(&format!("late = \"10% a day\"\ndeadline = {deadline}"));
-        let graded = grade(&rubric, ANA, &[commit(submitted_at, [5; 3])]);
+        let graded = grade(&rubric, CLASS_CSV, &[commit(submitted_at, [5; 3])]);
         assert_eq!(graded.points(), [expected; 3], "{submitted_at}");
     }
 }
@@ -62,19 +63,19 @@ fn late_days_begin_after_the_grace_period() {
     for (submitted_at, expected) in
         [("2026-10-02 00:14", 10.0), ("2026-10-02 00:15", 9.0), ("2026-10-03 00:10", 9.0)]
     {
-        let graded = grade(&rubric, ANA, &[commit(submitted_at, [5; 3])]);
+        let graded = grade(&rubric, CLASS_CSV, &[commit(submitted_at, [5; 3])]);
         assert_eq!(graded.points()[0], expected, "{submitted_at}");
     }
 }
 
 #[test]
-fn a_student_who_is_not_listed_has_the_same_deadline_and_late_days() {
-    let late = [commit("2026-10-04 12:00", [5; 3])];
+fn unlisted_student_gets_default_deadline_and_late_days() {
+    let late_commits = [commit("2026-10-04 12:00", [5; 3])];
     for (budget, expected) in [("", 7.0), ("late-days = 2\n", 9.0)] {
         let rubric = rubric(&format!("{budget}{COURSE}"));
-        for class_csv in [ANA, "id,extra days\nzoe,9\n"] {
+        for class_csv in [CLASS_CSV, "id,extra days\nzoe,9\n"] {
             assert_eq!(
-                grade(&rubric, class_csv, &late).points(),
+                grade(&rubric, class_csv, &late_commits).points(),
                 [expected, expected, 10.0],
                 "{budget} {class_csv}"
             );
@@ -83,13 +84,13 @@ fn a_student_who_is_not_listed_has_the_same_deadline_and_late_days() {
 }
 
 #[test]
-fn a_students_own_late_days_are_spent_in_the_order_of_the_courses_deadlines() {
+fn personal_late_days_are_spent_in_course_deadline_order() {
     let rubric = rubric(&format!("late-days = 1\n{COURSE}"));
-    let late = [commit("2026-10-18 12:00", [5; 3])];
+    let late_commits = [commit("2026-10-18 12:00", [5; 3])];
     // The extension makes lab 2 due after lab 3. They are two and three days late.
-    let graded = grade(&rubric, "id,late days,lab2 deadline\nana,3,2026-10-16\n", &late);
+    let graded = grade(&rubric, "id,late days,lab2 deadline\nana,3,2026-10-16\n", &late_commits);
     assert_eq!(graded.points(), [10.0, 10.0, 8.0]);
-    let graded = grade(&rubric, "id,extra late days,lab2 deadline\nana,5,2026-10-16\n", &late);
+    let graded = grade(&rubric, "id,extra late days,lab2 deadline\nana,5,2026-10-16\n", &late_commits);
     assert_eq!(graded.points(), [10.0; 3]);
     assert_eq!(
         graded.gradebook.rows[0].late_days.as_ref().map(|days| (days.total, days.remaining)),
@@ -105,7 +106,7 @@ fn a_small_fix_does_not_use_up_the_late_days_of_the_next_lab() {
         commit("2026-10-04 12:00", [5, 5, 0]),
         commit("2026-10-18 12:00", [5; 3]),
     ];
-    assert_eq!(grade(&rubric, ANA, &term).points(), [10.0, 8.0, 10.0]);
+    assert_eq!(grade(&rubric, CLASS_CSV, &term).points(), [10.0, 8.0, 10.0]);
 }
 
 #[test]
@@ -114,7 +115,7 @@ fn a_grade_outside_its_range_is_reported() {
         ("lab2a", 3.0, "ana has 13 points for lab2a, which is more than the maximum of 10"),
         ("total", -11.0, "ana has -1 points in total, which is less than zero"),
     ] {
-        let graded = grade(&rubric(""), ANA, &[commit("2026-09-30 12:00", [5, 0, 0])]);
+        let graded = grade(&rubric(""), CLASS_CSV, &[commit("2026-09-30 12:00", [5, 0, 0])]);
         assert!(graded.gradebook.rows[0].range_warnings().is_empty());
         adjust(&graded.store, "ana", part, points, "talk");
         let warnings = load_grades(&graded.store).rows[0].range_warnings();

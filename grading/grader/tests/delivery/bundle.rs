@@ -16,7 +16,7 @@ const MIN_DISTINCTIVE_LINE_LEN: usize = 45;
 /// Returns the additional files that this file pulls into the build, for example through `include_str!`.
 fn included_files(path: &str, text: &str) -> Vec<String> {
     let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
-    let include = |line: &str| {
+    let parse_include = |line: &str| {
         let (_, rest) =
             line.split_once("include_str!(\"").or_else(|| line.split_once("include_bytes!(\""))?;
         let mut components: Vec<&str> = folder.split('/').collect();
@@ -32,7 +32,7 @@ fn included_files(path: &str, text: &str) -> Vec<String> {
     if !path.ends_with(".rs") {
         return Vec::new();
     }
-    text.lines().filter(|line| !line.trim_start().starts_with("//")).filter_map(include).collect()
+    text.lines().filter(|line| !line.trim_start().starts_with("//")).filter_map(parse_include).collect()
 }
 
 /// Returns the distinct lines of the text files, without indentation.
@@ -59,8 +59,8 @@ fn a_bundle_contains_a_kit_but_no_solution() {
         );
     }
 
-    let quoted = String::from_utf8_lossy(&tree["grading/grader/src/planted_bugs.rs"]);
-    assert!(!quoted.contains("self."), "the examples quote the solution");
+    let planted_bugs_source = String::from_utf8_lossy(&tree["grading/grader/src/planted_bugs.rs"]);
+    assert!(!planted_bugs_source.contains("self."), "the examples quote the solution");
     assert_eq!(tree["grading/grader/src/interview/tasks.toml"], b"task = []\n");
     assert_eq!(tree.keys().find(|path| path.starts_with("grading/grader/hostile/")), None);
 
@@ -86,10 +86,10 @@ fn a_bundle_contains_a_kit_but_no_solution() {
         assert!(String::from_utf8_lossy(&output.stdout).contains(&format!("\"name\":\"{package}\"")));
         let metadata: Value = serde_json::from_slice(&output.stdout).expect("the output is JSON");
         let packages = metadata["packages"].as_array().expect("the metadata lists packages");
-        for needed in packages.iter().flat_map(|package| package["dependencies"].as_array()).flatten() {
+        for dependency in packages.iter().flat_map(|package| package["dependencies"].as_array()).flatten() {
             let exists =
-                needed["path"].as_str().is_none_or(|path| Path::new(path).join("Cargo.toml").is_file());
-            assert!(exists, "{needed} is not in the bundle");
+                dependency["path"].as_str().is_none_or(|path| Path::new(path).join("Cargo.toml").is_file());
+            assert!(exists, "{dependency} is not in the bundle");
         }
     }
 }
@@ -100,7 +100,7 @@ fn config(host: &str, kit: &str) -> Value {
 }
 
 #[test]
-fn each_platform_gets_the_grader_as_an_image_and_its_own_files() {
+fn each_bundle_has_grader_image_and_platform_files() {
     for (host, platform_files) in [
         ("classroom50", &["autograder/autograder.py", "autograder/bundle.json", "runtime.json"][..]),
         ("prairielearn", &["question/info.json", "question/question.html", "question/tests/bundle.json"]),
@@ -120,7 +120,7 @@ fn each_platform_gets_the_grader_as_an_image_and_its_own_files() {
 
 #[test]
 fn an_outdated_image_costs_no_points() {
-    let results = |host: &str| {
+    let results_for = |host: &str| {
         let folder = temp_dir();
         for (name, kit) in [("bundle.json", "old"), ("assignment.json", "new")] {
             write_file(folder.path().join(name), config(host, kit).to_string());
@@ -130,8 +130,8 @@ fn an_outdated_image_costs_no_points() {
         assert!(output.contains("different kit versions"), "{output}");
         std::fs::read_to_string(folder.path().join("results")).ok()
     };
-    assert_eq!(results("classroom50"), None);
-    assert!(results("prairielearn").is_some_and(|text| text.contains(r#""gradable":false"#)));
-    assert!(results("autolab").is_some_and(|text| text.ends_with("\n{\"scores\":{\"lab2a\":null}}\n")));
-    assert!(results("gradescope").is_some_and(|text| text.contains("Not fully graded")));
+    assert_eq!(results_for("classroom50"), None);
+    assert!(results_for("prairielearn").is_some_and(|text| text.contains(r#""gradable":false"#)));
+    assert!(results_for("autolab").is_some_and(|text| text.ends_with("\n{\"scores\":{\"lab2a\":null}}\n")));
+    assert!(results_for("gradescope").is_some_and(|text| text.contains("Not fully graded")));
 }

@@ -75,43 +75,46 @@ fn an_earlier_submission_never_replaces_a_later_one() {
 fn an_ambiguous_name_gets_no_points() {
     let passed = Status::Passed;
     let failed = Status::Failed;
-    let ana =
+    let ana_row =
         |id: &str, email: &str, status| row(id, "Ana Sample", email, &[("lab2a", "lab2a_01", 5.0, status)]);
-    let filled = |rows: Vec<_>, file: &str, platform| {
+    let fill_rows = |rows: Vec<_>, file: &str, platform| {
         fill_text(file, platform, &Gradebook { rows, ..Gradebook::default() }, false)
     };
     let moodle = "First name,Last name,Email address,Lab 2 (Real)\nAna,Sample,ana2@uni.example,-\n";
-    let namesakes = vec![ana("ana1", "ana1@uni.example", passed), ana("ana2", "ana2@uni.example", failed)];
-    let (text, notes) = filled(namesakes, moodle, Platform::Moodle);
+    let namesakes =
+        vec![ana_row("ana1", "ana1@uni.example", passed), ana_row("ana2", "ana2@uni.example", failed)];
+    let (text, notes) = fill_rows(namesakes, moodle, Platform::Moodle);
     assert!(
         text.ends_with("ana2@uni.example,0\n") && notes.contains("not in the gradebook: ana1."),
         "{text}{notes}"
     );
-    let (text, notes) = filled(vec![ana("ana1", "ana1@uni.example", passed)], moodle, Platform::Moodle);
+    let (text, notes) =
+        fill_rows(vec![ana_row("ana1", "ana1@uni.example", passed)], moodle, Platform::Moodle);
     assert!(text.ends_with(",-\n") && notes.contains("not in the gradebook: ana1."), "{text}{notes}");
     // Canvas submissions identify students by number, not by email address.
     let canvas = "Student,ID,Section,Lab 2\n\"Sample, Ana\",1002,A,\n";
     for (number, points) in [("1001", ""), ("1002", "5")] {
-        let mut row = ana("sampleana", "", passed);
+        let mut row = ana_row("sampleana", "", passed);
         row.member.other_ids = vec![number.to_owned()];
-        let (text, _) = filled(vec![row], canvas, Platform::Canvas);
+        let (text, _) = fill_rows(vec![row], canvas, Platform::Canvas);
         assert!(text.ends_with(&format!("1002,A,{points}\n")), "{number}: {text}");
     }
-    let (text, notes) = filled(vec![ana("sampleana", "", passed)], canvas, Platform::Canvas);
+    let (text, notes) = fill_rows(vec![ana_row("sampleana", "", passed)], canvas, Platform::Canvas);
     assert!(text.ends_with("A,5\n") && notes.contains("Matched only by name"), "{text}{notes}");
 }
 
 #[test]
 fn gradebook_encodings_are_preserved() {
-    let table =
+    let table_with =
         |name: &str, points: &str| format!("\u{feff}Student;ID;Section;Lab 2\r\n{name};1;A;{points}\r\n");
-    let utf16 = |text: String| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
-    let (bytes, _) = fill_bytes(&utf16(table("Álice", "")), Platform::Canvas, &[]).expect("UTF-16 is read");
-    assert_eq!(bytes, utf16(table("Álice", "2.5")));
-    let latin1 = |text: String| text.chars().skip(1).map(|ch| ch as u8).collect::<Vec<u8>>();
+    let to_utf16 = |text: String| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
     let (bytes, _) =
-        fill_bytes(&latin1(table("Álice", "")), Platform::Canvas, &[]).expect("a code page is read");
-    assert_eq!(bytes, latin1(table("Álice", "2.5")));
+        fill_bytes(&to_utf16(table_with("Álice", "")), Platform::Canvas, &[]).expect("UTF-16 is read");
+    assert_eq!(bytes, to_utf16(table_with("Álice", "2.5")));
+    let to_latin1 = |text: String| text.chars().skip(1).map(|ch| ch as u8).collect::<Vec<u8>>();
+    let (bytes, _) =
+        fill_bytes(&to_latin1(table_with("Álice", "")), Platform::Canvas, &[]).expect("a code page is read");
+    assert_eq!(bytes, to_latin1(table_with("Álice", "2.5")));
 }
 
 #[test]
@@ -128,19 +131,19 @@ fn the_instructor_can_select_columns() {
         fill_bytes(CANVAS.as_bytes(), Platform::Canvas, &["lab2a=quiz"]).expect("the column is there");
     assert!(String::from_utf8_lossy(&bytes).contains("alice,\"A, B\",2.5,,"));
     let ambiguous = CANVAS.replace("Quiz (7)", "Lab 2 quiz (7)");
-    let error = |file: &str, requested: &[&str]| {
+    let fill_error = |file: &str, requested: &[&str]| {
         fill_bytes(file.as_bytes(), Platform::Canvas, requested).expect_err("the input is invalid").message
     };
     assert_eq!(
-        error(&ambiguous, &[]),
+        fill_error(&ambiguous, &[]),
         "both `Lab 2 quiz (7)` and `Lab 2: Raft (12)` match lab2. Select one with --column 'lab2=Lab 2: \
          Raft (12)'"
     );
     assert_eq!(
-        error(CANVAS, &["lab2=Exam"]),
+        fill_error(CANVAS, &["lab2=Exam"]),
         "unknown column `Exam`; the file contains `Quiz (7)`, `Lab 2: Raft (12)`"
     );
-    assert!(error("name,points\nalice,3\n", &[]).starts_with("not a gradebook exported from Canvas"));
+    assert!(fill_error("name,points\nalice,3\n", &[]).starts_with("not a gradebook exported from Canvas"));
 }
 
 #[test]
@@ -176,11 +179,11 @@ fn grades_above_the_moodle_limit_are_left_out() {
         rows: vec![passing_row("alice", 105.0), passing_row("bob", 100.0)],
         ..Gradebook::default()
     };
-    let text = |file: &str| fill_text(file, Platform::Moodle, &gradebook, false);
-    let (table, notes) = text(MOODLE);
+    let fill_moodle = |file: &str| fill_text(file, Platform::Moodle, &gradebook, false);
+    let (table, notes) = fill_moodle(MOODLE);
     assert!(table.contains("Alice@example.edu;-;-") && table.contains("bob@example.edu;100;"), "{table}");
     assert!(notes.contains("above 100; these cells are unchanged: Alice One (105)"), "{notes}");
-    let (table, _) = text(&MOODLE.replace("3,50", "120,00"));
+    let (table, _) = fill_moodle(&MOODLE.replace("3,50", "120,00"));
     assert!(table.contains("Alice@example.edu;105;"), "{table}");
 }
 
@@ -203,7 +206,7 @@ fn names_cannot_control_the_terminal() {
 }
 
 #[test]
-fn nothing_is_zero_applies_to_each_lab() {
+fn missing_is_zero_applies_per_lab() {
     let lab2 = row("alice", "", "", &[("lab2a", "lab2a_01", 5.0, Status::Passed)]);
     let lab3 = row("bob", "", "", &[("lab3a", "lab3a_01", 4.0, Status::Passed)]);
     let held_row = row("carol", "", "", &[("lab2a", "lab2a_01", 5.0, Status::NotGraded)]);

@@ -98,7 +98,7 @@ fn merging_combines_the_class_and_keeps_adjustments() {
 fn decisions_from_every_machine_are_merged() {
     let folder = temp_dir();
     let arguments = graded_shards(folder.path(), 2);
-    let decision = |id: &str, verdict| Decision {
+    let make_decision = |id: &str, verdict| Decision {
         submission: id.to_owned(),
         part: None,
         files: String::new(),
@@ -108,7 +108,7 @@ fn decisions_from_every_machine_are_merged() {
     };
     for (folder, id, verdict) in [(0, "alice", Verdict::Zero), (1, "bob", Verdict::Grade)] {
         let store = Store::open(&arguments.folders[folder]).expect("the folder contains grades");
-        let decisions = [decision(id, verdict)];
+        let decisions = [make_decision(id, verdict)];
         store.write_json(&store.path.join("settled.json"), &decisions).expect("the folder is writable");
     }
     // Merging a second time changes nothing.
@@ -117,7 +117,7 @@ fn decisions_from_every_machine_are_merged() {
         let out = Store::open(&arguments.out).expect("the folder contains grades");
         let decisions: Vec<Decision> =
             out.read_json("settled.json").expect("the data is readable").unwrap_or_default();
-        assert_eq!(decisions, [decision("alice", Verdict::Zero), decision("bob", Verdict::Grade)]);
+        assert_eq!(decisions, [make_decision("alice", Verdict::Zero), make_decision("bob", Verdict::Grade)]);
     }
 }
 
@@ -125,20 +125,20 @@ fn decisions_from_every_machine_are_merged() {
 fn missing_duplicate_and_inconsistent_results_are_rejected() {
     let folder = temp_dir();
     let arguments = graded_shards(folder.path(), 2);
-    let home = Shard::for_submission("alice", 2).number;
-    let other = 3 - home;
+    let home_shard = Shard::for_submission("alice", 2).number;
+    let other_shard = 3 - home_shard;
     let incomplete = MergeArguments {
-        folders: vec![folder.path().join(format!("grades-{other}"))],
+        folders: vec![folder.path().join(format!("grades-{other_shard}"))],
         out: arguments.out.clone(),
     };
     let error = merge_error(&incomplete);
     assert!(
-        error.starts_with("not graded: alice") && error.contains(&format!("--shard {home}/2 again")),
+        error.starts_with("not graded: alice") && error.contains(&format!("--shard {home_shard}/2 again")),
         "{error}"
     );
 
-    let other_store =
-        Store::open(&folder.path().join(format!("grades-{other}"))).expect("the folder contains grades");
+    let other_store = Store::open(&folder.path().join(format!("grades-{other_shard}")))
+        .expect("the folder contains grades");
     other_store.save(&student("alice")).expect("the folder is writable");
     assert_eq!(
         merge_error(&arguments),
@@ -147,7 +147,7 @@ fn missing_duplicate_and_inconsistent_results_are_rejected() {
     std::fs::remove_file(other_store.path.join("students/alice.json")).expect("the file exists");
 
     let home_store =
-        Store::open(&folder.path().join(format!("grades-{home}"))).expect("the folder contains grades");
+        Store::open(&folder.path().join(format!("grades-{home_shard}"))).expect("the folder contains grades");
     let mut alice = student("alice");
     lab2a(&mut alice).conditions.seeds.first = 7;
     home_store.save(&alice).expect("the folder is writable");
@@ -172,15 +172,16 @@ fn final_runs_on_several_machines_need_common_seeds() {
         write_file(&file, text);
         MachinesArguments { seeds: Some(file), ..MachinesArguments::default() }
     };
-    let seeds = |first: u64| {
+    let write_seeds = |first: u64| {
         write(&format!("{{\"lab2a\": {{\"first\": {first}, \"count\": 10, \"published\": false}}}}"))
     };
-    machines::import_seeds(&seeds(7), &store, true).expect("the folder has no other seeds");
+    machines::import_seeds(&write_seeds(7), &store, true).expect("the folder has no other seeds");
     store.save(&final_run_student("alice", 7)).expect("the folder is writable");
     assert_eq!(seeds::publish(&store, &[]).expect("the seeds are readable"), ["lab2a"]);
-    machines::import_seeds(&seeds(7), &store, true).expect("the seeds are the same");
+    machines::import_seeds(&write_seeds(7), &store, true).expect("the seeds are the same");
     assert_eq!(seeds::published(&store).expect("the seeds are readable"), ["lab2a"]);
-    let error =
-        machines::import_seeds(&seeds(8), &store, true).expect_err("different seeds are rejected").message;
+    let error = machines::import_seeds(&write_seeds(8), &store, true)
+        .expect_err("different seeds are rejected")
+        .message;
     assert!(error.contains("the secret seeds in"), "{error}");
 }

@@ -33,12 +33,12 @@ fn read_archive(path: &Path) -> (Vec<String>, String) {
 #[test]
 fn pages_have_the_names_that_the_platform_expects() {
     let folder = graded_class();
-    let class = |names: [&str; 2]| {
+    let create_class = |names: [&str; 2]| {
         let class_dir = folder.path().join("class");
         let _ = std::fs::remove_dir_all(&class_dir);
         names.iter().for_each(|name| write_file(class_dir.join(name).join("election.rs"), "fn f() {}"));
     };
-    class(["alice_1001_50001_bob_1002_50002_lab", "bob_1002_50009_lab"]);
+    create_class(["alice_1001_50001_bob_1002_50002_lab", "bob_1002_50009_lab"]);
     let output = run_pages(folder.path(), &["class", "--out", "canvas.zip"]);
     assert!(
         output.contains("canvas.zip contains 2 pages") && output.contains("Re-Upload Submissions"),
@@ -47,12 +47,12 @@ fn pages_have_the_names_that_the_platform_expects() {
     let (names, text) = read_archive(&folder.path().join("canvas.zip"));
     assert_eq!(names, ["alice_1001_50001_grades.html", "bob_1002_50009_grades.html"]);
     assert!(text.contains("<h1>Brown, Alice</h1>"), "{text}");
-    class(["Alice_2001_assignsubmission_file_", "Carol_2003_assignsubmission_file_"]);
+    create_class(["Alice_2001_assignsubmission_file_", "Carol_2003_assignsubmission_file_"]);
     let output = run_pages(folder.path(), &["class"]);
     assert!(output.contains("no submission in this class belongs to bob"), "{output}");
     let (names, _) = read_archive(&folder.path().join("pages.zip"));
     assert_eq!(names, ["Alice_2001_assignsubmission_file_/grades.html"]);
-    class(["alice", "bob"]);
+    create_class(["alice", "bob"]);
     assert!(run_pages(folder.path(), &["class"]).contains("only Canvas and Moodle accept feedback pages"));
 }
 

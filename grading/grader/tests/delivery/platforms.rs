@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 /// Text that could be interpreted as markup, a formula, XML or terminal control sequences.
-const NASTY: &str = "</pre><script>x</script> ]]> & |`@all` \u{1b}[2J\u{0}\u{202e}";
+const MALICIOUS_TEXT: &str = "</pre><script>x</script> ]]> & |`@all` \u{1b}[2J\u{0}\u{202e}";
 
 pub(crate) fn export_json(format: Format, row: &Row) -> Value {
     let text = render(format, row, &BTreeSet::new()).expect("the format can represent the results");
@@ -20,12 +20,12 @@ pub(crate) fn export_json(format: Format, row: &Row) -> Value {
         .expect("the output is JSON")
 }
 
-fn nasty_row() -> Row {
+fn malicious_row() -> Row {
     let results = [("lab2a", "lab2a_01", 5.0, Status::Failed), ("lab2a", "lab2a_02", 5.0, Status::Passed)];
     let mut row = row("alice", "", "", &results);
     let part = lab2a(&mut row.student);
-    part.results[0].reason = Some(NASTY.to_owned());
-    part.results[0].report = Some(NASTY.to_owned());
+    part.results[0].reason = Some(MALICIOUS_TEXT.to_owned());
+    part.results[0].report = Some(MALICIOUS_TEXT.to_owned());
     row
 }
 
@@ -73,8 +73,8 @@ fn ungraded_tests_are_never_exported_as_zero() {
 }
 
 #[test]
-fn each_platform_gets_the_points() {
-    let row = nasty_row();
+fn points_are_exported_to_every_platform() {
+    let row = malicious_row();
     assert_eq!(export_json(Format::Prairielearn, &row)["score"], 0.5);
     assert_eq!(export_json(Format::Autolab, &row), json!({ "scores": { "lab2a": 5.0 } }));
     assert_eq!(export_json(Format::Codegrade, &row)["points"], "5/10");
@@ -84,7 +84,7 @@ fn each_platform_gets_the_points() {
 
 #[test]
 fn the_data_loss_ceiling_applies_on_every_platform() {
-    let mut row = nasty_row();
+    let mut row = malicious_row();
     let part = lab2a(&mut row.student);
     (part.results[0].worth, part.results[0].loses_data, part.results[1].worth) = (1.0, true, 24.0);
     row.student.set_ceilings(None);
@@ -107,21 +107,21 @@ fn the_data_loss_ceiling_applies_on_every_platform() {
 
 #[test]
 fn student_text_is_escaped_in_every_format() {
-    let gradebook = Gradebook { rows: vec![nasty_row()], ..Gradebook::default() };
+    let gradebook = Gradebook { rows: vec![malicious_row()], ..Gradebook::default() };
     let xml = whole::junit(&gradebook).expect("the class can be exported as XML");
     assert!(!xml.contains("<script") && !xml.contains(['\u{1b}', '\u{0}', '\u{202e}']), "{xml}");
     let table = whole::markdown_table(&gradebook);
     assert!(table.contains("\\<script\\>") && table.contains("\\|\\`\\@all\\`"), "{table}");
     for format in [Format::Gradescope, Format::Prairielearn, Format::Autolab] {
         let text =
-            render(format, &nasty_row(), &BTreeSet::new()).expect("the format can represent the results");
+            render(format, &malicious_row(), &BTreeSet::new()).expect("the format can represent the results");
         assert!(!text.contains(['\u{1b}', '\u{202e}']) && !text.contains("\\u001b"), "{text}");
     }
 }
 
 #[test]
 fn secret_seeds_and_hidden_tests_stay_secret() {
-    let mut row = nasty_row();
+    let mut row = malicious_row();
     lab2a(&mut row.student).conditions.seeds.secret = true;
     let visible = for_student(&row, &[]);
     let result = visible.student.results().next().expect("there is a result");
@@ -135,11 +135,13 @@ fn secret_seeds_and_hidden_tests_stay_secret() {
 
 #[test]
 fn exports_for_plagiarism_checkers_contain_no_names() {
-    let files =
+    let files_with =
         |text: &str| Files::from([("raft/src/core/election.rs".to_owned(), text.as_bytes().to_vec())]);
-    let students =
-        [("1".to_owned(), "alice".to_owned(), files("a")), ("2".to_owned(), "bob".to_owned(), files("b"))];
-    let (tree, names) = similarity::build_export(Tool::Jplag, &files("base"), &students);
+    let students = [
+        ("1".to_owned(), "alice".to_owned(), files_with("a")),
+        ("2".to_owned(), "bob".to_owned(), files_with("b")),
+    ];
+    let (tree, names) = similarity::build_export(Tool::Jplag, &files_with("base"), &students);
     let paths: Vec<&str> = tree.keys().map(String::as_str).collect();
     assert_eq!(
         paths,
@@ -150,6 +152,6 @@ fn exports_for_plagiarism_checkers_contain_no_names() {
         ]
     );
     assert_eq!(names, "number,student\n001,alice\n002,bob\n");
-    let (tree, _) = similarity::build_export(Tool::Dolos, &files("base"), &students);
+    let (tree, _) = similarity::build_export(Tool::Dolos, &files_with("base"), &students);
     assert!(tree.keys().map(String::as_str).eq(["base.rs", "submissions/001.rs", "submissions/002.rs"]));
 }

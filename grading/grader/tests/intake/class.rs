@@ -1,7 +1,9 @@
 //! Tests for classes that use each platform's naming scheme. All names are fictional.
 
 use super::assert_each_has_election;
-use super::{CODE, ELECTION, Fixture, assert_note, files, gzip, ids, list, random, tar, zip};
+use super::{
+    CODE, ELECTION, Fixture, assert_note, files, gzip, ids, seeded_rng, student_file_list, tar, zip,
+};
 use crate::support::error_message;
 use grader::intake::{Platform, Submission, extract, find};
 
@@ -51,10 +53,10 @@ fn reads_canvas_classes() {
         let prefixes = ["alicebrown_LATE_1001_50001", "bobclark_1002_50004", "bobclark_1003_50005"];
         assert_eq!(pages, prefixes.map(|prefix| format!("{prefix}_grades.html")));
         if contents.submissions[0].path.exists() {
-            let extracted = extract(bob, &list());
+            let extracted = extract(bob, &student_file_list());
             assert_eq!(files(&extracted), [ELECTION, "raft/src/core/replication.rs"]);
             assert!(extracted.notes.is_empty(), "{extracted:?}");
-            assert_eq!(files(&extract(alice, &list())), [ELECTION]);
+            assert_eq!(files(&extract(alice, &student_file_list())), [ELECTION]);
         }
     }
 }
@@ -62,13 +64,13 @@ fn reads_canvas_classes() {
 /// A student could name a file to look like another student's submission on any platform.
 #[test]
 fn a_file_name_cannot_claim_another_students_identity() {
-    let inner = [
+    let inner_names = [
         "x_10016_assignsubmission_file_raft.zip",
         "Lab_rossigiulia_attempt_2026-10-01-23-59-00_raft.zip",
         "rossigiulia_10016_500018_raft.zip",
         "anon_aB3xY_500018_raft.zip",
     ];
-    let outer = [
+    let outer_names = [
         ("pranksterjoe_10020_500040_", "rossigiulia_10016_500018_raft.zip"),
         ("Joe Prankster_10020_assignsubmission_file_", "Giulia Rossi_10016_assignsubmission_file_raft.zip"),
         ("Lab 2_joe_attempt_2026-10-01-23-59-00_", "Lab 2_rossigiulia_attempt_2026-10-01-23-59-00_raft.zip"),
@@ -80,22 +82,22 @@ fn a_file_name_cannot_claim_another_students_identity() {
     ];
     let joes_archive = zip(&[(ELECTION, b"joe's")]);
     let victim_archive = zip(&[(ELECTION, b"hers")]);
-    for (before, other) in outer {
-        for file in inner {
-            let name = format!("{before}{file}");
+    for (prefix, other) in outer_names {
+        for file in inner_names {
+            let name = format!("{prefix}{file}");
             let fixture = Fixture::with_files(&[(&name, &joes_archive), (other, &victim_archive)]);
             let contents = fixture.find();
             let mut sources: Vec<Vec<u8>> = contents
                 .submissions
                 .iter()
-                .map(|submission| extract(submission, &list()).files[ELECTION].clone())
+                .map(|submission| extract(submission, &student_file_list()).files[ELECTION].clone())
                 .collect();
             sources.sort();
             assert_eq!(sources, [b"hers".to_vec(), b"joe's".to_vec()], "{name}: {:?}", ids(&contents));
             let joe = contents
                 .submissions
                 .iter()
-                .find(|submission| extract(submission, &list()).files[ELECTION] == b"joe's");
+                .find(|submission| extract(submission, &student_file_list()).files[ELECTION] == b"joe's");
             let submitters = &joe.expect("the entry exists").submitters;
             assert!(
                 !format!("{submitters:?}").contains("10016") && !format!("{submitters:?}").contains("rossi"),
@@ -120,7 +122,7 @@ fn reads_anonymous_canvas_assignments() {
         contents.submissions.iter().map(|submission| submission.marked_late).collect::<Vec<_>>(),
         [false, true, false]
     );
-    assert_eq!(extract(&contents.submissions[0], &list()).files.len(), 2);
+    assert_eq!(extract(&contents.submissions[0], &student_file_list()).files.len(), 2);
 }
 
 /// Canvas numbers repeated submissions in ascending order.
@@ -141,14 +143,18 @@ fn the_last_of_several_canvas_archives_counts() {
         };
         assert_eq!(submission.marked_late, late, "{first}");
         let fixture = Fixture::with_files(&[(first, &old), (second, &new)]);
-        assert_eq!(extract(&fixture.find().submissions[0], &list()).files[ELECTION], b"new", "{first}");
+        assert_eq!(
+            extract(&fixture.find().submissions[0], &student_file_list()).files[ELECTION],
+            b"new",
+            "{first}"
+        );
     }
     // A file submitted separately at a later time replaces the copy in the archive.
     let fixture = Fixture::with_files(&[
         ("garcía_10008_99999_raft.zip", &old),
         ("garcía_10008_500020_election.rs", b"new"),
     ]);
-    let extracted = extract(&fixture.find().submissions[0], &list());
+    let extracted = extract(&fixture.find().submissions[0], &student_file_list());
     assert_eq!((&extracted.files[ELECTION][..], &extracted.files[server][..]), (&b"new"[..], &b"old"[..]));
 }
 
@@ -176,13 +182,13 @@ fn reads_blackboard_classes_and_keeps_the_last_attempt() {
     ]);
     let contents = fixture.find();
     assert_eq!(ids(&contents), ["alice", "bob"]);
-    assert_eq!(extract(&contents.submissions[0], &list()).files[ELECTION], b"new");
+    assert_eq!(extract(&contents.submissions[0], &student_file_list()).files[ELECTION], b"new");
     assert!(contents.submissions[0].submitted_at > contents.submissions[1].submitted_at);
     assert_note(&contents.notes, "it is newer than `Lab 2_alice_attempt_2026-10-01-21-00-00_lab.zip`");
 }
 
 #[test]
-fn reads_brightspace_classes() {
+fn reads_brightspace_submissions() {
     let lab = zip(&[("election.rs", CODE)]);
     let fixture = Fixture::with_files(&[
         ("397-2557 - Alice Brown - Oct 1, 2026 926 PM/lab.zip", &lab),
@@ -192,9 +198,9 @@ fn reads_brightspace_classes() {
     ]);
     let contents = fixture.find();
     assert_eq!(ids(&contents), ["alice-brown", "bob-clark"]);
-    assert_eq!(extract(&contents.submissions[0], &list()).files[ELECTION], b"new");
+    assert_eq!(extract(&contents.submissions[0], &student_file_list()).files[ELECTION], b"new");
     assert!(contents.submissions[0].submitted_at.is_some() && contents.submissions[1].submitted_at.is_none());
-    assert_eq!(files(&extract(&contents.submissions[1], &list())), [ELECTION]);
+    assert_eq!(files(&extract(&contents.submissions[1], &student_file_list())), [ELECTION]);
 }
 
 #[test]
@@ -234,9 +240,9 @@ fn ids_are_safe_and_unique() {
         "CON",
         ";",
     ];
-    let mut next = random(3);
+    let mut rng = seeded_rng(3);
     for _ in 0..200 {
-        let name = |_| (0..5).map(|_| pieces[next(pieces.len())]).collect::<String>() + "/x/notes.txt";
+        let name = |_| (0..5).map(|_| pieces[rng(pieces.len())]).collect::<String>() + "/x/notes.txt";
         let names: Vec<String> = (0..12).map(name).collect();
         let files: Vec<(&str, &[u8])> = names.iter().map(|name| (name.as_str(), CODE)).collect();
         let fixture = Fixture::with_files(&[("class.zip", &zip(&files))]);
@@ -288,7 +294,7 @@ fn course_files_are_found_in_any_letter_case() {
     ]);
     let contents = fixture.find();
     assert_eq!(ids(&contents), ["alice", "bob"]);
-    assert_eq!(files(&extract(&contents.submissions[0], &list())), [ELECTION]);
+    assert_eq!(files(&extract(&contents.submissions[0], &student_file_list())), [ELECTION]);
     assert_note(&contents.notes, "class.csv is in a subfolder of");
 }
 
@@ -324,8 +330,8 @@ fn reads_gradescope_classes() {
         ("assignment_77_export/submission_301/raft/src/core/election.rs", CODE),
         ("assignment_77_export/submission_302/election.rs", CODE),
     ];
-    let packed = Fixture::with_files(&[("export.zip", &zip(files))]);
-    for fixture in [Fixture::with_files(files), packed] {
+    let zipped_fixture = Fixture::with_files(&[("export.zip", &zip(files))]);
+    for fixture in [Fixture::with_files(files), zipped_fixture] {
         let contents = fixture.find();
         assert_eq!(ids(&contents), ["alice", "bob"]);
         let alice = &contents.submissions[0];
@@ -404,8 +410,8 @@ fn a_student_may_be_listed_twice() {
 #[test]
 fn rejects_paths_without_submissions() {
     let fixture = Fixture::with_files(&[("notes.txt", b"")]);
-    let message = |path: &std::path::Path| error_message(find(path));
-    assert!(message(fixture.path()).contains("no submissions found"));
-    assert!(message(&fixture.path().join("notes.txt")).contains("neither a folder nor an archive"));
-    assert!(message(&fixture.path().join("none")).contains("cannot read"));
+    let error_for = |path: &std::path::Path| error_message(find(path));
+    assert!(error_for(fixture.path()).contains("no submissions found"));
+    assert!(error_for(&fixture.path().join("notes.txt")).contains("neither a folder nor an archive"));
+    assert!(error_for(&fixture.path().join("none")).contains("cannot read"));
 }

@@ -14,7 +14,7 @@ use zip::write::SimpleFileOptions;
 pub(crate) const ELECTION: &str = "raft/src/core/election.rs";
 pub(crate) const CODE: &[u8] = b"// An election.\n";
 
-pub(crate) fn list() -> StudentFiles {
+pub(crate) fn student_file_list() -> StudentFiles {
     let root =
         Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the grader is in the workspace");
     StudentFiles::load(root).expect("the list of student files is valid")
@@ -72,16 +72,21 @@ pub(crate) fn tar(files: &[(&str, &[u8])]) -> Vec<u8> {
 }
 
 pub(crate) fn gzip(bytes: &[u8]) -> Vec<u8> {
-    let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-    packed.write_all(bytes).expect("writing to memory succeeds");
-    packed.finish().expect("writing to memory succeeds")
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    encoder.write_all(bytes).expect("writing to memory succeeds");
+    encoder.finish().expect("writing to memory succeeds")
 }
 
 /// Asserts that the only lab file in each submission is the election.
 #[track_caller]
 pub(crate) fn assert_each_has_election(contents: &ClassContents) {
     for submission in &contents.submissions {
-        assert_eq!(files(&intake::extract(submission, &list())), [ELECTION], "{}", submission.id);
+        assert_eq!(
+            files(&intake::extract(submission, &student_file_list())),
+            [ELECTION],
+            "{}",
+            submission.id
+        );
     }
 }
 
@@ -89,12 +94,12 @@ pub(crate) fn assert_each_has_election(contents: &ClassContents) {
 fn extract_file(name: &str, bytes: &[u8]) -> ExtractedFiles {
     let fixture = Fixture::new();
     let path = fixture.add(name, bytes);
-    intake::extract(&Submission::from_path(&path), &list())
+    intake::extract(&Submission::from_path(&path), &student_file_list())
 }
 
 /// Reads a folder submission.
 fn extract_folder(files: &[(&str, &[u8])]) -> ExtractedFiles {
-    intake::extract(&Submission::from_path(Fixture::with_files(files).path()), &list())
+    intake::extract(&Submission::from_path(Fixture::with_files(files).path()), &student_file_list())
 }
 
 pub(crate) fn ids(contents: &ClassContents) -> Vec<&str> {
@@ -106,12 +111,12 @@ pub(crate) fn files(extracted: &ExtractedFiles) -> Vec<&str> {
 }
 
 #[track_caller]
-pub(crate) fn assert_note(notes: &[String], words: &str) {
-    assert!(notes.iter().any(|note| note.contains(words)), "no note contains `{words}`: {notes:#?}");
+pub(crate) fn assert_note(notes: &[String], expected: &str) {
+    assert!(notes.iter().any(|note| note.contains(expected)), "no note contains `{expected}`: {notes:#?}");
 }
 
 /// Returns a seeded generator of pseudorandom numbers below a given limit.
-pub(crate) fn random(seed: u64) -> impl FnMut(usize) -> usize {
+pub(crate) fn seeded_rng(seed: u64) -> impl FnMut(usize) -> usize {
     let mut state = seed;
     move |limit| {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);

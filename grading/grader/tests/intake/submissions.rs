@@ -1,6 +1,8 @@
 //! Tests of typical submissions.
 
-use super::{CODE, ELECTION, assert_note, extract_file, extract_folder, files, gzip, list, tar, zip};
+use super::{
+    CODE, ELECTION, assert_note, extract_file, extract_folder, files, gzip, student_file_list, tar, zip,
+};
 use labs::student_files::OWN_CORE;
 
 #[test]
@@ -23,7 +25,7 @@ fn the_tree_may_be_at_any_depth() {
             assert_eq!(files(&extracted), [ELECTION], "{path}: {extracted:?}");
             assert_eq!(extracted.files[ELECTION], CODE);
             assert_eq!(extracted.review_reason, None);
-            assert_eq!(extracted.missing.len(), list().files().len() - 1);
+            assert_eq!(extracted.missing.len(), student_file_list().files().len() - 1);
         }
     }
 }
@@ -75,7 +77,7 @@ fn the_copy_in_the_most_complete_tree_counts() {
 
 #[test]
 fn a_complete_copy_produces_one_note() {
-    let student_files = list();
+    let student_files = student_file_list();
     let mut both_copies = Vec::new();
     for file in student_files.files() {
         both_copies.extend([(format!("lab/{file}"), CODE), (format!("lab copy/{file}"), &b"// Old.\n"[..])]);
@@ -119,8 +121,8 @@ fn text_is_normalized_to_utf8_and_lf_without_changing_the_code() {
     let plain = "// é\nlet a = \"x\ny\";\n";
     let utf16: Vec<u8> =
         "\u{feff}".chars().chain(code.chars()).flat_map(|ch| (ch as u16).to_le_bytes()).collect();
-    let with_marker = format!("\u{feff}{code}");
-    for bytes in [code.as_bytes(), with_marker.as_bytes(), &utf16, plain.as_bytes()] {
+    let with_bom = format!("\u{feff}{code}");
+    for bytes in [code.as_bytes(), with_bom.as_bytes(), &utf16, plain.as_bytes()] {
         let extracted = extract_folder(&[("election.rs", bytes)]);
         assert_eq!(String::from_utf8_lossy(&extracted.files[ELECTION]), plain);
         assert!(extracted.notes.is_empty());
@@ -168,7 +170,7 @@ fn a_submission_without_student_files_is_held_for_review() {
 
 /// This file selects the open style, regardless of its location and of any other files.
 #[test]
-fn own_core_replaces_the_guided_files_of_a_submission() {
+fn custom_core_replaces_guided_files_in_a_submission() {
     for path in [OWN_CORE, "own_core.rs", "core/own_core (1).rs"] {
         let extracted = extract_folder(&[(path, CODE), ("raft/src/core/election.rs", b"// Given up.\n")]);
         assert_eq!(files(&extracted), [OWN_CORE], "{extracted:?}");

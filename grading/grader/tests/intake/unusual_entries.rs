@@ -1,8 +1,8 @@
 //! Tests of unusual and malicious entries, which produce a note for the student and never harm the machine.
 
 use super::{
-    CODE, ELECTION, Fixture, assert_note, extract_file, extract_folder, files, gzip, ids, list, random, tar,
-    zip,
+    CODE, ELECTION, Fixture, assert_note, extract_file, extract_folder, files, gzip, ids, seeded_rng,
+    student_file_list, tar, zip,
 };
 use grader::intake::{ExtractedFiles, Submission, extract};
 use std::io::{Cursor, Write};
@@ -24,9 +24,9 @@ fn tar_with(kind: tar::EntryType, name: &[u8], link: &str, size: u64, bytes: &[u
 }
 
 #[track_caller]
-fn assert_extracted_with_note(extracted: &ExtractedFiles, words: &str) {
+fn assert_extracted_with_note(extracted: &ExtractedFiles, expected: &str) {
     assert_eq!(files(extracted), [ELECTION], "{extracted:?}");
-    assert_note(&extracted.notes, words);
+    assert_note(&extracted.notes, expected);
 }
 
 #[test]
@@ -48,7 +48,7 @@ fn reads_every_form_of_autolabs_download() {
 #[test]
 fn links_pipes_and_devices_in_archives_are_ignored() {
     use tar::EntryType;
-    for (kind, words) in [
+    for (kind, expected) in [
         (EntryType::Symlink, "raft/src/core/read.rs` is a link"),
         (EntryType::Link, "raft/src/core/read.rs` is a link"),
         (EntryType::Char, "is neither a file nor a folder"),
@@ -56,7 +56,7 @@ fn links_pipes_and_devices_in_archives_are_ignored() {
         (EntryType::Fifo, "is neither a file nor a folder"),
     ] {
         let archive = tar_with(kind, b"raft/src/core/read.rs", "/etc/passwd", 0, b"");
-        assert_extracted_with_note(&extract_file("a.tar", &archive), words);
+        assert_extracted_with_note(&extract_file("a.tar", &archive), expected);
     }
     let mut archive = zip::ZipWriter::new(Cursor::new(Vec::new()));
     archive
@@ -110,7 +110,7 @@ fn damaged_and_unsupported_files_are_held_for_review() {
     let noise: Vec<u8> =
         (0..20_000_u32).map(|number| (number.wrapping_mul(2_654_435_761) >> 13) as u8).collect();
     let intact = zip(&[(ELECTION, &noise)]);
-    let packed = gzip(&tar(&[("x", &noise), (ELECTION, CODE)]));
+    let gzipped = gzip(&tar(&[("x", &noise), (ELECTION, CODE)]));
     let mut encrypted = zip::ZipWriter::new(Cursor::new(Vec::new()));
     encrypted.start_file(ELECTION, SimpleFileOptions::default()).expect("a file");
     let mut encrypted = encrypted.finish().expect("writing to memory succeeds").into_inner();
@@ -120,9 +120,9 @@ fn damaged_and_unsupported_files_are_held_for_review() {
         .position(|window| window == b"PK\x01\x02")
         .expect("the archive has a central directory");
     (encrypted[6], encrypted[entry + 8]) = (1, 1);
-    for (bytes, words) in [
+    for (bytes, expected) in [
         (&intact[..intact.len() / 2], "is damaged"),
-        (&packed[..packed.len() / 2], "is damaged"),
+        (&gzipped[..gzipped.len() / 2], "is damaged"),
         (&encrypted, "is encrypted"),
         (b"Rar!\x1a\x07\x01\0", "is a RAR archive"),
         (b"7z\xbc\xaf\x27\x1c\0\x04", "is a 7z archive"),
@@ -132,10 +132,10 @@ fn damaged_and_unsupported_files_are_held_for_review() {
         (&gzip(CODE), "is compressed, but not an archive"),
     ] {
         let extracted = extract_file("lab.zip", bytes);
-        assert!(extracted.files.is_empty(), "{words}: {extracted:?}");
+        assert!(extracted.files.is_empty(), "{expected}: {extracted:?}");
         assert!(
-            extracted.review_reason.as_ref().is_some_and(|reason| reason.contains(words)),
-            "{words}: {extracted:?}"
+            extracted.review_reason.as_ref().is_some_and(|reason| reason.contains(expected)),
+            "{expected}: {extracted:?}"
         );
     }
 }
@@ -192,23 +192,23 @@ fn an_archive_that_claims_billions_of_files_is_rejected() {
     let mut file = std::fs::OpenOptions::new().write(true).open(&path).expect("the file exists");
     file.seek(SeekFrom::Start(tail_offset)).expect("the file system supports sparse files");
     file.write_all(&end).expect("the file is writable");
-    assert_note(&extract(&Submission::from_path(&path), &list()).notes, "`a.zip` is damaged");
+    assert_note(&extract(&Submission::from_path(&path), &student_file_list()).notes, "`a.zip` is damaged");
 }
 
 #[test]
 fn damaged_archives_never_cause_a_panic() {
     let inner = zip(&[("core/read.rs", CODE)]);
     let files: &[(&str, &[u8])] = &[(ELECTION, CODE), ("more.zip", &inner)];
-    let mut next = random(1);
+    let mut rng = seeded_rng(1);
     for archive in [zip(files), tar(files), gzip(&tar(files))] {
         for _ in 0..150 {
-            let mut changed = archive.clone();
-            for _ in 0..=next(4) {
-                let index = next(changed.len());
-                changed[index] = next(256) as u8;
+            let mut corrupted = archive.clone();
+            for _ in 0..=rng(4) {
+                let index = rng(corrupted.len());
+                corrupted[index] = rng(256) as u8;
             }
-            changed.truncate(changed.len() - next(2) * next(archive.len()));
-            let extracted = extract_file("a.zip", &changed);
+            corrupted.truncate(corrupted.len() - rng(2) * rng(archive.len()));
+            let extracted = extract_file("a.zip", &corrupted);
             assert!(extracted.review_reason.is_some() || !extracted.files.is_empty(), "{extracted:?}");
         }
     }
@@ -227,7 +227,7 @@ fn links_and_pipes_in_folders_are_ignored() {
         .status()
         .expect("mkfifo is installed");
     assert!(pipe.success());
-    let extracted = extract(&Submission::from_path(fixture.path()), &list());
+    let extracted = extract(&Submission::from_path(fixture.path()), &student_file_list());
     assert_extracted_with_note(&extracted, "raft/src/core/read.rs` is a link");
     assert_note(&extracted.notes, "`raft/src/core/snapshot.rs` is neither a file nor a folder");
 }
@@ -239,7 +239,7 @@ fn sparse_files_are_not_read() {
     let huge_file = std::fs::File::create(fixture.path().join("raft/src/core/read.rs")).expect("a file");
     huge_file.set_len(1 << 40).expect("the file system supports sparse files");
     assert_extracted_with_note(
-        &extract(&Submission::from_path(fixture.path()), &list()),
+        &extract(&Submission::from_path(fixture.path()), &student_file_list()),
         "larger than 1 MiB",
     );
 }

@@ -1,7 +1,7 @@
 //! Tests for the various ways in which people and platforms save `class.csv`.
 
 use super::{CLASS, class};
-use crate::intake::random;
+use crate::intake::seeded_rng;
 use crate::support::{error_message, temp_dir, write_file};
 use grader::people::ClassList;
 use grader::people::Rubric;
@@ -13,9 +13,9 @@ fn assert_same_class(text: &str) {
 }
 
 #[track_caller]
-fn assert_rejected(text: &str, words: &str) {
+fn assert_rejected(text: &str, expected: &str) {
     let error = error_message(ClassList::parse(text));
-    assert!(error.contains(words), "expected `{words}` in: {error}");
+    assert!(error.contains(expected), "expected `{expected}` in: {error}");
 }
 
 #[test]
@@ -72,19 +72,19 @@ Student,ID,SIS User ID,SIS Login ID,Section,Lab 2 (771)
 
 #[test]
 fn reads_numbers_in_spreadsheet_formats() {
-    let ids = |cell: &str| {
+    let parse_ids = |cell: &str| {
         let class_csv = format!("id;login;name\n{cell};zoe;Zoe Quell\n").replace("\n\n", "\n");
         let roster = ClassList::parse(&class_csv).expect("a list");
         (roster.people[0].id.clone(), roster.people[0].other_ids.clone())
     };
     for cell in ["1,001", "1 001", "1'001", "1.001E+03", "1001.0", "１００１"] {
-        assert_eq!(ids(cell).0, "1001", "{cell}");
+        assert_eq!(parse_ids(cell).0, "1001", "{cell}");
     }
-    assert_eq!(ids("1.001"), ("1001".to_owned(), ["zoe", "1.001"].map(str::to_owned).to_vec()));
+    assert_eq!(parse_ids("1.001"), ("1001".to_owned(), ["zoe", "1.001"].map(str::to_owned).to_vec()));
     for cell in ["#N/A", "N/A", "NaN", "#DIV/0!", "-"] {
-        assert_eq!(ids(cell).0, "zoe", "{cell}");
+        assert_eq!(parse_ids(cell).0, "zoe", "{cell}");
     }
-    assert_eq!(ids("0.123").0, "0.123");
+    assert_eq!(parse_ids("0.123").0, "0.123");
     // Summary rows below a table are not students.
     let roster = ClassList::parse("id,name\n1001,Zoe\n1002,Sum\n1003,Ana\n3006,Total\n").expect("a list");
     assert_eq!(roster.people.len(), 3, "{roster:?}");
@@ -216,9 +216,9 @@ fn arbitrary_text_never_causes_a_panic() {
         "=\"",
         " ",
     ];
-    let mut next = random(7);
+    let mut rng = seeded_rng(7);
     for _ in 0..1_500 {
-        let text: String = (0..24).map(|_| pieces[next(pieces.len())]).collect();
+        let text: String = (0..24).map(|_| pieces[rng(pieces.len())]).collect();
         match ClassList::parse(&text) {
             Ok(roster) => {
                 assert!(

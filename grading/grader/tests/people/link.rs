@@ -23,8 +23,8 @@ fn assigned_submissions(matches: &MatchedClass) -> Vec<&str> {
 }
 
 #[track_caller]
-fn assert_note(matches: &MatchedClass, words: &str) {
-    crate::intake::assert_note(&matches.notes, words);
+fn assert_note(matches: &MatchedClass, expected: &str) {
+    crate::intake::assert_note(&matches.notes, expected);
 }
 
 #[test]

@@ -113,10 +113,10 @@ fn errors_include_the_line_number() {
         "line 2: unknown limit `memory`; expected one of seconds, minutes, megabytes",
     );
     assert_rejected("late = 10", "line 1: expected a string, for example `late = \"10% a day\"`");
-    let share = "expected a percentage from 0% to 100%, for example `data-loss = \"50%\"`, or `\"100%\"` \
+    let percentage_error = "expected a percentage from 0% to 100%, for example `data-loss = \"50%\"`, or `\"100%\"` \
         for no limit";
     for invalid in ["0.5", "\"half\"", "\"150%\""] {
-        assert_rejected(&format!("seeds = 5\ndata-loss = {invalid}"), &format!("line 2: {share}"));
+        assert_rejected(&format!("seeds = 5\ndata-loss = {invalid}"), &format!("line 2: {percentage_error}"));
     }
     assert_eq!(read("data-loss = \" 25 %\"").data_loss, Some(0.25));
     let error = error_message(Rubric::parse("seeds = 5\nseeds 7\n", &tests()));

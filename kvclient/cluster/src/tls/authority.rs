@@ -138,7 +138,7 @@ impl Authority {
 
     /// Returns a certificate in PEM format.
     pub(crate) fn issue(&self, names: &Names, key: &Key, year: i32) -> io::Result<String> {
-        let refusal = |cause: &str| {
+        let issue_error = |cause: &str| {
             io::Error::other(format!(
                 "cannot issue a certificate for {}: {cause}. Nothing was replaced; ask the CA's owner for a certificate",
                 names.common_name
@@ -147,10 +147,10 @@ impl Authority {
         // rustls accepts any trusted certificate as an issuer, but other clients do not.
         let authority = parse(&self.certificate)?;
         if !authority.is_ca() && !authority.extensions().is_empty() {
-            return Err(refusal("the CA's certificate may not sign others"));
+            return Err(issue_error("the CA's certificate may not sign others"));
         }
         if !self.is_generated() && !self.is_valid() {
-            return Err(refusal("the CA's certificate is not valid now"));
+            return Err(issue_error("the CA's certificate is not valid now"));
         }
         let certificate = self.sign(names, key, year)?;
         let first_day = SystemTime::from(rcgen::date_time_ymd(year, 1, 1));
@@ -158,7 +158,7 @@ impl Authority {
         let verifier = Verifier::new(std::slice::from_ref(&self.certificate))?;
         let chain = std::slice::from_ref(&certificate);
         match verifier.find_problems(chain, &servers(&certificate), Path::new("ca.pem"), first_day).first() {
-            Some(problem) => Err(refusal(problem)),
+            Some(problem) => Err(issue_error(problem)),
             None => Ok(to_pem(chain)),
         }
     }

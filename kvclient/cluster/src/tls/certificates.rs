@@ -28,11 +28,11 @@ pub struct Holder {
 }
 
 impl Holder {
-    fn certificate(&self, folder: &Path) -> PathBuf {
+    fn certificate_path(&self, folder: &Path) -> PathBuf {
         folder.join(format!("{}.pem", self.name))
     }
 
-    fn key(&self, folder: &Path) -> PathBuf {
+    fn key_path(&self, folder: &Path) -> PathBuf {
         folder.join(format!("{}-key.pem", self.name))
     }
 
@@ -78,7 +78,7 @@ pub fn make(folder: &Path, holders: &[Holder], year: i32) -> io::Result<Vec<Path
     for holder in holders {
         let key = Key::generate()?;
         let certificate = authority.issue(&holder.names(), &key, year)?;
-        let files = [holder.certificate(folder), holder.key(folder)];
+        let files = [holder.certificate_path(folder), holder.key_path(folder)];
         write_new(&files[1], &key.pem, true)?;
         // A key without a certificate would block the next attempt.
         write_new(&files[0], &certificate, false).inspect_err(|_| drop(fs::remove_file(&files[1])))?;
@@ -119,17 +119,17 @@ pub fn renew(folder: &Path, holders: &[Holder], year: i32) -> io::Result<Vec<Pat
     let authority = open_authority(folder)?;
     let mut replacements = Vec::new();
     for holder in holders {
-        let path = holder.certificate(folder);
+        let path = holder.certificate_path(folder);
         let mut names = holder.names();
         // The common name is the user, whatever the file is called.
-        if let Ok(old) = read_certificates(&path) {
-            names.common_name = common_name(&old[0]);
+        if let Ok(old_chain) = read_certificates(&path) {
+            names.common_name = common_name(&old_chain[0]);
         }
-        let certificate = authority.issue(&names, &Key::read(&holder.key(folder))?, year)?;
+        let certificate = authority.issue(&names, &Key::read(&holder.key_path(folder))?, year)?;
         replacements.push(Replacement::prepare(&path, &certificate)?);
     }
     replacements.into_iter().try_for_each(Replacement::commit)?;
-    Ok(holders.iter().map(|holder| holder.certificate(folder)).collect())
+    Ok(holders.iter().map(|holder| holder.certificate_path(folder)).collect())
 }
 
 /// Replaces the certificates in `folder` that are missing or not valid now, have other host names, or are from an earlier
@@ -144,8 +144,8 @@ pub fn keep_current(folder: &Path, holders: &[Holder], year: i32) -> io::Result<
         authority = open_authority(folder)?;
     }
     for holder in holders {
-        let certificate = holder.certificate(folder);
-        let key = holder.key(folder);
+        let certificate = holder.certificate_path(folder);
+        let key = holder.key_path(folder);
         let files =
             Files { authority: folder.join("ca.pem"), certificate: certificate.clone(), key: key.clone() };
         if Tls::open(files).is_ok_and(|tls| tls.is_valid()) {
@@ -157,9 +157,9 @@ pub fn keep_current(folder: &Path, holders: &[Holder], year: i32) -> io::Result<
         let key = match Key::read(&key) {
             // The key is missing or damaged. After any other error, it may still be good.
             Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::Other) => {
-                let new = Key::generate()?;
-                replace(&key, &new.pem)?;
-                new
+                let new_key = Key::generate()?;
+                replace(&key, &new_key.pem)?;
+                new_key
             }
             key => key?,
         };

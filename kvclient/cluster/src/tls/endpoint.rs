@@ -130,10 +130,10 @@ impl Tls {
     pub fn check_server(&self, server: impl std::fmt::Display) -> Result<(), TlsError> {
         let Files { authority, certificate, .. } = &self.inner.files;
         let config = self.config();
-        let unfit_error = |reason| Err(TlsError::Unfit { path: certificate.clone(), why: reason });
+        let invalid_file_error = |reason| Err(TlsError::Unfit { path: certificate.clone(), why: reason });
         let name = server_name(&server);
         if !is_valid_for(&config.chain[0], &name) {
-            return unfit_error(wrong_server_message(&config.chain[0], &name));
+            return invalid_file_error(wrong_server_message(&config.chain[0], &name));
         }
         let wrong_authority = wrong_authority_message(authority);
         match config
@@ -141,7 +141,7 @@ impl Tls {
             .find_problems(&config.chain, &BTreeSet::from([name]), authority, UnixTime::now())
             .take(&wrong_authority)
         {
-            Some(reason) => unfit_error(reason),
+            Some(reason) => invalid_file_error(reason),
             None => Ok(()),
         }
     }
@@ -271,8 +271,8 @@ impl Tls {
 fn with_certificate<S>(
     (stream, certificate): (S, Option<PeerCertificate>),
 ) -> io::Result<(S, PeerCertificate)> {
-    let missing = || io::Error::new(ErrorKind::PermissionDenied, "the client presented no certificate");
-    Ok((stream, certificate.ok_or_else(missing)?))
+    let missing_error = || io::Error::new(ErrorKind::PermissionDenied, "the client presented no certificate");
+    Ok((stream, certificate.ok_or_else(missing_error)?))
 }
 
 impl Config {
@@ -319,30 +319,35 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
 }
 
 fn configure(files: &Files) -> Result<Config, TlsError> {
-    let unfit_error = |path: &Path, reason: String| TlsError::Unfit { path: path.to_owned(), why: reason };
+    let invalid_file_error =
+        |path: &Path, reason: String| TlsError::Unfit { path: path.to_owned(), why: reason };
     let authorities = certificates(&files.authority)?;
-    let verifier =
-        Verifier::new(&authorities).map_err(|error| unfit_error(&files.authority, error.to_string()))?;
+    let verifier = Verifier::new(&authorities)
+        .map_err(|error| invalid_file_error(&files.authority, error.to_string()))?;
     let provider = provider();
     let client_config = ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()
-        .map_err(|error| unfit_error(&files.authority, error.to_string()))?
+        .map_err(|error| invalid_file_error(&files.authority, error.to_string()))?
         .with_webpki_verifier(verifier.server_verifier.clone());
     if files.certificate.as_os_str().is_empty() {
         let expiry = expiry_times(&authorities, &authorities)
-            .map_err(|error| unfit_error(&files.authority, error.to_string()))?;
+            .map_err(|error| invalid_file_error(&files.authority, error.to_string()))?;
         let connector = Arc::new(client_config.with_no_client_auth()).into();
         return Ok(Config { connector, acceptors: None, chain: Vec::new(), expiry, verifier });
     }
 
     let chain = certificates(&files.certificate)?;
     let expiry = expiry_times(&chain, &authorities)
-        .map_err(|error| unfit_error(&files.certificate, error.to_string()))?;
+        .map_err(|error| invalid_file_error(&files.certificate, error.to_string()))?;
     let key: PrivateKeyDer<'static> = read(&files.key, |path| PrivateKeyDer::from_pem_file(path))?;
     let certificate_error = |error: rustls::Error| {
-        let other_key = matches!(error, rustls::Error::InconsistentKeys(_));
-        let mismatch = || format!("the certificate does not match the key in {}", files.key.display());
-        unfit_error(&files.certificate, if other_key { mismatch() } else { error.to_string() })
+        let is_key_mismatch = matches!(error, rustls::Error::InconsistentKeys(_));
+        let mismatch_message =
+            || format!("the certificate does not match the key in {}", files.key.display());
+        invalid_file_error(
+            &files.certificate,
+            if is_key_mismatch { mismatch_message() } else { error.to_string() },
+        )
     };
 
     let client_config =

@@ -21,7 +21,7 @@ pub(crate) struct Key {
     pub(crate) pem: String,
     signer: Box<dyn Signer>,
     algorithm: &'static SignatureAlgorithm,
-    public: Vec<u8>,
+    public_key: Vec<u8>,
 }
 
 impl Key {
@@ -47,7 +47,7 @@ impl Key {
                 .find_map(|(scheme, algorithm)| Some((key.choose_scheme(&[scheme])?, algorithm)))?;
             let info = key.public_key()?;
             let public = SubjectPublicKeyInfo::from_der(&info).ok()?.1.subject_public_key.data.to_vec();
-            Some(Key { pem: pem.clone(), signer, algorithm, public })
+            Some(Key { pem: pem.clone(), signer, algorithm, public_key: public })
         };
         load().ok_or_else(|| {
             io::Error::other(
@@ -59,7 +59,7 @@ impl Key {
 
 impl PublicKeyData for Key {
     fn der_bytes(&self) -> &[u8] {
-        &self.public
+        &self.public_key
     }
 
     fn algorithm(&self) -> &'static SignatureAlgorithm {

@@ -21,16 +21,16 @@ pub(crate) fn read_certificates(file: &Path) -> io::Result<Vec<CertificateDer<'s
 }
 
 pub(crate) fn to_pem<'a>(certificates: impl IntoIterator<Item = &'a CertificateDer<'a>>) -> String {
-    let block = |certificate: &CertificateDer<'_>| {
+    let to_block = |certificate: &CertificateDer<'_>| {
         let lines: String = certificate.chunks(48).map(|line| STANDARD.encode(line) + "\n").collect();
         format!("-----BEGIN CERTIFICATE-----\n{lines}-----END CERTIFICATE-----\n")
     };
-    certificates.into_iter().map(block).collect()
+    certificates.into_iter().map(to_block).collect()
 }
 
 /// The next content of a file. It is deleted when this is dropped, unless it has been committed.
 pub(crate) struct Replacement {
-    temporary: PathBuf,
+    temp_path: PathBuf,
     path: PathBuf,
 }
 
@@ -40,8 +40,8 @@ impl Replacement {
         // Several servers may share a directory.
         static COUNT: AtomicU64 = AtomicU64::new(0);
         let extension = format!("{}-{}.part", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
-        let replacement = Replacement { temporary: path.with_extension(extension), path: path.to_owned() };
-        let temporary = &replacement.temporary;
+        let replacement = Replacement { temp_path: path.with_extension(extension), path: path.to_owned() };
+        let temporary = &replacement.temp_path;
         let file =
             if text.contains("PRIVATE KEY") { private::create(temporary) } else { File::create(temporary) };
         file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()))
@@ -54,7 +54,7 @@ impl Replacement {
         let folder =
             self.path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
         let sync = |()| if cfg!(unix) { File::open(folder)?.sync_all() } else { Ok(()) };
-        fs::rename(&self.temporary, &self.path).and_then(sync).map_err(|error| self.write_error(&error))
+        fs::rename(&self.temp_path, &self.path).and_then(sync).map_err(|error| self.write_error(&error))
     }
 
     fn write_error(&self, error: &io::Error) -> io::Error {
@@ -64,7 +64,7 @@ impl Replacement {
 
 impl Drop for Replacement {
     fn drop(&mut self) {
-        let _ = fs::remove_file(&self.temporary);
+        let _ = fs::remove_file(&self.temp_path);
     }
 }
 

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 pub type Socket<S> = Join<Chain<Cursor<Vec<u8>>, ReadHalf<S>>, WriteHalf<S>>;
 
 /// The first byte of every TLS connection.
-const HANDSHAKE: u8 = 0x16;
+const TLS_HANDSHAKE_BYTE: u8 = 0x16;
 /// How long to drain the rest of a rejected request.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Minimum interval between identical log messages.
@@ -36,7 +36,7 @@ pub(crate) async fn open<S: AsyncRead + AsyncWrite>(socket: S) -> io::Result<Soc
             "rejected an HTTP request without TLS. Clients must use https:// and a certificate",
         ));
     }
-    if first[0] != HANDSHAKE {
+    if first[0] != TLS_HANDSHAKE_BYTE {
         warn_limited(
             "rejected a connection without TLS: this server requires it. Enable TLS on all servers and clients, or \
              on none",
@@ -62,12 +62,12 @@ fn tls_required_response() -> String {
 
 /// Logs a rate-limited warning about a client. Some clients retry several times per second.
 pub fn warn_limited(reason: &'static str) {
-    if is_due_to_be_logged(reason) {
+    if should_log(reason) {
         tracing::warn!("{reason}");
     }
 }
 
-pub(crate) fn is_due_to_be_logged(message: &'static str) -> bool {
+pub(crate) fn should_log(message: &'static str) -> bool {
     thread_local! {
         /// Not shared between threads, so that simulated runs do not affect each other.
         static LAST_LOGGED: RefCell<BTreeMap<&'static str, Instant>> = const { RefCell::new(BTreeMap::new()) };

@@ -134,9 +134,9 @@ impl IssuerFiles {
             reissue(certificate, key)?;
             // This keeps `kv` working on the server's machine. Any earlier, and some servers might not accept it yet.
             for client in DEFAULT_CLIENTS {
-                let file = |suffix| self.authority_key.with_file_name(format!("{client}{suffix}.pem"));
-                if file("").exists() && file("-key").exists() {
-                    reissue(&file(""), &file("-key"))?;
+                let path_with = |suffix| self.authority_key.with_file_name(format!("{client}{suffix}.pem"));
+                if path_with("").exists() && path_with("-key").exists() {
+                    reissue(&path_with(""), &path_with("-key"))?;
                 }
             }
         }

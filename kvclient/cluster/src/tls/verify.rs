@@ -3,7 +3,7 @@
 //! Servers both accept and open connections, so a server's certificate must be valid for both roles.
 
 use crate::tls::endpoint::provider;
-use crate::tls::plaintext::is_due_to_be_logged;
+use crate::tls::plaintext::should_log;
 use crate::tls::x509::subject_alt_names;
 use crate::tls::{ANY_SERVER, server_name};
 use rustls::client::danger::ServerCertVerifier;
@@ -56,14 +56,14 @@ impl Verifier {
         authority: &Path,
         now: UnixTime,
     ) -> BTreeSet<String> {
-        let first = &chain[0];
-        let others = &chain[1..];
+        let leaf = &chain[0];
+        let intermediates = &chain[1..];
         let server_errors = servers.iter().filter_map(|name| {
             let name = ServerName::try_from(name.as_str()).ok()?;
-            self.server_verifier.verify_server_cert(first, others, &name, &[], now).err()
+            self.server_verifier.verify_server_cert(leaf, intermediates, &name, &[], now).err()
         });
-        let client_error = self.client_verifier.verify_client_cert(first, others, now).err();
-        server_errors.chain(client_error).map(|error| describe_error(first, error, authority)).collect()
+        let client_error = self.client_verifier.verify_client_cert(leaf, intermediates, now).err();
+        server_errors.chain(client_error).map(|error| describe_error(leaf, error, authority)).collect()
     }
 }
 
@@ -146,7 +146,7 @@ pub fn log_refused_certificate(client: Option<SocketAddr>, error: &io::Error) {
         Error::NoCertificatesPresented => "it sent no certificate. Create one with `kv tls client`",
         _ => return,
     };
-    if is_due_to_be_logged(reason) {
+    if should_log(reason) {
         let from = client.map(tracing::field::display);
         tracing::warn!(from, %cause, "refused a client: {reason}");
     }
@@ -157,7 +157,7 @@ fn describe_error(certificate: &CertificateDer<'_>, error: Error, authority: &Pa
         BadSignature, Expired, ExpiredContext, InvalidPurposeContext, NotValidForNameContext,
         NotValidYetContext, UnknownIssuer,
     };
-    let date = |time: UnixTime| {
+    let format_date = |time: UnixTime| {
         let time = i64::try_from(time.as_secs()).ok().and_then(|time| ASN1Time::from_timestamp(time).ok());
         time.map(|time| time.to_string()).unwrap_or_default()
     };
@@ -166,10 +166,10 @@ fn describe_error(certificate: &CertificateDer<'_>, error: Error, authority: &Pa
     };
     match error {
         UnknownIssuer | BadSignature => wrong_authority_message(authority),
-        ExpiredContext { not_after, .. } => format!("the certificate expired on {}", date(not_after)),
+        ExpiredContext { not_after, .. } => format!("the certificate expired on {}", format_date(not_after)),
         Expired => "the certificate has expired, or its validity period is empty".to_owned(),
         NotValidYetContext { not_before, .. } => {
-            format!("the certificate is not valid before {}", date(not_before))
+            format!("the certificate is not valid before {}", format_date(not_before))
         }
         NotValidForNameContext { expected, .. } => wrong_server_message(certificate, &expected.to_str()),
         InvalidPurposeContext { required, .. } => format!(

@@ -26,14 +26,14 @@ pub(crate) fn expiry_times(
 ) -> Result<Expiry, x509_parser::error::X509Error> {
     let chain = parse_all(chain)?;
     let authorities = parse_all(authorities)?;
-    let first = chain.iter().map(expiry_time).min().unwrap_or(UNIX_EPOCH);
+    let chain_expiry = chain.iter().map(expiry_time).min().unwrap_or(UNIX_EPOCH);
     // During CA rotation there are two CAs, usually with the same name.
     let has_signed = |issuer: &&X509Certificate<'_>| {
         chain.iter().any(|certificate| certificate.verify_signature(Some(issuer.public_key())).is_ok())
     };
     let authority = authorities.iter().filter(has_signed).map(expiry_time).max();
     let authority = authority.or_else(|| authorities.iter().map(expiry_time).max());
-    Ok(Expiry { certificate: first, authority: authority.unwrap_or(UNIX_EPOCH) })
+    Ok(Expiry { certificate: chain_expiry, authority: authority.unwrap_or(UNIX_EPOCH) })
 }
 
 /// The names in a certificate.

@@ -42,7 +42,7 @@ type EntrySink<'a> = dyn FnMut(AnyEntry) -> Result<(), ReceiverDropped> + 'a;
 
 fn send_batches<T>(
     read: impl FnOnce(&mut EntrySink<'_>) -> Result<(), ReadError<ReceiverDropped>>,
-    batch: impl Fn(Batch, BinaryBatch) -> T,
+    make_batch: impl Fn(Batch, BinaryBatch) -> T,
     sender: &Sender<Result<T, String>>,
 ) {
     let mut texts = Batch::new();
@@ -57,8 +57,8 @@ fn send_batches<T>(
             binary.contains_key(key) || std::str::from_utf8(key).is_ok_and(|key| texts.contains_key(key));
         if texts.len() + binary.len() >= MAX_BATCH.0 || bytes >= MAX_BATCH.1 || exists {
             bytes = 0;
-            let full = batch(std::mem::take(&mut texts), std::mem::take(&mut binary));
-            sender.blocking_send(Ok(full)).map_err(|_| ReceiverDropped)?;
+            let full_batch = make_batch(std::mem::take(&mut texts), std::mem::take(&mut binary));
+            sender.blocking_send(Ok(full_batch)).map_err(|_| ReceiverDropped)?;
         }
         bytes += length;
         match entry {
@@ -72,7 +72,7 @@ fn send_batches<T>(
         Err(ReadError::Invalid(reason)) => Some(Err(reason)),
         Err(ReadError::Stopped(ReceiverDropped)) => return,
     };
-    let rest = Some(Ok(batch(texts, binary))).filter(|_| bytes > 0);
+    let rest = Some(Ok(make_batch(texts, binary))).filter(|_| bytes > 0);
     for last in rest.into_iter().chain(error) {
         if sender.blocking_send(last).is_err() {
             return;

@@ -9,7 +9,7 @@
 //!   also have one comma per line.
 
 use crate::transfer::quotes::QuoteChecker;
-use crate::transfer::{ETCD, Entry, ReadError};
+use crate::transfer::{ETCD_EXPORT_HINT, Entry, ReadError};
 use csv::ByteRecord;
 use std::io::{BufRead, Cursor, Read};
 
@@ -62,7 +62,9 @@ enum ColumnError {
     MoreThanTwoColumns { found: usize, delimiter: u8 },
     #[error("expected 2 columns, a key and a value, but found {found}")]
     FewerThanTwoColumns { found: usize },
-    #[error("expected JSON, or a key and a value separated by a comma, a semicolon or a tab. {ETCD}")]
+    #[error(
+        "expected JSON, or a key and a value separated by a comma, a semicolon or a tab. {ETCD_EXPORT_HINT}"
+    )]
     NoDelimiter,
     #[error("the delimiter between key and value is ambiguous. Specify it with --delimiter")]
     AmbiguousDelimiter,
@@ -90,7 +92,7 @@ pub(crate) fn read<E>(
         Some(delimiter) => delimiter,
         None => find_delimiter(&first).map_err(|error| invalid(before + 1, &error.to_string()))?,
     };
-    let names = row(&first, delimiter);
+    let names = parse_row(&first, delimiter);
     let header_columns = parse_header(&names);
     let is_certain = header_columns.is_some() || delimiter_line.is_some();
     // With `key, value`, the space is part of the delimiter.
@@ -168,7 +170,7 @@ fn builder(delimiter: u8) -> csv::ReaderBuilder {
 }
 
 /// Parses the first row.
-fn row(bytes: &[u8], delimiter: u8) -> ByteRecord {
+fn parse_row(bytes: &[u8], delimiter: u8) -> ByteRecord {
     let mut row = ByteRecord::new();
     // Reading from memory cannot fail, and the parser accepts any input.
     let _ = builder(delimiter).from_reader(bytes).read_byte_record(&mut row);
@@ -189,14 +191,16 @@ fn parse_header(row: &ByteRecord) -> Option<(usize, usize)> {
 /// Detects the delimiter in this line.
 fn find_delimiter(line: &[u8]) -> Result<u8, ColumnError> {
     let delimiters = || b",;\t".iter().copied();
-    if let Some(delimiter) = delimiters().find(|delimiter| parse_header(&row(line, *delimiter)).is_some()) {
+    if let Some(delimiter) =
+        delimiters().find(|delimiter| parse_header(&parse_row(line, *delimiter)).is_some())
+    {
         return Ok(delimiter);
     }
-    let columns = |delimiter: &u8| used_columns(&row(line, *delimiter));
-    match delimiters().filter(|delimiter| columns(delimiter) == 2).collect::<Vec<u8>>()[..] {
+    let count_columns = |delimiter: &u8| used_columns(&parse_row(line, *delimiter));
+    match delimiters().filter(|delimiter| count_columns(delimiter) == 2).collect::<Vec<u8>>()[..] {
         [delimiter] => Ok(delimiter),
         // If there are more columns, parsing the row will return a better error.
-        [] => delimiters().find(|delimiter| columns(delimiter) > 2).ok_or(ColumnError::NoDelimiter),
+        [] => delimiters().find(|delimiter| count_columns(delimiter) > 2).ok_or(ColumnError::NoDelimiter),
         _ => Err(ColumnError::AmbiguousDelimiter),
     }
 }

@@ -155,8 +155,8 @@ struct ItemSeed<'a, 'b> {
 impl<'de> DeserializeSeed<'de> for ItemSeed<'_, '_> {
     type Value = ();
 
-    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<(), D::Error> {
-        from.deserialize_any(self)
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
+        deserializer.deserialize_any(self)
     }
 }
 
@@ -167,7 +167,7 @@ struct Fields {
     value: Option<Option<String>>,
     /// Whether the object is an export with `keys`.
     is_export: bool,
-    from: Producer,
+    producer: Producer,
     /// Whether key and value are base64, as `kv list --json` and the HTTP API encode binary data.
     is_encoded: (bool, bool),
     /// A field specific to Consul or etcd.
@@ -200,7 +200,7 @@ impl<'de> Visitor<'de> for ItemSeed<'_, '_> {
                 }
                 "kvs" => {
                     map.next_value_seed(ItemSeed { entries: self.entries, is_top_level: false })?;
-                    (fields.is_export, fields.from) = (true, Producer::Etcd);
+                    (fields.is_export, fields.producer) = (true, Producer::Etcd);
                     None
                 }
                 "key" | "keyBase64" => {
@@ -223,19 +223,19 @@ impl<'de> Visitor<'de> for ItemSeed<'_, '_> {
                     (fields.value, fields.foreign_field) = (Some(map.next_value()?), Some(name.clone()));
                     fields.value.clone().flatten()
                 }
-                "index" => text(map.next_value()?),
+                "index" => into_string(map.next_value()?),
                 "flags" | "CreateIndex" | "ModifyIndex" => {
-                    fields.from = Producer::Consul;
-                    text(map.next_value()?)
+                    fields.producer = Producer::Consul;
+                    into_string(map.next_value()?)
                 }
                 "create_revision" | "mod_revision" => {
-                    fields.from = Producer::Etcd;
-                    text(map.next_value()?)
+                    fields.producer = Producer::Etcd;
+                    into_string(map.next_value()?)
                 }
                 "Flags" | "LockIndex" | "Session" | "Namespace" | "Partition" | "namespace" | "partition"
                 | "version" | "lease" | "header" | "count" | "more" => {
                     fields.foreign_field = Some(name.clone());
-                    text(map.next_value()?)
+                    into_string(map.next_value()?)
                 }
                 _ => match fields.text_fields {
                     Some(before) => return self.entries.read_flat(before, name, map),
@@ -263,7 +263,7 @@ impl<'de> Visitor<'de> for ItemSeed<'_, '_> {
 impl Fields {
     /// Emits the object if it is an entry.
     fn finish(self, entries: &mut EntryReceiver<'_>) -> Result<(), ImportError> {
-        let Fields { key, value, is_export, from, foreign_field, is_encoded, .. } = self;
+        let Fields { key, value, is_export, producer: from, foreign_field, is_encoded, .. } = self;
         match (key, value, is_export, from) {
             (_, _, _, Producer::Other) if foreign_field.is_some() => {
                 Err(ImportError::UnexpectedField(foreign_field.unwrap_or_default()))
@@ -300,15 +300,15 @@ impl Fields {
 }
 
 impl EntryReceiver<'_> {
-    /// Reads the rest of a flat object. `name` is a field name that rules out every other format, and `before` holds
+    /// Reads the rest of a flat object. `name` is a field name that rules out every other format, and `earlier_fields` holds
     /// the fields that preceded it.
     fn read_flat<'de, A: MapAccess<'de>>(
         &mut self,
-        before: Vec<(String, String)>,
+        earlier_fields: Vec<(String, String)>,
         name: String,
         mut map: A,
     ) -> Result<(), A::Error> {
-        for (key, value) in before {
+        for (key, value) in earlier_fields {
             self.add_flat(key, value).map_err(de::Error::custom)?;
         }
         let mut next = Some(name);
@@ -340,7 +340,7 @@ fn resembles_entry(fields: &[AnyEntry]) -> bool {
 }
 
 /// Returns the text if the value is a string.
-fn text(value: Value) -> Option<String> {
+fn into_string(value: Value) -> Option<String> {
     if let Value::String(text) = value { Some(text) } else { None }
 }
 
@@ -357,8 +357,8 @@ struct KeysSeed<'a, 'b> {
 impl<'de> DeserializeSeed<'de> for KeysSeed<'_, '_> {
     type Value = Option<String>;
 
-    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Option<String>, D::Error> {
-        from.deserialize_any(self)
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Option<String>, D::Error> {
+        deserializer.deserialize_any(self)
     }
 }
 
@@ -397,8 +397,8 @@ impl StringSeed {
 impl<'de> DeserializeSeed<'de> for StringSeed {
     type Value = Option<String>;
 
-    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Option<String>, D::Error> {
-        from.deserialize_any(self)
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Option<String>, D::Error> {
+        deserializer.deserialize_any(self)
     }
 }
 

@@ -30,7 +30,7 @@ use labrpc::schema::text::Text;
 use std::io::{BufRead, Read};
 
 /// How to export from etcd in a format that can be imported.
-const ETCD: &str = r#"To export from etcd, run `etcdctl get "" --prefix -w json`"#;
+const ETCD_EXPORT_HINT: &str = r#"To export from etcd, run `etcdctl get "" --prefix -w json`"#;
 
 /// A key and its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -184,16 +184,16 @@ fn read_entries<E>(
     allow_binary: bool,
     mut on_entry: impl FnMut(AnyEntry) -> Result<(), E>,
 ) -> Result<(), ReadError<E>> {
-    let invalid = |error: std::io::Error| ReadError::Invalid(error.to_string());
+    let invalid_error = |error: std::io::Error| ReadError::Invalid(error.to_string());
     let mut text = Text::new(std::io::BufReader::new(input));
     // A failed export may leave an empty file, which must not be imported.
-    if text.fill_buf().map_err(invalid)?.is_empty() {
+    if text.fill_buf().map_err(invalid_error)?.is_empty() {
         return Err(ReadError::Invalid("the file is empty".to_owned()));
     }
     let (delimiter, evidence) = match format {
         Some(Format::Json) => return json::read(text, allow_binary, on_entry),
         Some(Format::Csv { delimiter }) => (delimiter, FormatEvidence::Declared),
-        _ if starts_with_json(&mut text).map_err(invalid)? => {
+        _ if starts_with_json(&mut text).map_err(invalid_error)? => {
             return json::read(text, allow_binary, on_entry);
         }
         Some(Format::JsonOrCsvWithHeader) => (None, FormatEvidence::None),

@@ -35,7 +35,7 @@ pub(crate) struct QuoteChecker<R> {
     length: usize,
     error: Option<QuoteError>,
     /// The error to report for an unquoted cell with a leading space, if leading spaces are not allowed.
-    spaces: Option<&'static str>,
+    leading_space_error: Option<&'static str>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -64,18 +64,18 @@ impl<R: BufRead> QuoteChecker<R> {
             start_line: line,
             length: 0,
             error: None,
-            spaces: None,
+            leading_space_error: None,
         }
     }
 
     /// From now on, rejects unquoted cells that start with a space.
     pub(crate) fn reject_leading_spaces(&mut self, reason: &'static str) {
-        self.spaces = Some(reason);
+        self.leading_space_error = Some(reason);
     }
 
     /// Processes one character.
     fn step(&mut self, byte: u8) -> Result<(), QuoteError> {
-        let ends = byte == self.delimiter || matches!(byte, b'\n' | b'\r');
+        let ends_cell = byte == self.delimiter || matches!(byte, b'\n' | b'\r');
         self.state = match (self.state, byte) {
             (QuoteState::Quoted, b'"') => QuoteState::End,
             (QuoteState::Quoted, _) if self.length > MAX_QUOTED_BYTES => {
@@ -86,7 +86,7 @@ impl<R: BufRead> QuoteChecker<R> {
                 QuoteState::Quoted
             }
             (QuoteState::End, b'"') => QuoteState::Quoted,
-            (_, _) if ends => QuoteState::Start,
+            (_, _) if ends_cell => QuoteState::Start,
             (QuoteState::End, _) => {
                 return Err(QuoteError::TrailingText { line: self.line, start_line: self.start_line });
             }
@@ -98,7 +98,7 @@ impl<R: BufRead> QuoteChecker<R> {
                 QuoteState::Quoted
             }
             (QuoteState::Start | QuoteState::Space, b' ') => QuoteState::Space,
-            (QuoteState::Space, _) => match self.spaces {
+            (QuoteState::Space, _) => match self.leading_space_error {
                 Some(reason) => return Err(QuoteError::LeadingSpace { line: self.line, reason }),
                 None => QuoteState::Plain,
             },

@@ -20,10 +20,10 @@ fn create_tls_folder(server: &str, authority_folder: Option<&Path>) -> TempDir {
     folder
 }
 
-fn advance(folder: &TempDir, server: &str, new: &Authority, step: Step) {
+fn advance(folder: &TempDir, server: &str, new_authority: &Authority, step: Step) {
     let files = load_tls(folder.path(), server).files().clone();
     let issuer = IssuerFiles { files, authority_key: folder.path().join("ca-key.pem") };
-    issuer.advance(new, step).expect("the files are writable");
+    issuer.advance(new_authority, step).expect("the files are writable");
 }
 
 #[test]
@@ -52,7 +52,7 @@ fn certificates_are_renewed_every_year_and_for_new_names() {
 }
 
 #[test]
-fn a_certificate_that_is_not_valid_now_is_replaced() {
+fn invalid_certificates_are_replaced() {
     let year = current_year();
     let server = [holder("s1", true)];
     let foreign_folder = create_tls_folder("s1", None);
@@ -82,11 +82,11 @@ async fn servers_that_are_one_step_apart_accept_each_other() {
     let rotated_folder = create_tls_folder("s1", None);
     let lagging_folder = create_tls_folder("s2", Some(rotated_folder.path()));
     let client_folder = create_tls_folder("s9", Some(rotated_folder.path()));
-    let new = Authority::generate(current_year()).expect("there are random numbers");
+    let new_authority = Authority::generate(current_year()).expect("there are random numbers");
     for step in [Step::TrustsBoth, Step::Switched, Step::Finished] {
-        advance(&rotated_folder, "s1", &new, step);
+        advance(&rotated_folder, "s1", &new_authority, step);
         // Neither a repeated step nor the yearly renewal skips ahead.
-        advance(&rotated_folder, "s1", &new, step);
+        advance(&rotated_folder, "s1", &new_authority, step);
         keep_current(rotated_folder.path(), &[holder("s1", true)], current_year() + 1)
             .expect("the files are usable");
         let s1 = load_tls(rotated_folder.path(), "s1");
@@ -99,12 +99,12 @@ async fn servers_that_are_one_step_apart_accept_each_other() {
         );
         let unchanged_client = handshake(&load_tls(client_folder.path(), "kv"), &s1, ANY_SERVER).await;
         assert_eq!(unchanged_client.is_some(), step == Step::TrustsBoth, "{step:?}");
-        advance(&lagging_folder, "s2", &new, step);
+        advance(&lagging_folder, "s2", &new_authority, step);
     }
 }
 
 #[tokio::test]
-async fn only_connections_of_the_old_ca_end() {
+async fn only_connections_using_the_old_ca_are_closed() {
     let folder = create_tls_folder("s1", None);
     let new = Authority::generate(current_year()).expect("a new CA");
     let old_client = load_tls(folder.path(), "kv");

@@ -7,29 +7,33 @@ use std::time::{Duration, SystemTime};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 use tokio::net::{TcpListener, TcpStream};
 
-pub(crate) fn holder(name: &str, server: bool) -> Holder {
-    Holder { name: name.to_owned(), server, hosts: vec!["localhost".to_owned(), "127.0.0.1".to_owned()] }
+pub(crate) fn holder(name: &str, is_server: bool) -> Holder {
+    Holder {
+        name: name.to_owned(),
+        server: is_server,
+        hosts: vec!["localhost".to_owned(), "127.0.0.1".to_owned()],
+    }
 }
 
 pub(crate) fn load_tls(folder: &Path, name: &str) -> Tls {
-    let file = |name: String| folder.join(name);
-    let authority = file("ca.pem".to_owned());
-    let certificate = file(format!("{name}.pem"));
-    Tls::open(Files { authority, certificate, key: file(format!("{name}-key.pem")) })
+    let path_of = |name: String| folder.join(name);
+    let authority = path_of("ca.pem".to_owned());
+    let certificate = path_of(format!("{name}.pem"));
+    Tls::open(Files { authority, certificate, key: path_of(format!("{name}-key.pem")) })
         .expect("the certificate files match")
 }
 
 /// Returns whether the server recognized the client as server s1, or `None` if the connection failed.
 pub(crate) async fn handshake(caller: &Tls, server: &Tls, name: &str) -> Option<bool> {
-    let (first, second) = duplex(1 << 16);
+    let (client_socket, server_socket) = duplex(1 << 16);
     let client = async {
-        let mut stream = caller.connect(first, name).await.ok()?;
+        let mut stream = caller.connect(client_socket, name).await.ok()?;
         stream.write_all(b"hello").await.ok()?;
         // In TLS 1.3, a client learns of its rejection only when it reads.
         stream.read_u8().await.ok()
     };
     let server_side = async {
-        let (mut stream, peer) = server.accept(second).await.ok()?;
+        let (mut stream, peer) = server.accept(server_socket).await.ok()?;
         let mut head = [0; 5];
         stream.read_exact(&mut head).await.ok()?;
         stream.write_u8(1).await.ok()?;
@@ -142,18 +146,18 @@ async fn invalid_certificates_never_replace_valid_ones() {
         make(other_folder.path(), &[holder("s1", true)], 2026).expect("the certificates are created");
         copy(other_folder.path(), folder, &files);
     };
-    let cut =
+    let truncate =
         |folder: &Path| std::fs::write(folder.join("s1.pem"), "-----BEGIN").expect("the file is replaced");
-    let used = tokio::join!(
+    let reloaded = tokio::join!(
         reloads_after(issue_for_year(2025)),
         reloads_after(issue_for_year(2000)),
         reloads_after(issue_for_year(2100)),
         reloads_after(install_other_certificate),
         reloads_after(install_without_key),
         reloads_after(install_foreign_certificate),
-        reloads_after(cut)
+        reloads_after(truncate)
     );
-    assert_eq!(used, (true, false, false, false, false, false, false));
+    assert_eq!(reloaded, (true, false, false, false, false, false, false));
 }
 
 #[tokio::test]
@@ -174,10 +178,10 @@ async fn renewal_keeps_key_and_names() {
     assert_eq!(handshake(&load_tls(folder.path(), "kv"), &s1, "localhost").await, Some(false));
     // If a key is missing, nothing is renewed.
     std::fs::remove_file(&key).expect("the key exists");
-    let kv = || std::fs::read(folder.path().join("kv.pem")).expect("a certificate");
-    let before = kv();
+    let read_client_cert = || std::fs::read(folder.path().join("kv.pem")).expect("a certificate");
+    let before = read_client_cert();
     renew(folder.path(), &old_holders, 2027).expect_err("a key is missing");
-    assert_eq!(kv(), before);
+    assert_eq!(read_client_cert(), before);
 }
 
 #[tokio::test]
@@ -186,12 +190,11 @@ async fn plain_http_clients_get_an_explanation() {
     make(folder.path(), &[holder("s1", true)], 2026).expect("the certificates are created");
     let (mut caller, socket) = duplex(1 << 16);
     caller.write_all(b"GET /kv/a HTTP/1.1\r\nhost: localhost\r\n\r\n").await.expect("the connection is open");
-    let refused =
-        load_tls(folder.path(), "s1").accept(socket).await.expect_err("the client does not use TLS");
-    assert!(refused.to_string().contains("https://"), "{refused}");
-    let mut answer = String::new();
-    caller.read_to_string(&mut answer).await.expect("the server responds");
-    assert!(answer.starts_with("HTTP/1.1 400 ") && answer.contains("Use https://"), "{answer}");
+    let error = load_tls(folder.path(), "s1").accept(socket).await.expect_err("the client does not use TLS");
+    assert!(error.to_string().contains("https://"), "{error}");
+    let mut response = String::new();
+    caller.read_to_string(&mut response).await.expect("the server responds");
+    assert!(response.starts_with("HTTP/1.1 400 ") && response.contains("Use https://"), "{response}");
 }
 
 /// The client is still sending a request in several pieces when the response arrives. Closing the socket at that point
@@ -201,23 +204,23 @@ async fn response_arrives_while_the_request_is_still_being_sent() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     make(folder.path(), &[holder("s1", true)], 2026).expect("the certificates are created");
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    let at = listener.local_addr().expect("a port");
+    let address = listener.local_addr().expect("a port");
     let caller = async {
-        let mut caller = TcpStream::connect(at).await.expect("the server is listening");
+        let mut caller = TcpStream::connect(address).await.expect("the server is listening");
         for chunk in ["GET", " /kv/a", " HTTP/1.1\r\n", "host: localhost\r\n\r\n"] {
             caller.write_all(chunk.as_bytes()).await.expect("the connection is open");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
-        let mut answer = String::new();
-        caller.read_to_string(&mut answer).await.map(|_| answer)
+        let mut response = String::new();
+        caller.read_to_string(&mut response).await.map(|_| response)
     };
     let server = async {
         let (socket, _) = listener.accept().await.expect("a client connects");
         load_tls(folder.path(), "s1").accept(socket).await.err()
     };
-    let (answer, refused) = tokio::join!(caller, server);
+    let (response, refused) = tokio::join!(caller, server);
     assert!(refused.is_some_and(|error| error.to_string().contains("https://")));
-    assert!(answer.is_ok_and(|answer| answer.contains("Use https://")));
+    assert!(response.is_ok_and(|response| response.contains("Use https://")));
 }
 
 #[test]
@@ -231,13 +234,14 @@ fn certificate_expiry_is_reported() {
     let start_of_2040 = days_after_epoch(70 * 365 + 17);
     make(folder.path(), &[holder("s1", true)], 2020).expect("the certificates are created");
     make(folder.path(), &[holder("s2", true)], 2030).expect("the certificates are created");
-    let expiry = |certificate, authority| Expiry { certificate, authority };
+    let expiry = |certificate, read_authority| Expiry { certificate, authority: read_authority };
     assert_eq!(load_tls(folder.path(), "s1").expiry(), expiry(start_of_2030, start_of_2030));
     assert_eq!(load_tls(folder.path(), "s2").expiry(), expiry(start_of_2040, start_of_2030));
     // During CA rotation, only the CA that issued the certificate counts.
     make(new_folder.path(), &[holder("s3", true)], 2030).expect("the certificates are created");
-    let authority = |folder: &Path| std::fs::read_to_string(folder.join("ca.pem")).expect("the file exists");
-    let both_authorities = authority(new_folder.path()) + &authority(folder.path());
+    let read_authority =
+        |folder: &Path| std::fs::read_to_string(folder.join("ca.pem")).expect("the file exists");
+    let both_authorities = read_authority(new_folder.path()) + &read_authority(folder.path());
     std::fs::write(folder.path().join("ca.pem"), &both_authorities).expect("the file is replaced");
     std::fs::write(new_folder.path().join("ca.pem"), both_authorities).expect("the file is replaced");
     assert_eq!(load_tls(folder.path(), "s2").expiry(), expiry(start_of_2040, start_of_2030));
@@ -259,8 +263,9 @@ fn existing_authority_is_reused_and_no_file_overwritten() {
         make(folder.path(), &[holder("s2", true)], 2026).expect_err("the files already exist");
     assert!(second_attempt.to_string().contains("s2-key.pem"), "{second_attempt}");
     load_tls(folder.path(), "s1");
-    let missing = folder.path().join("nobody.pem");
-    let files = Files { authority: missing.clone(), certificate: missing.clone(), key: missing };
+    let missing_path = folder.path().join("nobody.pem");
+    let files =
+        Files { authority: missing_path.clone(), certificate: missing_path.clone(), key: missing_path };
     let error = Tls::open(files).expect_err("the file does not exist").to_string();
     assert!(error.contains("nobody.pem") && error.contains("kv tls init"), "{error}");
 }

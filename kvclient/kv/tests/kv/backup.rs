@@ -7,7 +7,7 @@ use kv_testing::Cluster;
 use std::fs::{self, File};
 
 #[cfg(unix)]
-pub(crate) fn only_their_owner_can_read_files_with_values(cluster: &mut Cluster) {
+pub(crate) fn data_files_are_readable_only_by_the_owner(cluster: &mut Cluster) {
     use std::os::unix::fs::PermissionsExt;
     let subfolder = cluster.folder().join("below");
     for (name, mode) in [("old.json", 0o644), ("shared.json", 0o640)] {
@@ -57,10 +57,10 @@ pub(crate) fn restoring_a_backup_restores_the_complete_store(cluster: &mut Clust
     let mut restored = Cluster::new(1);
     let settings = restored.settings(1);
     let address = restored.address(1).to_string();
-    let contents =
+    let open_backup =
         || backup::open(File::open(&file).expect("the file exists")).expect("the backup is complete");
-    assert_eq!(restore(&settings, contents()).expect("the backup is valid"), 5);
-    assert!(restore(&settings, contents()).is_err(), "restored into a directory with data");
+    assert_eq!(restore(&settings, open_backup()).expect("the backup is valid"), 5);
+    assert!(restore(&settings, open_backup()).is_err(), "restored into a directory with data");
     restored.start_node(1);
     let kv = |arguments: &[&str]| run(cluster.folder(), &[arguments, &["--servers", &address]].concat(), "");
     assert_eq!(kv(&["get", "--raw", "d"]), (0, large_value, String::new()));
@@ -80,5 +80,5 @@ pub(crate) fn restoring_a_backup_restores_the_complete_store(cluster: &mut Clust
     restored.stop(1);
     // A directory that contains only a log does not count as empty.
     fs::remove_file(restored.data(1).join("members")).expect("the file exists");
-    assert!(restore(&settings, contents()).is_err());
+    assert!(restore(&settings, open_backup()).is_err());
 }

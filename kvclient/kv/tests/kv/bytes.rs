@@ -61,7 +61,7 @@ pub(crate) fn keys_and_values_can_be_arbitrary_bytes(cluster: &mut Cluster) {
 
 pub(crate) fn large_values_are_listed_watched_exported_and_imported(cluster: &mut Cluster) {
     let large_value = "x".repeat(1_500_000);
-    let first = cluster.revision() + 1;
+    let first_revision = cluster.revision() + 1;
     // Together, these values exceed the message size limit.
     for n in 0..12 {
         assert_eq!(
@@ -78,7 +78,7 @@ pub(crate) fn large_values_are_listed_watched_exported_and_imported(cluster: &mu
     assert_eq!(cluster.kv(&["import", "all.json"], "").2, "imported 12 keys from all.json\n");
     assert_eq!(cluster.ok(&["get", "--raw", "k00"]), large_value + "y");
 
-    let mut watcher = cluster.start_kv(&["watch", "", "--prefix", "--rev", &first.to_string()]);
+    let mut watcher = cluster.start_kv(&["watch", "", "--prefix", "--rev", &first_revision.to_string()]);
     let mut received = vec![0; 20_000_000];
     watcher.stdout.take().expect("the stream is piped").read_exact(&mut received).expect("all events arrive");
     watcher.kill().and_then(|()| watcher.wait()).expect("kv is running");
@@ -90,22 +90,22 @@ pub(crate) fn special_files_are_written_to_and_never_replaced(cluster: &mut Clus
     assert!(backup::open(Cursor::new(output)).is_ok());
     assert!(cluster.ok(&["export", "-"]).ends_with("\n\"k\":\"1\"\n}}\n"));
 
-    let path = |name: &str| cluster.folder().join(name);
-    assert!(Command::new("mkfifo").arg(path("pipe")).status().expect("mkfifo is available").success());
+    let path_of = |name: &str| cluster.folder().join(name);
+    assert!(Command::new("mkfifo").arg(path_of("pipe")).status().expect("mkfifo is available").success());
     for command in ["backup", "export"] {
-        let pipe = path("pipe");
+        let pipe = path_of("pipe");
         let reader = std::thread::spawn(move || fs::read(pipe).expect("the pipe is readable"));
         kv(cluster, &[command.as_bytes(), b"pipe"], b"");
         assert!(reader.join().expect("the reader exits").len() > 10, "{command}");
     }
-    assert!(fs::metadata(path("pipe")).expect("the file exists").file_type().is_fifo());
+    assert!(fs::metadata(path_of("pipe")).expect("the file exists").file_type().is_fifo());
 
     // The export replaces the target of a symbolic link, not the link itself.
-    fs::write(path("today"), "old").expect("the file is written");
-    std::os::unix::fs::symlink("today", path("latest")).expect("a link");
-    cluster.ok(&["export", path("latest").to_str().expect("the path is valid UTF-8")]);
-    assert_eq!(fs::read_link(path("latest")).expect("the link exists"), Path::new("today"));
-    assert!(fs::read_to_string(path("today")).expect("the file exists").contains("\"k\":\"1\""));
+    fs::write(path_of("today"), "old").expect("the file is written");
+    std::os::unix::fs::symlink("today", path_of("latest")).expect("a link");
+    cluster.ok(&["export", path_of("latest").to_str().expect("the path is valid UTF-8")]);
+    assert_eq!(fs::read_link(path_of("latest")).expect("the link exists"), Path::new("today"));
+    assert!(fs::read_to_string(path_of("today")).expect("the file exists").contains("\"k\":\"1\""));
 }
 
 pub(crate) fn backup_fails_if_the_reader_exits_early(cluster: &mut Cluster) {

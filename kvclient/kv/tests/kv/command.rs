@@ -76,8 +76,8 @@ pub(crate) fn run(folder: &Path, arguments: &[&str], input: &str) -> Output {
         .write_all(input.as_bytes())
         .expect("kv reads its input");
     let output = process.wait_with_output().expect("kv exits");
-    let text = |bytes| String::from_utf8(bytes).expect("kv prints text");
-    (output.status.code().expect("kv exits normally"), text(output.stdout), text(output.stderr))
+    let to_text = |bytes| String::from_utf8(bytes).expect("kv prints text");
+    (output.status.code().expect("kv exits normally"), to_text(output.stdout), to_text(output.stderr))
 }
 
 pub(crate) fn negative_result(message: &str) -> Output {

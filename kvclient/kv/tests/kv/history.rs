@@ -34,8 +34,8 @@ pub(crate) fn a_deletion_is_undone_by_importing_the_revision_before_it(cluster: 
         (&future_revision, 1, "in the future"),
         ("0", 2, "the first revision is 1"),
     ] {
-        let (exit, out, error) = cluster.kv(&["export", "--revision", revision], "");
-        assert!(exit == code && out.is_empty() && error.contains(expected_error), "{revision}: {error}");
+        let (exit_code, out, error) = cluster.kv(&["export", "--revision", revision], "");
+        assert!(exit_code == code && out.is_empty() && error.contains(expected_error), "{revision}: {error}");
     }
 }
 

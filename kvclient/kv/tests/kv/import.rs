@@ -89,9 +89,9 @@ pub(crate) fn binary_and_empty_values_are_exported_and_imported(cluster: &mut Cl
         assert!(read().contains(expected), "{expected} is not in {}", read());
     }
 
-    let etcd = r#"{"header":{"revision":5},"kvs":[{"key":"ZA==","create_revision":2,"mod_revision":3,"version":2},{"key":"ZQ==","mod_revision":4,"value":"gA=="}],"count":2}"#;
-    let consul = r#"[{"key":"f","flags":0,"value":null},{"key":"g","flags":0,"value":""},{"key":"h","flags":0,"value":"gA=="}]"#;
-    for (file, keys) in [(etcd, 2), (consul, 3)] {
+    let etcd_dump = r#"{"header":{"revision":5},"kvs":[{"key":"ZA==","create_revision":2,"mod_revision":3,"version":2},{"key":"ZQ==","mod_revision":4,"value":"gA=="}],"count":2}"#;
+    let consul_dump = r#"[{"key":"f","flags":0,"value":null},{"key":"g","flags":0,"value":""},{"key":"h","flags":0,"value":"gA=="}]"#;
+    for (file, keys) in [(etcd_dump, 2), (consul_dump, 3)] {
         assert_eq!(
             cluster.kv(&["import", "-"], file).2,
             format!("imported {keys} keys from standard input\n")

@@ -8,14 +8,14 @@ use std::fs;
 /// Needs a cluster that has not issued a client ID yet.
 pub(crate) fn consecutive_writes_use_one_session(cluster: &mut Cluster) {
     let node = cluster.node(1).client();
-    let next_name = || block_on(node.lease(context())).expect("the server is running").client_id;
-    let first = next_name();
+    let next_client_id = || block_on(node.lease(context())).expect("the server is running").client_id;
+    let first = next_client_id();
     for write in [&["put", "k", "a"][..], &["append", "k", "b"], &["cas", "k", "ab", "c"], &["delete", "k"]] {
         cluster.ok(write);
     }
     // `kv` does not wait for the server to take the ID back.
     cluster.kv(&["get", "k"], "");
-    assert_eq!(next_name(), first + 1);
+    assert_eq!(next_client_id(), first + 1);
 }
 
 pub(crate) fn keys_are_written_read_and_listed(cluster: &mut Cluster) {
@@ -41,21 +41,26 @@ pub(crate) fn keys_are_written_read_and_listed(cluster: &mut Cluster) {
 }
 
 pub(crate) fn a_transaction_checks_its_conditions_first(cluster: &mut Cluster) {
-    let next = cluster.revision() + 1;
+    let next_revision = cluster.revision() + 1;
     let first = cluster
         .ok(&["txn", r#"{"if":[{"key":"a","exists":false}],"then":[{"put":{"key":"a","value":"1"}}]}"#]);
     assert_eq!(
         first,
-        format!("{{\"revision\":{next},\"succeeded\":true,\"answers\":[{{\"revision\":{next}}}]}}\n")
+        format!(
+            "{{\"revision\":{next_revision},\"succeeded\":true,\"answers\":[{{\"revision\":{next_revision}}}]}}\n"
+        )
     );
     let (code, out, stderr) =
         cluster.kv(&["txn", "-"], r#"{"if":[{"key":"a","value":"2"}],"then":[{"delete":{"key":"a"}}]}"#);
     assert_eq!((code, stderr.as_str()), (1, "the transaction's conditions were not met\n"), "{out}");
     cluster.ok(&["put", "a", "2"]);
-    assert_eq!(cluster.ok(&["get", "a", "--rev", &next.to_string()]), "1\n");
+    assert_eq!(cluster.ok(&["get", "a", "--rev", &next_revision.to_string()]), "1\n");
     assert_eq!(
-        cluster.kv(&["get", "a", "--rev", &(next + 7).to_string()], ""),
-        negative_result(&format!("the revision is in the future; the current revision is {}", next + 1))
+        cluster.kv(&["get", "a", "--rev", &(next_revision + 7).to_string()], ""),
+        negative_result(&format!(
+            "the revision is in the future; the current revision is {}",
+            next_revision + 1
+        ))
     );
     cluster.ok(&["put", "b/1", "x"]);
     assert_eq!(cluster.ok(&["delete", "b/", "--prefix"]), "1 deleted\n");
@@ -67,10 +72,11 @@ pub(crate) fn a_transaction_checks_its_conditions_first(cluster: &mut Cluster) {
 }
 
 pub(crate) fn load_writes_results_and_history(cluster: &mut Cluster) {
-    let file = |name: &str| cluster.folder().join(name).to_str().expect("the path is valid UTF-8").to_owned();
-    let json = file("load.json");
-    let svg = file("load.svg");
-    let history = file("load.jsonl");
+    let path_of =
+        |name: &str| cluster.folder().join(name).to_str().expect("the path is valid UTF-8").to_owned();
+    let json = path_of("load.json");
+    let svg = path_of("load.svg");
+    let history = path_of("load.jsonl");
     let out = cluster.ok(&[
         "load",
         "--operations",

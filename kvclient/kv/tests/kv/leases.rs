@@ -50,10 +50,10 @@ pub(crate) fn services_are_registered_until_their_lease_expires(cluster: &mut Cl
     cluster.ok(&["service", "deregister", "web", "10.0.0.1:80"]);
     assert_eq!(cluster.kv(&["service", "deregister", "web", "10.0.0.1:80"], "").0, 1);
     wait_until("the registration has expired", || cluster.kv(&["service", "list", "mail"], "").0 == 1);
-    let deregistered = negative_result(
+    let not_registered_result = negative_result(
         "mail is not registered at [::1]:25, or its registration has expired. Register it again",
     );
-    assert_eq!(cluster.kv(&["service", "renew", "mail", "[::1]:25"], ""), deregistered);
+    assert_eq!(cluster.kv(&["service", "renew", "mail", "[::1]:25"], ""), not_registered_result);
     assert_eq!(
         cluster.ok(&["service", "list", "--json"]),
         "{\"address\":\"10.0.0.2:80\",\"name\":\"web\"}\n"

@@ -22,10 +22,10 @@ fn signal(process: &Child, name: &str) {
 
 /// Returns whether a process is still writing to this file.
 fn is_growing(file: &Path) -> bool {
-    let length = || fs::metadata(file).map_or(0, |file| file.len());
-    let before = length();
+    let file_size = || fs::metadata(file).map_or(0, |file| file.len());
+    let before = file_size();
     sleep(Duration::from_millis(500));
-    length() > before
+    file_size() > before
 }
 
 /// The command leaves behind a process that runs in its own session and ignores SIGTERM. The command then exits with
@@ -79,13 +79,13 @@ pub(crate) fn commands_ignoring_sigterm_end_before_the_lease_expires(cluster: &m
         .collect();
     (1..=2).for_each(|server| cluster.stop(server));
     // The lease cannot have been renewed after this.
-    let lost = std::time::SystemTime::now();
+    let lost_at = std::time::SystemTime::now();
     sleep(Duration::from_millis(1200));
     signal(&holders[1].0, "KILL");
     for (mut kv, file) in holders {
         wait_until("the command has exited", || !is_growing(&file));
-        let last = fs::metadata(&file).and_then(|file| file.modified()).expect("the file exists");
-        let overrun = last.duration_since(lost).unwrap_or_default();
+        let last_write = fs::metadata(&file).and_then(|file| file.modified()).expect("the file exists");
+        let overrun = last_write.duration_since(lost_at).unwrap_or_default();
         assert!(overrun < Duration::from_millis(2700), "{}: ran for {overrun:?} of 3 s", file.display());
         kv.wait().expect("the process exits");
     }
@@ -135,10 +135,12 @@ pub(crate) fn locks_are_mutually_exclusive(cluster: &mut Cluster) {
     let file = cluster.folder().join("count");
     fs::write(&file, "0").expect("the file is written");
     // If two clients are in the critical section at the same time, an increment is lost.
-    let add = format!("n=$(cat {0}); sleep 0.05; echo $((n + 1)) > {0}", file.display());
+    let increment_script = format!("n=$(cat {0}); sleep 0.05; echo $((n + 1)) > {0}", file.display());
     std::thread::scope(|scope| {
         for _ in 0..4 {
-            scope.spawn(|| (0..3).for_each(|_| drop(cluster.ok(&["lock", "count", "sh", "-c", &add]))));
+            scope.spawn(|| {
+                (0..3).for_each(|_| drop(cluster.ok(&["lock", "count", "sh", "-c", &increment_script])))
+            });
         }
     });
     assert_eq!(fs::read_to_string(&file).expect("the file exists").trim(), "12");
@@ -167,20 +169,20 @@ pub(crate) fn losing_a_lock_or_leadership_ends_the_command(cluster: &mut Cluster
     }
 }
 
-pub(crate) fn a_waiter_that_has_lost_its_place_gives_up(cluster: &mut Cluster) {
+pub(crate) fn waiter_fails_if_removed_from_the_queue(cluster: &mut Cluster) {
     let mut holder = cluster.start_kv(&["lock", "job"]);
-    let queue = || {
+    let list_queue = || {
         let keys = cluster.ok(&["list", "job/", "--json"]);
         keys.split('"').filter(|text| text.starts_with("job/")).map(str::to_owned).collect::<Vec<_>>()
     };
-    wait_until("the lock is held", || queue().len() == 1);
-    let first_key = queue().remove(0);
+    wait_until("the lock is held", || list_queue().len() == 1);
+    let first_key = list_queue().remove(0);
     for (arguments, recreates_key) in
         [(&["lock", "job", "--", "echo", "started"][..], false), (&["elect", "job", "me"], true)]
     {
         let waiter = cluster.start_kv(arguments);
-        wait_until("the waiter is in the queue", || queue().len() == 2);
-        let key = queue().into_iter().find(|key| *key != first_key).expect("there are two keys");
+        wait_until("the waiter is in the queue", || list_queue().len() == 2);
+        let key = list_queue().into_iter().find(|key| *key != first_key).expect("there are two keys");
         // A key with the same name is at the end of the queue.
         signal(&waiter, "STOP");
         cluster.ok(&["delete", &key]);

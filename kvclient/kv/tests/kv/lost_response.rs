@@ -12,33 +12,33 @@ use std::thread;
 type StalledConnections = Arc<Mutex<Option<Vec<TcpStream>>>>;
 
 /// Starts a proxy in front of a server and returns the proxy's address. The proxy drops responses to requests that
-/// contain `text`.
-fn start_lossy_proxy(server: &str, text: &'static str, lost: &StalledConnections) -> String {
+/// contain `marker`.
+fn start_lossy_proxy(server: &str, marker: &'static str, stalled: &StalledConnections) -> String {
     let socket = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = socket.local_addr().expect("the socket is bound").to_string();
     let server = server.to_owned();
-    let lost = lost.clone();
+    let stalled = stalled.clone();
     // The thread runs until the test ends.
     thread::spawn(move || {
         for caller in socket.incoming().flatten() {
             let Ok(server) = TcpStream::connect(&server) else { continue };
             let drop_responses = Arc::<AtomicBool>::default();
-            let lost = lost.clone();
+            let stalled = stalled.clone();
             let from = clone(&server);
             let to = clone(&caller);
             let is_dropping = drop_responses.clone();
             thread::spawn(move || relay(from, to, |_| !is_dropping.load(Ordering::SeqCst)));
             let ends = [clone(&caller), clone(&server)];
-            let lose = move |bytes: &[u8]| {
-                if bytes.windows(text.len()).any(|part| part == text.as_bytes())
-                    && let Some(lost) = &mut *lost.lock().expect("no thread has panicked")
+            let should_forward = move |bytes: &[u8]| {
+                if bytes.windows(marker.len()).any(|part| part == marker.as_bytes())
+                    && let Some(stalled) = &mut *stalled.lock().expect("no thread has panicked")
                 {
                     drop_responses.store(true, Ordering::SeqCst);
-                    lost.extend(ends.iter().map(clone));
+                    stalled.extend(ends.iter().map(clone));
                 }
                 true
             };
-            thread::spawn(move || relay(caller, server, lose));
+            thread::spawn(move || relay(caller, server, should_forward));
         }
     });
     address
@@ -61,9 +61,9 @@ fn relay(mut from: TcpStream, mut to: TcpStream, mut should_forward: impl FnMut(
 }
 
 pub(crate) fn retried_import_does_not_undo_newer_writes(cluster: &mut Cluster) {
-    let lost: StalledConnections = Arc::new(Mutex::new(Some(Vec::new())));
+    let stalled: StalledConnections = Arc::new(Mutex::new(Some(Vec::new())));
     let servers: Vec<String> =
-        cluster.members.values().map(|server| start_lossy_proxy(server, "imported", &lost)).collect();
+        cluster.members.values().map(|server| start_lossy_proxy(server, "imported", &stalled)).collect();
     let servers = servers.join(",");
     thread::scope(|scope| {
         let options = ["import", "-", "--timeout", "60s", "--servers", &servers];
@@ -75,10 +75,13 @@ pub(crate) fn retried_import_does_not_undo_newer_writes(cluster: &mut Cluster) {
             assert!(!import_thread.is_finished(), "the import finished without writing");
         }
         cluster.ok(&["put", "greeting", "newer"]);
-        let broken =
-            lost.lock().expect("no thread has panicked").take().expect("the connections are taken only once");
-        assert!(!broken.is_empty() && !import_thread.is_finished(), "no response was dropped");
-        broken.iter().for_each(|stream| drop(stream.shutdown(Shutdown::Both)));
+        let connections = stalled
+            .lock()
+            .expect("no thread has panicked")
+            .take()
+            .expect("the connections are taken only once");
+        assert!(!connections.is_empty() && !import_thread.is_finished(), "no response was dropped");
+        connections.iter().for_each(|stream| drop(stream.shutdown(Shutdown::Both)));
         assert_eq!(
             import_thread.join().expect("the process exits").2,
             "imported 1 key from standard input\n"
@@ -117,22 +120,26 @@ pub(crate) fn a_write_needs_one_response_after_the_handshake(cluster: &mut Clust
 
 pub(crate) fn a_single_write_is_retried_on_another_member_and_applied_once(cluster: &mut Cluster) {
     let first = wait_for_first_server(cluster);
-    for (write, written) in
+    for (write, expected_value) in
         [(&["append", "k", "+once"][..], "a+once\n"), (&["cas", "k", "newer", "+once"], "+once\n")]
     {
-        let lost: StalledConnections = Arc::new(Mutex::new(Some(Vec::new())));
-        let proxy = start_lossy_proxy(first, "+once", &lost);
+        let stalled: StalledConnections = Arc::new(Mutex::new(Some(Vec::new())));
+        let proxy = start_lossy_proxy(first, "+once", &stalled);
         thread::scope(|scope| {
             let writer =
                 scope.spawn(|| cluster.ok(&[write, &["--timeout", "60s", "--servers", &proxy]].concat()));
-            while cluster.ok(&["get", "k"]) != written {
-                assert!(!writer.is_finished() || cluster.ok(&["get", "k"]) == written, "nothing was written");
+            while cluster.ok(&["get", "k"]) != expected_value {
+                assert!(
+                    !writer.is_finished() || cluster.ok(&["get", "k"]) == expected_value,
+                    "nothing was written"
+                );
             }
             cluster.ok(&["put", "k", "newer"]);
             // The proxy keeps dropping responses, so only a member that it does not front can confirm the write.
-            let broken = lost.lock().expect("no thread has panicked").replace(Vec::new()).unwrap_or_default();
-            assert!(!broken.is_empty(), "no response was dropped");
-            broken.iter().for_each(|stream| drop(stream.shutdown(Shutdown::Both)));
+            let connections =
+                stalled.lock().expect("no thread has panicked").replace(Vec::new()).unwrap_or_default();
+            assert!(!connections.is_empty(), "no response was dropped");
+            connections.iter().for_each(|stream| drop(stream.shutdown(Shutdown::Both)));
         });
         assert_eq!(cluster.ok(&["get", "k"]), "newer\n");
     }

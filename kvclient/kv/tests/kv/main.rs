@@ -94,7 +94,7 @@ fn locks_and_elections() {
         &[
             lock::locks_are_mutually_exclusive,
             lock::losing_a_lock_or_leadership_ends_the_command,
-            lock::a_waiter_that_has_lost_its_place_gives_up,
+            lock::waiter_fails_if_removed_from_the_queue,
             lock::lock_timeout_differs_from_cluster_failure,
         ],
     );
@@ -122,8 +122,8 @@ fn status_and_membership() {
         &[
             status::leadership_is_transferred_on_request_and_before_shutdown,
             status::status_shows_failed_servers_and_remaining_tolerance,
-            status::a_member_is_not_ready_because_another_one_has_its_address,
-            status::a_reinstalled_machine_is_not_counted_and_must_replace_its_former_self,
+            status::member_with_a_duplicate_address_is_not_ready,
+            status::reinstalled_server_is_not_counted_until_it_is_replaced,
         ],
     );
 }
@@ -151,8 +151,8 @@ fn users_and_roles() {
         start_three_servers(|_| {}),
         &[
             users::clients_with_a_password_continue_when_authentication_is_enabled,
-            users::every_name_that_is_accepted_can_log_in,
-            users::users_get_what_their_roles_allow,
+            users::every_valid_user_name_can_log_in,
+            users::role_permissions_are_enforced,
         ],
     );
 }
@@ -163,7 +163,7 @@ fn backups() {
         start_three_servers(|settings| settings.trace = Some(settings.data.join("trace"))),
         &[
             #[cfg(unix)]
-            backup::only_their_owner_can_read_files_with_values,
+            backup::data_files_are_readable_only_by_the_owner,
             backup::restoring_a_backup_restores_the_complete_store,
         ],
     );

@@ -40,9 +40,9 @@ pub(crate) fn servers_are_restarted_one_at_a_time(cluster: &mut Cluster) {
 pub(crate) fn the_first_failure_ends_the_restart(cluster: &mut Cluster) {
     cluster.ok(&["put", "a", "1"]);
     let assert_fails = |cluster: &Cluster, command: &[&str], code, expected_error: &str| {
-        let (exit, out, error) =
+        let (exit_code, out, error) =
             cluster.kv(&[&["--timeout", "5s", "cluster", "restart", "--"], command].concat(), "");
-        assert!(exit == code && out.is_empty() && error.contains(expected_error), "{error}");
+        assert!(exit_code == code && out.is_empty() && error.contains(expected_error), "{error}");
     };
     assert_fails(cluster, &["true"], 2, "Add {server} or {host}");
     assert_fails(cluster, &["false", "{server}"], 3, "failed (exit status: 1). Not restarted: s");
@@ -53,7 +53,7 @@ pub(crate) fn the_first_failure_ends_the_restart(cluster: &mut Cluster) {
 }
 
 /// Returns the next change printed by a watch.
-fn next(lines: &mut std::io::Lines<BufReader<ChildStdout>>) -> String {
+fn next_line(lines: &mut std::io::Lines<BufReader<ChildStdout>>) -> String {
     lines.next().expect("the watch continues").expect("text")
 }
 
@@ -62,13 +62,13 @@ pub(crate) fn a_watch_survives_a_full_cluster_restart(cluster: &mut Cluster) {
     let mut watch = cluster.start_kv(&["watch", "a", "--timeout", "3s"]);
     let mut lines = BufReader::new(watch.stdout.take().expect("the stream is piped")).lines();
     // The watch starts with the next change, so the first line is one of these.
-    let first = std::thread::spawn(move || (next(&mut lines), lines));
+    let reader = std::thread::spawn(move || (next_line(&mut lines), lines));
     wait_until("the watch has started", || {
         cluster.ok(&["put", "a", "0"]);
         sleep(Duration::from_millis(100));
-        first.is_finished()
+        reader.is_finished()
     });
-    let (_, mut lines) = first.join().expect("the watch prints a change");
+    let (_, mut lines) = reader.join().expect("the watch prints a change");
     (1..=3).for_each(|server| cluster.stop(server));
     // Longer than the timeout.
     sleep(Duration::from_secs(4));
@@ -76,12 +76,12 @@ pub(crate) fn a_watch_survives_a_full_cluster_restart(cluster: &mut Cluster) {
     for value in ["x", "y"] {
         cluster.ok(&["put", "a", value]);
     }
-    let mut printed = next(&mut lines);
-    while printed.ends_with("\t0") {
-        printed = next(&mut lines);
+    let mut line = next_line(&mut lines);
+    while line.ends_with("\t0") {
+        line = next_line(&mut lines);
     }
-    assert!(printed.ends_with("put\ta\tx"), "{printed}");
-    assert!(next(&mut lines).ends_with("put\ta\ty"));
+    assert!(line.ends_with("put\ta\tx"), "{line}");
+    assert!(next_line(&mut lines).ends_with("put\ta\ty"));
     watch.kill().expect("the watch is running");
     watch.wait().expect("the process exits");
 }

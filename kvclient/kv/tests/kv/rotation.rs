@@ -11,22 +11,25 @@ use std::fs;
 fn with_authority_key(settings: &mut Settings) {
     let subfolder = settings.data.ancestors().nth(2).expect("the cluster's directory").join("below");
     let old = subfolder.join("old");
-    let own_folder = subfolder.join(settings.me.to_string());
+    let server_folder = subfolder.join(settings.me.to_string());
     let holder = |name: &str, server| Holder { name: name.to_owned(), server, hosts: Vec::new() };
     if !old.exists() {
         make(&old, &[holder("kv", false)], current_year()).expect("the directory is writable");
     }
-    if fs::create_dir(&own_folder).is_ok() {
+    if fs::create_dir(&server_folder).is_ok() {
         for name in ["ca.pem", "ca-key.pem"] {
-            fs::copy(old.join(name), own_folder.join(name)).expect("the file exists");
+            fs::copy(old.join(name), server_folder.join(name)).expect("the file exists");
         }
         let holders = [holder(&settings.me.to_string(), true), holder("root", false)];
-        make(&own_folder, &holders, current_year()).expect("the directory is writable");
+        make(&server_folder, &holders, current_year()).expect("the directory is writable");
     }
-    let file = |suffix| own_folder.join(format!("{}{suffix}.pem", settings.me));
-    settings.tls =
-        Some(Files { authority: own_folder.join("ca.pem"), certificate: file(""), key: file("-key") });
-    settings.authority_key = Some(own_folder.join("ca-key.pem"));
+    let path_with = |suffix| server_folder.join(format!("{}{suffix}.pem", settings.me));
+    settings.tls = Some(Files {
+        authority: server_folder.join("ca.pem"),
+        certificate: path_with(""),
+        key: path_with("-key"),
+    });
+    settings.authority_key = Some(server_folder.join("ca-key.pem"));
 }
 
 #[track_caller]
@@ -39,7 +42,7 @@ fn assert_output(cluster: &Cluster, line: &str, code: i32, text: &str) {
 }
 
 #[test]
-fn a_rotation_waits_for_no_server_that_is_down_and_locks_none_out() {
+fn rotation_neither_waits_for_nor_locks_out_down_servers() {
     let mut cluster = start_three_servers(with_authority_key);
     assert_output(&cluster, "--tls old put a 1", 0, "");
     assert_output(&cluster, "--tls old cluster token", 0, "kvjoin");
@@ -73,8 +76,9 @@ fn a_rotation_waits_for_no_server_that_is_down_and_locks_none_out() {
     fs::copy(subfolder.join("s1/ca.pem"), subfolder.join("old/ca.pem")).expect("the file exists");
     assert_output(&cluster, "--tls old --timeout 1s get a", 3, "the server rejected the client certificate");
     cluster.start_node(3);
-    let authority = |server: &str| fs::read(subfolder.join(server).join("ca.pem")).expect("the file exists");
-    wait_until("s3 trusts only the new CA", || authority("s3") == authority("s1"));
+    let read_authority =
+        |server: &str| fs::read(subfolder.join(server).join("ca.pem")).expect("the file exists");
+    wait_until("s3 trusts only the new CA", || read_authority("s3") == read_authority("s1"));
     assert_output(&cluster, "--tls s3 cluster token", 0, "kvjoin");
     assert_output(&cluster, "--tls s3 cluster leave s1", 0, "run `kv cluster rotate-ca`");
     assert_output(&cluster, "--tls s3 get a", 0, "1");
@@ -83,10 +87,10 @@ fn a_rotation_waits_for_no_server_that_is_down_and_locks_none_out() {
     (1..=2).for_each(|server| cluster.stop(server));
     cluster.start_node_with(2, |settings| settings.authority_key = None);
     cluster.wait_until_ready();
-    let before = authority("s3");
+    let before = read_authority("s3");
     assert_output(&cluster, "--tls s3 cluster rotate-ca", 2, "on s2: it does not have the CA's key");
-    assert_eq!(authority("s3"), before);
-    let second = cluster.address(2).to_string();
-    let output = cluster.ok(&["--tls", "s3", "--servers", &second, "cluster", "leave", "s3"]);
+    assert_eq!(read_authority("s3"), before);
+    let s2_address = cluster.address(2).to_string();
+    let output = cluster.ok(&["--tls", "s3", "--servers", &s2_address, "cluster", "leave", "s3"]);
     assert_eq!(output, "removed s3. Stop it and delete its data\n");
 }

@@ -18,11 +18,11 @@ pub(crate) fn leadership_is_transferred_on_request_and_before_shutdown(cluster: 
     for server in ["s1", "s2", "s3"] {
         assert_eq!(cluster.ok(&["cluster", "transfer", server]), format!("{server} is now the leader\n"));
     }
-    let terms = |cluster: &Cluster| [1, 2].map(|server| cluster.status(server).term);
-    let before = terms(cluster);
+    let terms_of = |cluster: &Cluster| [1, 2].map(|server| cluster.status(server).term);
+    let before = terms_of(cluster);
     cluster.stop(3);
     // The other servers were notified directly, so no election timeout had to expire.
-    assert!(terms(cluster).iter().max() > before.iter().max(), "{before:?}");
+    assert!(terms_of(cluster).iter().max() > before.iter().max(), "{before:?}");
     assert_eq!(cluster.ok(&["get", "k"]), "v\n");
 }
 
@@ -53,7 +53,7 @@ pub(crate) fn status_shows_failed_servers_and_remaining_tolerance(cluster: &mut 
     assert_eq!(code, 3, "{stderr}");
 }
 
-pub(crate) fn a_member_is_not_ready_because_another_one_has_its_address(cluster: &mut Cluster) {
+pub(crate) fn member_with_a_duplicate_address_is_not_ready(cluster: &mut Cluster) {
     cluster.ok(&["put", "a", "1"]);
     (2..=3).for_each(|server| cluster.stop(server));
     let used_address = cluster.address(3).to_string();
@@ -69,7 +69,7 @@ pub(crate) fn a_member_is_not_ready_because_another_one_has_its_address(cluster:
 }
 
 /// Replaces s3 for good.
-pub(crate) fn a_reinstalled_machine_is_not_counted_and_must_replace_its_former_self(cluster: &mut Cluster) {
+pub(crate) fn reinstalled_server_is_not_counted_until_it_is_replaced(cluster: &mut Cluster) {
     cluster.ok(&["put", "k", "v"]);
     cluster.ok(&["cluster", "transfer", "s1"]);
     healthy_status(cluster);

@@ -39,14 +39,15 @@ fn missing_certificates_are_reported_clearly() {
     assert_eq!(get(&[]), negative_result("key not found: \"k\""));
     assert_refused(&["--tls", "c"], "It may not have a certificate");
 
-    let file = |name: &str| folder.join("c").join(name);
-    let files = Files { authority: file("ca.pem"), certificate: file("s1.pem"), key: file("s1-key.pem") };
+    let path_of = |name: &str| folder.join("c").join(name);
+    let files =
+        Files { authority: path_of("ca.pem"), certificate: path_of("s1.pem"), key: path_of("s1-key.pem") };
     cluster.stop(1);
     cluster.start_node_with(1, |settings| settings.tls = Some(files));
     assert_eq!(get(&["--tls", "c"]), negative_result("key not found: \"k\""));
     assert_refused(&[], "the server requires TLS, but no certificate is configured");
     // Use another cluster's files: first all of them, then its certificate with this cluster's CA.
     assert_refused(&["--tls", "other"], "certificate was issued by an unknown certificate authority");
-    std::fs::copy(file("ca.pem"), folder.join("other/ca.pem")).expect("the file is replaced");
+    std::fs::copy(path_of("ca.pem"), folder.join("other/ca.pem")).expect("the file is replaced");
     assert_refused(&["--tls", "other"], "the server rejected the client certificate");
 }

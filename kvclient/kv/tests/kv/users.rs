@@ -12,7 +12,7 @@ fn remove_users(cluster: &Cluster, root_password: &str, names: &[&str]) {
 }
 
 /// Leaves authentication enabled.
-pub(crate) fn users_get_what_their_roles_allow(cluster: &mut Cluster) {
+pub(crate) fn role_permissions_are_enforced(cluster: &mut Cluster) {
     let kv = |cluster: &Cluster, line: &str, input| cluster.kv(&line.split(' ').collect::<Vec<_>>(), input);
     for (line, input) in [
         ("user add root --role root", "secret\n"),
@@ -88,9 +88,9 @@ pub(crate) fn clients_with_a_password_continue_when_authentication_is_enabled(cl
     remove_users(cluster, "secret", &["root"]);
 }
 
-pub(crate) fn every_name_that_is_accepted_can_log_in(cluster: &mut Cluster) {
-    let longest = "é".repeat(127);
-    let names = ["root", "system", "system:node:1", " a b ", &longest];
+pub(crate) fn every_valid_user_name_can_log_in(cluster: &mut Cluster) {
+    let longest_name = "é".repeat(127);
+    let names = ["root", "system", "system:node:1", " a b ", &longest_name];
     for name in names {
         assert_eq!(cluster.kv(&["user", "add", name, "--role", "root"], "pass:word\n").0, 0, "{name}");
     }

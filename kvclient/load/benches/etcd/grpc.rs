@@ -64,14 +64,16 @@ impl Store for Etcd {
 
     async fn connect(&self, clients: Range<usize>) -> anyhow::Result<Vec<EtcdClient>> {
         let connections = || {
-            let line = |server: &String| LazyConnection { server: server.clone(), sender: Mutex::default() };
-            Rc::new(self.servers.iter().map(line).collect::<Vec<_>>())
+            let connection_to =
+                |server: &String| LazyConnection { server: server.clone(), sender: Mutex::default() };
+            Rc::new(self.servers.iter().map(connection_to).collect::<Vec<_>>())
         };
-        let mut connected: Vec<EtcdClient> = Vec::new();
+        let mut etcd_clients: Vec<EtcdClient> = Vec::new();
         for number in clients {
             // Every connection to a server is shared by the same number of clients.
-            let shared =
-                connected.last().filter(|_| !connected.len().is_multiple_of(self.share * self.servers.len()));
+            let shared = etcd_clients
+                .last()
+                .filter(|_| !etcd_clients.len().is_multiple_of(self.share * self.servers.len()));
             let connections = shared.map_or_else(connections, |client| client.connections.clone());
             let at = number % self.servers.len();
             let style = self.style;
@@ -79,9 +81,9 @@ impl Store for Etcd {
             let client =
                 EtcdClient { connections, server_index: at, style, timeout, token: self.token.clone() };
             client.sender().await.map_err(|error| anyhow::anyhow!("cannot connect to a server: {error}"))?;
-            connected.push(client);
+            etcd_clients.push(client);
         }
-        Ok(connected)
+        Ok(etcd_clients)
     }
 }
 
@@ -92,8 +94,8 @@ impl EtcdClient {
     /// Returns the connection to the current server.
     pub(crate) async fn sender(&self) -> io::Result<Sender> {
         let line = &self.connections[self.server_index % self.connections.len()];
-        let mut open = line.sender.lock().await;
-        if let Some(sender) = &*open {
+        let mut cached_sender = line.sender.lock().await;
+        if let Some(sender) = &*cached_sender {
             return Ok(sender.clone());
         }
         let stream = TcpStream::connect(&line.server).await?;
@@ -108,7 +110,7 @@ impl EtcdClient {
             // Pending calls fail when the connection breaks.
             let _ = connection.await;
         });
-        Ok(open.insert(sender).clone())
+        Ok(cached_sender.insert(sender).clone())
     }
 
     /// Calls a method with a message.
@@ -142,27 +144,27 @@ impl EtcdClient {
 }
 
 async fn exchange(sender: Sender, request: Request<()>, message: Vec<u8>) -> CallResult {
-    let broken = |error: h2::Error| {
+    let transport_error = |error: h2::Error| {
         let kind = error.get_io().map_or(ErrorKind::Other, io::Error::kind);
         OperationError::unknown(format!("no response: {kind}"))
     };
-    let mut sender = sender.ready().await.map_err(broken)?;
-    let (response, mut body) = sender.send_request(request, false).map_err(broken)?;
-    body.send_data(Cursor::new(message), true).map_err(broken)?;
-    let response = response.await.map_err(broken)?;
+    let mut sender = sender.ready().await.map_err(transport_error)?;
+    let (response, mut body) = sender.send_request(request, false).map_err(transport_error)?;
+    body.send_data(Cursor::new(message), true).map_err(transport_error)?;
+    let response = response.await.map_err(transport_error)?;
     // If an error response has no body, its status is in the headers.
     check_status(response.headers())?;
     let mut body = response.into_body();
-    let mut answer = Vec::new();
+    let mut response_body = Vec::new();
     while let Some(chunk) = body.data().await {
-        let chunk = chunk.map_err(broken)?;
-        answer.extend_from_slice(&chunk);
-        body.flow_control().release_capacity(chunk.len()).map_err(broken)?;
+        let chunk = chunk.map_err(transport_error)?;
+        response_body.extend_from_slice(&chunk);
+        body.flow_control().release_capacity(chunk.len()).map_err(transport_error)?;
     }
-    if let Some(trailers) = body.trailers().await.map_err(broken)? {
+    if let Some(trailers) = body.trailers().await.map_err(transport_error)? {
         check_status(&trailers)?;
     }
-    Ok(answer)
+    Ok(response_body)
 }
 
 /// Checks the gRPC status, if it is present.

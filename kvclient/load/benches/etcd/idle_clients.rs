@@ -56,11 +56,11 @@ async fn execute(cluster: &Cluster, command: Command) -> anyhow::Result<()> {
 }
 
 /// Watches one key and counts the events.
-async fn watch(cluster: Rc<Cluster>, at: usize, received: Rc<Cell<usize>>, notify: Rc<Notify>) {
+async fn watch(cluster: Rc<Cluster>, index: usize, received: Rc<Cell<usize>>, notify: Rc<Notify>) {
     let nodes = cluster.nodes();
     let mut from = None;
     loop {
-        let request = nodes[at % nodes.len()].1.events(context(), Keys::One("crowd".into()), from, 4_000);
+        let request = nodes[index % nodes.len()].1.events(context(), Keys::One("crowd".into()), from, 4_000);
         let Ok(Ok(Ok(events))) = request.await else { continue };
         from = Some(events.next);
         received.set(received.get() + events.events.len());
@@ -75,14 +75,14 @@ async fn serve(cluster: Rc<Cluster>, number: u32, ready: Rc<Cell<u32>>) -> anyho
     execute(&cluster, put(&format!("services/crowd/{number}"), lease)).await?;
     ready.set(ready.get() + 1);
     // Spread the renewals evenly over time.
-    let mut next = Instant::now() + RENEWAL_INTERVAL * (number % 1_000) / 1_000;
+    let mut next_renewal = Instant::now() + RENEWAL_INTERVAL * (number % 1_000) / 1_000;
     loop {
-        sleep_until(next).await;
+        sleep_until(next_renewal).await;
         let remaining = cluster.request(async |node| node.renew(context(), vec![lease]).await).await;
         if !matches!(remaining.as_ref().map(|remaining| remaining.as_deref()), Ok(Ok([LEASE_TTL_SECONDS]))) {
             bail!("service {number} failed to renew its lease: {remaining:?}");
         }
-        next += RENEWAL_INTERVAL;
+        next_renewal += RENEWAL_INTERVAL;
     }
 }
 
@@ -113,7 +113,7 @@ async fn measure(raftlab: &mut RaftlabCluster) -> anyhow::Result<IdleClientCost>
     let start = Instant::now();
     let before = raftlab.servers().cpu_seconds();
     sleep(3 * RENEWAL_INTERVAL).await;
-    let time = start.elapsed().as_secs_f64();
+    let elapsed = start.elapsed().as_secs_f64();
     let after = raftlab.servers().cpu_seconds();
     let mut delivery_ms = 0.0_f64;
     for _ in 0..ROUNDS {
@@ -137,6 +137,6 @@ async fn measure(raftlab: &mut RaftlabCluster) -> anyhow::Result<IdleClientCost>
     if let Some(result) = services.try_join_next() {
         result??;
     }
-    let cpu_usage = after.zip(before).map(|(after, before)| (after - before) / time);
+    let cpu_usage = after.zip(before).map(|(after, before)| (after - before) / elapsed);
     Ok(IdleClientCost { delivery_ms, cpu_usage, megabytes: raftlab.servers().memory_mb() })
 }

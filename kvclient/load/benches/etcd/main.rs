@@ -204,8 +204,8 @@ fn with_temp_dir<T>(options: &Options, work: impl FnOnce(&Path) -> anyhow::Resul
 
 /// Runs one round against one side.
 fn measure<S: Side>(program: &Path, options: &Options, results: &mut Results) -> anyhow::Result<()> {
-    let time = Duration::from_millis(if options.quick { 1_000 } else { 3_000 });
-    let numbers: &[usize] = if options.quick { &[1, 64] } else { &[1, 16, 64, 256] };
+    let duration = Duration::from_millis(if options.quick { 1_000 } else { 3_000 });
+    let client_counts: &[usize] = if options.quick { &[1, 64] } else { &[1, 16, 64, 256] };
     with_temp_dir(options, |folder| {
         let mut side = S::start(program, folder)?;
         if options.auth {
@@ -216,19 +216,23 @@ fn measure<S: Side>(program: &Path, options: &Options, results: &mut Results) ->
         throughput::write_each(&side.store(), &prefix, keys)?;
         let mut cases = Vec::new();
         for task in [Task::Put, Task::Get] {
-            for &clients in numbers {
+            for &clients in client_counts {
                 cases.extend(S::PROTOCOLS.iter().map(|&protocol| BenchCase { protocol, task, clients }));
             }
         }
-        let others = [(Task::Transaction, 64), (Task::Range, 16), (Task::Watch, 1_000)];
-        cases.extend(others.map(|(task, clients)| BenchCase { protocol: Protocol::Etcd, task, clients }));
+        let other_tasks = [(Task::Transaction, 64), (Task::Range, 16), (Task::Watch, 1_000)];
+        cases.extend(other_tasks.map(|(task, clients)| BenchCase {
+            protocol: Protocol::Etcd,
+            task,
+            clients,
+        }));
         cases.retain(|case| {
             options.only.is_empty() || options.only.iter().any(|text| table::name(case).contains(text))
         });
         // The load generator cannot log in over HTTP.
         cases.retain(|case| !options.auth || case.protocol != Protocol::Http);
         for case in cases {
-            results.speeds.entry(case).or_default().push(side.speed(case, time)?);
+            results.speeds.entry(case).or_default().push(side.speed(case, duration)?);
         }
         if options.measures_failures() {
             results.failovers.push(failover(&mut side, folder)?);

@@ -1,6 +1,6 @@
 //! Measures a leader failure, the replacement of a server, and a large store.
 
-use crate::sides::{RaftlabCluster, Side, first_write};
+use crate::sides::{RaftlabCluster, Side, wait_for_first_write};
 use crate::throughput::{VALUE_BYTES, write_each};
 use anyhow::{Context, anyhow, bail};
 use kv_load::{Length, Plan, Report, Workload, run};
@@ -74,7 +74,7 @@ pub(crate) fn measure_replacement(
     program: &Path,
     folder: &Path,
 ) -> anyhow::Result<ReplacementLatency> {
-    let mut longest = |replace_leader: bool| {
+    let mut measure_max_latency = |replace_leader: bool| {
         let leader = raftlab.leader()?;
         let victim =
             if replace_leader { leader } else { (0..3).find(|at| *at != leader).unwrap_or_default() };
@@ -93,7 +93,7 @@ pub(crate) fn measure_replacement(
         }
         Ok(report.latency.max_ms)
     };
-    Ok(ReplacementLatency { follower_ms: longest(false)?, leader_ms: longest(true)? })
+    Ok(ReplacementLatency { follower_ms: measure_max_latency(false)?, leader_ms: measure_max_latency(true)? })
 }
 
 /// The cost of storing a large number of keys.
@@ -117,7 +117,7 @@ pub(crate) fn measure_large_store(side: &mut impl Side, keys: u64) -> anyhow::Re
     side.servers().stop();
     let start = Instant::now();
     side.servers().start_all().context("cannot restart the servers")?;
-    first_write(side)?;
+    wait_for_first_write(side)?;
     let restart_ms = start.elapsed().as_secs_f64() * 1e3;
     let megabytes_after = side.servers().memory_mb();
     Ok(LargeStoreCost { keys, seconds, megabytes, restart_ms, megabytes_after })

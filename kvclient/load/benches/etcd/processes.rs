@@ -34,14 +34,14 @@ impl Servers {
     }
 
     /// Starts an additional server with the given command line.
-    pub(crate) fn add(&mut self, start: (PathBuf, Vec<String>)) -> io::Result<()> {
-        self.commands.push(start);
+    pub(crate) fn add(&mut self, command: (PathBuf, Vec<String>)) -> io::Result<()> {
+        self.commands.push(command);
         self.start_one(self.commands.len() - 1)
     }
 
-    fn start_one(&mut self, at: usize) -> io::Result<()> {
-        let (program, arguments) = &self.commands[at];
-        let log = File::options().create(true).append(true).open(self.log(at + 1))?;
+    fn start_one(&mut self, index: usize) -> io::Result<()> {
+        let (program, arguments) = &self.commands[index];
+        let log = File::options().create(true).append(true).open(self.log_path(index + 1))?;
         let started = Process::start(command(program).args(arguments), log);
         self.running.push(started.map_err(|error| {
             io::Error::new(error.kind(), format!("cannot start {}: {error}", program.display()))
@@ -49,13 +49,13 @@ impl Servers {
         Ok(())
     }
 
-    fn log(&self, number: usize) -> PathBuf {
+    fn log_path(&self, number: usize) -> PathBuf {
         self.folder.join(format!("server-{number}.log"))
     }
 
     /// Kills a server, as `kill -9` does.
-    pub(crate) fn kill(&mut self, at: usize) {
-        self.running[at].kill();
+    pub(crate) fn kill(&mut self, index: usize) {
+        self.running[index].kill();
     }
 
     /// Kills all servers.
@@ -66,8 +66,10 @@ impl Servers {
     /// Stops servers that were started with `--until-stdin-closes`. Those that take too long are killed.
     pub(crate) fn shut_down(&mut self) {
         self.running.iter_mut().for_each(Process::close_stdin);
-        let end = Instant::now() + SHUTDOWN_TIMEOUT;
-        while Instant::now() < end && self.running.iter_mut().any(|server| server.exit_status().is_none()) {
+        let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
+        while Instant::now() < deadline
+            && self.running.iter_mut().any(|server| server.exit_status().is_none())
+        {
             sleep(Duration::from_millis(10));
         }
         self.stop();
@@ -76,10 +78,10 @@ impl Servers {
     /// Returns an error message if a server has exited on its own.
     pub(crate) fn unexpected_exit(&mut self) -> Option<String> {
         let number = self.running.iter_mut().position(|server| server.exit_status().is_some())? + 1;
-        let log = fs::read_to_string(self.log(number)).unwrap_or_default();
-        let last: Vec<&str> = log.lines().rev().take(5).collect();
-        let last: Vec<&str> = last.into_iter().rev().collect();
-        Some(format!("server {number} exited: {}", last.join("\n")))
+        let log = fs::read_to_string(self.log_path(number)).unwrap_or_default();
+        let last_lines: Vec<&str> = log.lines().rev().take(5).collect();
+        let last_lines: Vec<&str> = last_lines.into_iter().rev().collect();
+        Some(format!("server {number} exited: {}", last_lines.join("\n")))
     }
 
     /// Returns the total CPU time of all servers in seconds, or `None` if the system does not report it.

@@ -35,9 +35,9 @@ enum Value<'a> {
 }
 
 /// Removes the next field from the message. Returns `None` at the end or if the message is invalid.
-fn next<'a>(message: &mut &'a [u8]) -> Option<(u64, Value<'a>)> {
-    let head = read_varint(message)?;
-    let value = match head & 7 {
+fn next_field<'a>(message: &mut &'a [u8]) -> Option<(u64, Value<'a>)> {
+    let tag = read_varint(message)?;
+    let value = match tag & 7 {
         0 => Value::Number(read_varint(message)?),
         kind => {
             let length = match kind {
@@ -51,7 +51,7 @@ fn next<'a>(message: &mut &'a [u8]) -> Option<(u64, Value<'a>)> {
             Value::Bytes(value)
         }
     };
-    Some((head >> 3, value))
+    Some((tag >> 3, value))
 }
 
 fn read_varint(message: &mut &[u8]) -> Option<u64> {
@@ -69,7 +69,7 @@ fn read_varint(message: &mut &[u8]) -> Option<u64> {
 
 /// Returns the first field with this number, if it contains bytes, a string or a message.
 pub(crate) fn bytes(mut message: &[u8], field: u64) -> Option<&[u8]> {
-    while let Some((number, value)) = next(&mut message) {
+    while let Some((number, value)) = next_field(&mut message) {
         if let Value::Bytes(value) = value
             && number == field
         {
@@ -81,12 +81,12 @@ pub(crate) fn bytes(mut message: &[u8], field: u64) -> Option<&[u8]> {
 
 /// Counts the fields with this number, which gives the length of a repeated field.
 pub(crate) fn count(mut message: &[u8], field: u64) -> usize {
-    std::iter::from_fn(|| next(&mut message)).filter(|(number, _)| *number == field).count()
+    std::iter::from_fn(|| next_field(&mut message)).filter(|(number, _)| *number == field).count()
 }
 
 /// Returns the first field with this number, if it is an integer. A missing field means 0.
 pub(crate) fn uint(mut message: &[u8], field: u64) -> u64 {
-    while let Some((number, value)) = next(&mut message) {
+    while let Some((number, value)) = next_field(&mut message) {
         if let Value::Number(value) = value
             && number == field
         {

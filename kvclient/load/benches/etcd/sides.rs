@@ -34,7 +34,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 /// All clients share one connection to each server, as in etcd's own client. This is faster for both sides.
 const CLIENTS_PER_CONNECTION: usize = usize::MAX / 8;
 /// The command that starts one of this project's servers.
-const RUN: [&str; 2] = ["run", "--until-stdin-closes"];
+const RUN_ARGS: [&str; 2] = ["run", "--until-stdin-closes"];
 
 /// A side of the comparison.
 pub(crate) trait Side {
@@ -56,7 +56,7 @@ pub(crate) trait Side {
     /// Returns a store for the load generator.
     fn store(&self) -> Self::Store;
     /// Measures one operation.
-    fn speed(&mut self, cell: BenchCase, time: Duration) -> anyhow::Result<Speed>;
+    fn speed(&mut self, case: BenchCase, time: Duration) -> anyhow::Result<Speed>;
     /// Returns the server processes.
     fn servers(&mut self) -> &mut Servers;
     /// Returns the index of the leader's process.
@@ -64,9 +64,9 @@ pub(crate) trait Side {
 }
 
 /// Writes a key as soon as the cluster accepts writes.
-pub(crate) fn first_write(side: &mut impl Side) -> anyhow::Result<()> {
-    let end = Instant::now() + STARTUP_TIMEOUT;
-    let plan = Plan { clients: 1, length: Length::Operations(1), work: write(), ..Plan::default() };
+pub(crate) fn wait_for_first_write(side: &mut impl Side) -> anyhow::Result<()> {
+    let deadline = Instant::now() + STARTUP_TIMEOUT;
+    let plan = Plan { clients: 1, length: Length::Operations(1), work: write_workload(), ..Plan::default() };
     loop {
         let reason = match run(&side.store(), &plan, |_| {}) {
             Ok(report) if report.operations == 1 => return Ok(()),
@@ -76,14 +76,14 @@ pub(crate) fn first_write(side: &mut impl Side) -> anyhow::Result<()> {
         if let Some(error) = side.servers().unexpected_exit() {
             bail!(error);
         }
-        if Instant::now() > end {
+        if Instant::now() > deadline {
             bail!("the servers are not ready: {reason}");
         }
         sleep(Duration::from_millis(5));
     }
 }
 
-fn write() -> Workload {
+fn write_workload() -> Workload {
     let mix = "put".parse().expect("a mix");
     Workload { mix, prefix: "first/".to_owned(), keys: 1, ..Workload::default() }
 }
@@ -161,12 +161,12 @@ impl RaftlabCluster {
             ["--api-listen", "off"],
             ["--storage-data", &data],
         ];
-        let arguments = [arguments(&RUN), arguments(options.as_flattened())].concat();
+        let arguments = [arguments(&RUN_ARGS), arguments(options.as_flattened())].concat();
         let started = self.servers.add((program.to_owned(), arguments));
         started.with_context(|| format!("cannot start {id}"))?;
         self.peers.push(at.clone());
-        let end = Instant::now() + STARTUP_TIMEOUT;
-        while Instant::now() < end {
+        let deadline = Instant::now() + STARTUP_TIMEOUT;
+        while Instant::now() < deadline {
             let result = labrpc::real::run(async {
                 let new_member = Cluster::new(vec![at.clone()], Options::default());
                 new_member.ask(async |node| node.status(context()).await).await
@@ -209,16 +209,17 @@ impl Side for RaftlabCluster {
         settings += &format!("storage:\n  data: '{data}'\n");
         let file = folder.join("cluster.yaml");
         fs::write(&file, settings).with_context(|| format!("cannot write {}", file.display()))?;
-        let start = |number: usize| {
+        let command_for = |number: usize| {
             let file = file.display().to_string();
             let id = format!("s{number}");
             let etcd = &etcd[number - 1];
             let options = ["--config", &file, "--id", &id, "--etcd-listen", etcd];
-            (program.to_owned(), [arguments(&RUN), arguments(&options)].concat())
+            (program.to_owned(), [arguments(&RUN_ARGS), arguments(&options)].concat())
         };
-        let servers = with_startup_context(Servers::start((1..=SERVER_COUNT).map(start).collect(), folder))?;
+        let servers =
+            with_startup_context(Servers::start((1..=SERVER_COUNT).map(command_for).collect(), folder))?;
         let mut raftlab = RaftlabCluster { servers, peers, http, etcd, token: None };
-        first_write(&mut raftlab)?;
+        wait_for_first_write(&mut raftlab)?;
         Ok(raftlab)
     }
 
@@ -265,16 +266,16 @@ impl Side for RaftlabCluster {
         }
     }
 
-    fn speed(&mut self, cell: BenchCase, time: Duration) -> anyhow::Result<Speed> {
-        match cell.protocol {
+    fn speed(&mut self, case: BenchCase, time: Duration) -> anyhow::Result<Speed> {
+        match case.protocol {
             Protocol::Etcd => {
                 let token = self.token.as_ref().map(|token| token.0.parse().expect("a token is ASCII text"));
-                etcd_speed(Etcd { token, ..etcd(&self.etcd) }, &self.servers, cell, time)
+                etcd_speed(Etcd { token, ..etcd(&self.etcd) }, &self.servers, case, time)
             }
-            Protocol::Own => speed(&self.store(), &self.servers, cell, time),
+            Protocol::Own => speed(&self.store(), &self.servers, case, time),
             Protocol::Http => {
                 let http = Http { servers: self.http.clone(), timeout: TIMEOUT };
-                speed(&http, &self.servers, cell, time)
+                speed(&http, &self.servers, case, time)
             }
         }
     }
@@ -309,9 +310,9 @@ impl EtcdCluster {
     pub(crate) fn program() -> Option<PathBuf> {
         let from_env = env::var_os("ETCD").map(PathBuf::from);
         let path = env::var_os("PATH").unwrap_or_default();
-        let installed =
+        let find_in_path =
             || env::split_paths(&path).map(|folder| folder.join("etcd")).find(|file| file.is_file());
-        from_env.or_else(installed)
+        from_env.or_else(find_in_path)
     }
 }
 
@@ -326,7 +327,7 @@ impl Side for EtcdCluster {
         let url = |address: &str| format!("http://{address}");
         let members: Vec<String> =
             peers.iter().enumerate().map(|(at, peer)| format!("m{at}={}", url(peer))).collect();
-        let start = |at: usize| {
+        let command_for = |at: usize| {
             let name = format!("m{at}");
             let data = folder.join(format!("m{at}")).display().to_string();
             let peer = url(&peers[at]);
@@ -344,9 +345,10 @@ impl Side for EtcdCluster {
             ];
             (program.to_owned(), arguments(options.as_flattened()))
         };
-        let servers = with_startup_context(Servers::start((0..SERVER_COUNT).map(start).collect(), folder))?;
+        let servers =
+            with_startup_context(Servers::start((0..SERVER_COUNT).map(command_for).collect(), folder))?;
         let mut etcd = EtcdCluster { servers, clients };
-        first_write(&mut etcd)?;
+        wait_for_first_write(&mut etcd)?;
         Ok(etcd)
     }
 
@@ -354,8 +356,8 @@ impl Side for EtcdCluster {
         etcd(&self.clients)
     }
 
-    fn speed(&mut self, cell: BenchCase, time: Duration) -> anyhow::Result<Speed> {
-        etcd_speed(self.store(), &self.servers, cell, time)
+    fn speed(&mut self, case: BenchCase, time: Duration) -> anyhow::Result<Speed> {
+        etcd_speed(self.store(), &self.servers, case, time)
     }
 
     fn servers(&mut self) -> &mut Servers {
@@ -363,20 +365,20 @@ impl Side for EtcdCluster {
     }
 
     fn leader(&self) -> anyhow::Result<usize> {
-        let status_of = async |at: usize| {
-            let client = etcd(&self.clients[at..=at]);
+        let status_of = async |index: usize| {
+            let client = etcd(&self.clients[index..=index]);
             let mut client = client.connect(0..1).await?.pop().context("no client")?;
             let status = client.call("etcdserverpb.Maintenance/Status", message(&[])).await;
             let status = status.map_err(|error| anyhow!(error.kind))?;
             let status = status.get(5..).unwrap_or_default();
             // Field 4 is the leader's ID. Field 1 is the header, whose field 2 is the ID of the responding server.
-            let me = proto::bytes(status, 1).map_or(0, |header| proto::uint(header, 2));
-            anyhow::Ok(me == proto::uint(status, 4))
+            let member_id = proto::bytes(status, 1).map_or(0, |header| proto::uint(header, 2));
+            anyhow::Ok(member_id == proto::uint(status, 4))
         };
         let search = async {
-            for at in 0..SERVER_COUNT {
-                if status_of(at).await? {
-                    return Ok(at);
+            for index in 0..SERVER_COUNT {
+                if status_of(index).await? {
+                    return Ok(index);
                 }
             }
             bail!("no leader found")

@@ -18,8 +18,8 @@ pub(crate) fn machine_load() -> String {
 }
 
 /// Returns the median over all rounds.
-fn median<T>(rounds: &[T], number: impl Fn(&T) -> f64) -> f64 {
-    let mut values: Vec<f64> = rounds.iter().map(number).collect();
+fn median<T>(rounds: &[T], value_of: impl Fn(&T) -> f64) -> f64 {
+    let mut values: Vec<f64> = rounds.iter().map(value_of).collect();
     values.sort_by(f64::total_cmp);
     match values.len() {
         0 => f64::NAN,
@@ -31,50 +31,62 @@ fn median<T>(rounds: &[T], number: impl Fn(&T) -> f64) -> f64 {
 /// Returns a table with one row per measurement, with a column for etcd if it was measured.
 pub(crate) fn text(raftlab: &Results, etcd_results: Option<&Results>) -> String {
     let mut text = String::new();
-    let mut line = |cells: [&str; 11]| {
+    let mut add_row = |cells: [&str; 11]| {
         let [name, cells @ ..] = cells;
         let mut row = format!("{name:<34}");
-        for cell in cells {
-            row += &format!("{cell:>11}");
+        for case in cells {
+            row += &format!("{case:>11}");
         }
         text += row.trim_end();
         text.push('\n');
     };
     let (etcd, ratio) = if etcd_results.is_some() { ("etcd", "ratio") } else { ("", "") };
     if !raftlab.speeds.is_empty() {
-        line(["", "per second", etcd, ratio, "CPU in µs", etcd, ratio, "p99 in ms", etcd, ratio, "failed"]);
+        add_row([
+            "",
+            "per second",
+            etcd,
+            ratio,
+            "CPU in µs",
+            etcd,
+            ratio,
+            "p99 in ms",
+            etcd,
+            ratio,
+            "failed",
+        ]);
     }
-    for (cell, speeds) in &raftlab.speeds {
+    for (case, speeds) in &raftlab.speeds {
         // etcd is always measured with its own protocol.
         let etcd_speeds =
-            etcd_results.and_then(|etcd| etcd.speeds.get(&BenchCase { protocol: Protocol::Etcd, ..*cell }));
+            etcd_results.and_then(|etcd| etcd.speeds.get(&BenchCase { protocol: Protocol::Etcd, ..*case }));
         let rate = median(speeds, |speed| speed.per_second);
         let p99_ms = median(speeds, |speed| speed.p99_ms);
-        let other = etcd_speeds
+        let etcd_medians = etcd_speeds
             .map(|rounds| (median(rounds, |speed| speed.per_second), median(rounds, |speed| speed.p99_ms)));
         let show = |number: Option<f64>, digits: usize| {
             number.map_or_else(String::new, |number| format!("{number:.digits$}"))
         };
-        let cpu = |rounds: &Vec<Speed>| {
+        let cpu_of = |rounds: &Vec<Speed>| {
             Some(median(rounds, |speed| speed.servers_us.unwrap_or(f64::NAN)))
                 .filter(|micros| !micros.is_nan())
         };
-        let our_cpu = cpu(speeds);
-        let their_cpu = etcd_speeds.and_then(cpu);
+        let our_cpu = cpu_of(speeds);
+        let their_cpu = etcd_speeds.and_then(cpu_of);
         let failed: u64 = speeds.iter().map(|speed| speed.failed).sum();
-        line([
-            &name(cell),
+        add_row([
+            &name(case),
             &format!("{rate:.0}"),
-            &show(other.map(|other| other.0), 0),
-            &show(other.map(|other| rate / other.0), 1),
+            &show(etcd_medians.map(|etcd_medians| etcd_medians.0), 0),
+            &show(etcd_medians.map(|etcd_medians| rate / etcd_medians.0), 1),
             &show(our_cpu, 1),
             &show(their_cpu, 1),
             &their_cpu.zip(our_cpu).map_or_else(String::new, |(etcd_cpu, raftlab_cpu)| {
                 format!("1/{:.1}", etcd_cpu / raftlab_cpu)
             }),
             &format!("{p99_ms:.2}"),
-            &show(other.map(|other| other.1), 2),
-            &show(other.map(|other| p99_ms / other.1), 2),
+            &show(etcd_medians.map(|etcd_medians| etcd_medians.1), 2),
+            &show(etcd_medians.map(|etcd_medians| p99_ms / etcd_medians.1), 2),
             &failed.to_string(),
         ]);
     }
@@ -95,7 +107,7 @@ fn write_other_results(text: &mut String, name: &str, results: &Results) -> std:
             text,
             "  10,000 services renewing every 3 s, and 1,000 watchers on one key: {used} of a CPU across all \
                  servers; memory {}; maximum time for a put to reach all watchers: {:.0} ms",
-            memory(idle_clients.megabytes),
+            format_memory(idle_clients.megabytes),
             idle_clients.delivery_ms
         )?;
     }
@@ -110,12 +122,12 @@ fn write_other_results(text: &mut String, name: &str, results: &Results) -> std:
         verdicts.join(", ")
     )?;
     if !results.replacements.is_empty() {
-        let longest = |field: fn(&ReplacementLatency) -> f64| median(&results.replacements, field);
+        let median_of = |field: fn(&ReplacementLatency) -> f64| median(&results.replacements, field);
         writeln!(
             text,
             "  server replaced: maximum latency {:.0} ms for a follower, {:.0} ms for the leader",
-            longest(|cost| cost.follower_ms),
-            longest(|cost| cost.leader_ms)
+            median_of(|cost| cost.follower_ms),
+            median_of(|cost| cost.leader_ms)
         )?;
     }
     if let Some(large_store) = &results.large_store {
@@ -125,22 +137,22 @@ fn write_other_results(text: &mut String, name: &str, results: &Results) -> std:
                  the first write; memory {}",
             large_store.keys,
             large_store.seconds,
-            memory(large_store.megabytes),
+            format_memory(large_store.megabytes),
             large_store.restart_ms,
-            memory(large_store.megabytes_after)
+            format_memory(large_store.megabytes_after)
         )?;
     }
     Ok(())
 }
 
-fn memory(usage: Option<(f64, f64)>) -> String {
+fn format_memory(usage: Option<(f64, f64)>) -> String {
     usage.map_or("unknown".to_owned(), |(total, anonymous)| {
         format!("{total:.0} MB ({anonymous:.0} without file-backed pages)")
     })
 }
 
-pub(crate) fn name(cell: &BenchCase) -> String {
-    let BenchCase { protocol, task, clients } = cell;
+pub(crate) fn name(case: &BenchCase) -> String {
+    let BenchCase { protocol, task, clients } = case;
     let protocol = match protocol {
         Protocol::Etcd => "",
         Protocol::Own => ", native protocol",
@@ -159,12 +171,12 @@ pub(crate) fn name(cell: &BenchCase) -> String {
 
 /// Returns all results, including per-round results.
 pub(crate) fn json(raftlab: &Results, etcd: Option<&Results>) -> String {
-    let side = |results: &Results| -> Value {
-        let speeds = results.speeds.iter().map(|(cell, rounds): (&BenchCase, &Vec<Speed>)| {
+    let side_json = |results: &Results| -> Value {
+        let speeds = results.speeds.iter().map(|(case, rounds): (&BenchCase, &Vec<Speed>)| {
             json!({
-                "protocol": cell.protocol,
-                "task": cell.task,
-                "clients": cell.clients,
+                "protocol": case.protocol,
+                "task": case.task,
+                "clients": case.clients,
                 "per_second": median(rounds, |speed| speed.per_second),
                 "cpu_us": median(rounds, |speed| speed.servers_us.unwrap_or(f64::NAN)),
                 "p99_ms": median(rounds, |speed| speed.p99_ms),
@@ -179,6 +191,7 @@ pub(crate) fn json(raftlab: &Results, etcd: Option<&Results>) -> String {
             "crowd": results.idle_clients,
         })
     };
-    let report = json!({ "load": machine_load(), "raftlab": side(raftlab), "etcd": etcd.map(side) });
+    let report =
+        json!({ "load": machine_load(), "raftlab": side_json(raftlab), "etcd": etcd.map(side_json) });
     format!("{report:#}\n")
 }

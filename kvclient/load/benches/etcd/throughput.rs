@@ -18,12 +18,12 @@ const RANGE_PREFIX: &str = "range/";
 pub(crate) fn etcd_speed(
     store: Etcd,
     servers: &Servers,
-    cell: BenchCase,
+    case: BenchCase,
     time: Duration,
 ) -> anyhow::Result<Speed> {
-    let style = match cell.task {
+    let style = match case.task {
         Task::Watch => {
-            let measurement = labrpc::real::run(watchers(store, servers, cell.clients, time));
+            let measurement = labrpc::real::run(watchers(store, servers, case.clients, time));
             return measurement?;
         }
         Task::Transaction => RequestStyle::Transaction,
@@ -33,19 +33,19 @@ pub(crate) fn etcd_speed(
         }
         Task::Put | Task::Get => RequestStyle::Single,
     };
-    speed(&Etcd { style, ..store }, servers, cell, time)
+    speed(&Etcd { style, ..store }, servers, case, time)
 }
 
 pub(crate) fn speed(
     store: &impl Store,
     servers: &Servers,
-    cell: BenchCase,
+    case: BenchCase,
     time: Duration,
 ) -> anyhow::Result<Speed> {
-    let clients = cell.clients;
-    let kind = if matches!(cell.task, Task::Get | Task::Range) { Kind::Get } else { Kind::Put };
+    let clients = case.clients;
+    let kind = if matches!(case.task, Task::Get | Task::Range) { Kind::Get } else { Kind::Put };
     let mut work = Workload { mix: Mix::only(kind), value_bytes: VALUE_BYTES, ..Workload::default() };
-    if cell.task == Task::Range {
+    if case.task == Task::Range {
         work.prefix = RANGE_PREFIX.to_owned();
     }
     let warm_up = time / 5;
@@ -55,17 +55,18 @@ pub(crate) fn speed(
     let report = run(store, &plan, |_| {})?;
     // Include the warm-up operations.
     let operations = report.operations as f64 * 1.2;
-    let used = servers.cpu_seconds().zip(before).map(|(after, before)| (after - before) * 1e6 / operations);
+    let cpu_us = servers.cpu_seconds().zip(before).map(|(after, before)| (after - before) * 1e6 / operations);
     let Report { per_second, latency, failed, .. } = report;
-    Ok(Speed { per_second, p50_ms: latency.p50_ms, p99_ms: latency.p99_ms, failed, servers_us: used })
+    Ok(Speed { per_second, p50_ms: latency.p50_ms, p99_ms: latency.p99_ms, failed, servers_us: cpu_us })
 }
 
 /// Writes `keys` distinct keys, once each. Returns the elapsed time in seconds.
 pub(crate) fn write_each(store: &impl Store, prefix: &str, keys: u64) -> anyhow::Result<f64> {
     let mix = Mix::only(Kind::Put);
-    let choice = KeyDistribution::Each;
+    let distribution = KeyDistribution::Each;
     let prefix = prefix.to_owned();
-    let work = Workload { mix, choice, prefix, keys, value_bytes: VALUE_BYTES, ..Workload::default() };
+    let work =
+        Workload { mix, choice: distribution, prefix, keys, value_bytes: VALUE_BYTES, ..Workload::default() };
     let plan = Plan { clients: 256, length: Length::Operations(keys), work, ..Plan::default() };
     let report = run(store, &plan, |_| {})?;
     if report.failed > 0 {

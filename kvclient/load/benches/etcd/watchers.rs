@@ -46,9 +46,9 @@ async fn watch(
         body.flow_control().release_capacity(chunk.len())?;
         while let Some(length) = pending.get(1..5) {
             let end = 5 + length.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte));
-            let Some(answer) = pending.get(5..end) else { break };
-            received.created.set(received.created.get() + proto::uint(answer, 3) as usize);
-            received.events.set(received.events.get() + proto::count(answer, 11));
+            let Some(frame) = pending.get(5..end) else { break };
+            received.created.set(received.created.get() + proto::uint(frame, 3) as usize);
+            received.events.set(received.events.get() + proto::count(frame, 11));
             pending.drain(..end);
         }
         received.notify.notify_one();
@@ -72,14 +72,14 @@ pub(crate) async fn watchers(
         let sender = client.sender().await?;
         streams.spawn_local(watch(sender, client.request("etcdserverpb.Watch/Watch"), received.clone()));
     }
-    let reached = |count: &Cell<usize>, expected| count.get() >= expected;
+    let has_reached = |count: &Cell<usize>, expected| count.get() >= expected;
     let max_wait = Duration::from_secs(20);
-    let created = async {
-        while !reached(&received.created, watchers) {
+    let wait_for_creation = async {
+        while !has_reached(&received.created, watchers) {
             received.notify.notified().await;
         }
     };
-    timeout(max_wait, created).await.map_err(|_| anyhow!("some watchers were not created"))?;
+    timeout(max_wait, wait_for_creation).await.map_err(|_| anyhow!("some watchers were not created"))?;
     let mut writer = store.connect(0..1).await?.pop().context("no client")?;
     let cpu_before = servers.cpu_seconds();
     let start = Instant::now();
@@ -91,7 +91,7 @@ pub(crate) async fn watchers(
         let put = writer.operate(KvCall::Put { key: KEY.to_owned(), value: latencies.len().to_string() });
         put.await.map_err(|error| anyhow!(error.kind))?;
         let wait_for_events = async {
-            while !reached(&received.events, expected) {
+            while !has_reached(&received.events, expected) {
                 received.notify.notified().await;
             }
         };
@@ -100,9 +100,16 @@ pub(crate) async fn watchers(
         latencies.push(start.elapsed().as_secs_f64() * 1e3);
     }
     let per_second = (latencies.len() * watchers) as f64 / start.elapsed().as_secs_f64();
-    let used = servers.cpu_seconds().zip(cpu_before).map(|(after, before)| after - before);
-    let server_cpu_us = used.map(|used| used * 1e6 / (latencies.len() * watchers) as f64);
+    let cpu_seconds = servers.cpu_seconds().zip(cpu_before).map(|(after, before)| after - before);
+    let server_cpu_us =
+        cpu_seconds.map(|cpu_seconds| cpu_seconds * 1e6 / (latencies.len() * watchers) as f64);
     latencies.sort_by(f64::total_cmp);
-    let at = |share: usize| latencies[(latencies.len() - 1) * share / 100];
-    Ok(Speed { per_second, p50_ms: at(50), p99_ms: at(99), failed: 0, servers_us: server_cpu_us })
+    let percentile = |share: usize| latencies[(latencies.len() - 1) * share / 100];
+    Ok(Speed {
+        per_second,
+        p50_ms: percentile(50),
+        p99_ms: percentile(99),
+        failed: 0,
+        servers_us: server_cpu_us,
+    })
 }

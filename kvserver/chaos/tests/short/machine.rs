@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
 
-pub(crate) fn hosts_that_are_cut_off_do_not_reach_each_other_until_the_fault_ends() {
+pub(crate) fn partitioned_hosts_are_unreachable_until_the_fault_ends() {
     let network = Network::open(2, true, 0).unwrap_or_else(|error| {
         testkit::missing(format!("separate hosts need root, `ip` and `nft`: {error}"))
     });

@@ -8,9 +8,9 @@ mod runs;
 #[cfg(target_os = "linux")]
 fn main() -> std::process::ExitCode {
     let mut tests = testkit::tests![
-        runs::killed_cut_and_paused_servers_lose_nothing,
+        runs::kills_partitions_and_pauses_lose_no_data,
         runs::no_server_outlives_a_run_that_is_stopped_or_killed,
-        machine::hosts_that_are_cut_off_do_not_reach_each_other_until_the_fault_ends,
+        machine::partitioned_hosts_are_unreachable_until_the_fault_ends,
         machine::a_full_disk_has_space_again_after_it_is_cleared,
     ];
     for kind in <chaos::Kind as clap::ValueEnum>::value_variants().iter().copied() {

@@ -29,11 +29,12 @@ fn run(seed: u64, time: Duration, faults: &[Kind]) {
     // Throttling needs a real disk, which the temporary directory may not be on.
     let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a folder");
     // Proxies can only imitate lost packets.
-    let hosts = faults.contains(&Kind::Vanish) || faults.contains(&Kind::Loss);
-    if hosts && let Err(error) = check_hosts_supported() {
+    let use_hosts = faults.contains(&Kind::Vanish) || faults.contains(&Kind::Loss);
+    if use_hosts && let Err(error) = check_hosts_supported() {
         testkit::missing(format!("this fault {error}"));
     }
-    if let Err(error) = faults.iter().try_for_each(|kind| check_fault_supported(*kind, folder.path(), hosts))
+    if let Err(error) =
+        faults.iter().try_for_each(|kind| check_fault_supported(*kind, folder.path(), use_hosts))
     {
         testkit::missing(format!("this fault {error}"));
     }
@@ -44,20 +45,20 @@ fn run(seed: u64, time: Duration, faults: &[Kind]) {
         clients: 5,
         rate: 100,
         faults: faults.to_vec(),
-        hosts,
+        hosts: use_hosts,
         folder: folder.path().to_owned(),
         program: kvserver(),
         traced: true,
     };
     let report = play(&plan, &AtomicBool::new(false), |_, _, _| {}).expect("the run can be performed");
-    let problem = |finding: &Finding| match finding {
+    let problem_of = |finding: &Finding| match finding {
         Finding::Passed { .. } => None,
         // Limits in real time can be missed on a busy machine. Servers that never recover also fail the other checks.
         Finding::TimedOut { .. } => None,
         Finding::Inconclusive { message } => Some(format!("inconclusive: {message}")),
         Finding::Failed { message, proof } => Some(format!("{message}\n{proof}")),
     };
-    let mut problems: Vec<String> = report.findings.iter().filter_map(problem).collect();
+    let mut problems: Vec<String> = report.findings.iter().filter_map(problem_of).collect();
     let omitted_kinds = faults.iter().filter(|kind| !report.faults.iter().any(|fault| fault.kind == **kind));
     problems.extend(omitted_kinds.map(|kind| format!("the fault `{kind}` was not injected")));
     if !report.timings.iter().any(|(_, _, succeeded)| *succeeded) {
@@ -71,19 +72,19 @@ fn run(seed: u64, time: Duration, faults: &[Kind]) {
     );
 }
 
-pub(crate) fn killed_cut_and_paused_servers_lose_nothing() {
+pub(crate) fn kills_partitions_and_pauses_lose_no_data() {
     run(3, Duration::from_secs(12), &[Kind::Kill, Kind::Cut, Kind::Pause]);
 }
 
 /// Performs the shortest run that has this fault.
 pub(crate) fn assert_survives(kind: Kind) {
-    let mut times = (4..20).map(Duration::from_secs);
+    let mut durations = (4..20).map(Duration::from_secs);
     let fits = |time: &Duration| {
         schedule(3, *time, SERVERS, &[kind])
             .first()
             .is_some_and(|fault| fault.ends_ms() < time.as_millis() as u64)
     };
-    run(3, times.find(fits).expect("every fault fits into 20 s"), &[kind]);
+    run(3, durations.find(fits).expect("every fault fits into 20 s"), &[kind]);
 }
 
 /// Returns the processes whose command line contains this folder, except `excluded`.

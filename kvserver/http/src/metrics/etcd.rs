@@ -62,7 +62,7 @@ fn with_code(code: String, labels: &Labels) -> Labels {
     [("grpc_code", code)].into_iter().chain(labels.iter().cloned()).collect()
 }
 
-fn member(label: &'static str, server: Server) -> Labels {
+fn member_labels(label: &'static str, server: Server) -> Labels {
     vec![(label, format!("{:x}", server.0))]
 }
 
@@ -99,18 +99,18 @@ impl EtcdMetrics {
     /// Returns the counters for the connections to and from another server.
     pub fn peer(&self, server: Server) -> Traffic {
         Traffic {
-            sent: self.peer_sent.get_or_create_owned(&member("To", server)),
-            received: self.peer_received.get_or_create_owned(&member("From", server)),
+            sent: self.peer_sent.get_or_create_owned(&member_labels("To", server)),
+            received: self.peer_received.get_or_create_owned(&member_labels("From", server)),
         }
     }
 
     /// Records that Raft could not connect to another server.
     pub fn record_peer_failure(&self, server: Server) {
-        self.peer_failures.get_or_create(&member("To", server)).inc();
+        self.peer_failures.get_or_create(&member_labels("To", server)).inc();
     }
 
     pub(super) fn record_round_trip(&self, server: Server, duration: Duration) {
-        self.round_trips.get_or_create(&member("To", server)).observe(duration.as_secs_f64());
+        self.round_trips.get_or_create(&member_labels("To", server)).observe(duration.as_secs_f64());
     }
 
     /// Returns these metrics and the ones in `registry` as text.

@@ -23,18 +23,22 @@ impl Format {
 
     /// Returns the format preferred by an `Accept` header. The default is text, for people who use curl.
     pub fn from_accept_header(accept: &str) -> Format {
-        let weight = |kind: &str| {
+        let weight = |media_type: &str| {
             let media_ranges = accept.split(',').map(|range| range.split(';').map(str::trim));
             let weights = media_ranges.filter_map(|mut words| {
-                let matches_kind = words.next()?.eq_ignore_ascii_case(kind);
+                let matches_type = words.next()?.eq_ignore_ascii_case(media_type);
                 let weight = words.find_map(|word| word.strip_prefix("q=")?.parse::<f32>().ok());
-                matches_kind.then(|| weight.unwrap_or(1.0))
+                matches_type.then(|| weight.unwrap_or(1.0))
             });
             weights.fold(0.0, f32::max)
         };
         let open_metrics = weight("application/openmetrics-text");
-        let plain_text = weight("text/plain");
-        if open_metrics > 0.0 && open_metrics >= plain_text { Format::OpenMetrics } else { Format::Text }
+        let plain_text_weight = weight("text/plain");
+        if open_metrics > 0.0 && open_metrics >= plain_text_weight {
+            Format::OpenMetrics
+        } else {
+            Format::Text
+        }
     }
 }
 

@@ -205,20 +205,20 @@ impl Metrics {
 
     /// Returns all metrics, also under etcd's names, in [`Format::Text`].
     pub fn render_for_etcd(&self, status: &NodeStatus, store: &kv_store::Store) -> String {
-        let mut shared = Registry::default();
-        shared.register(
+        let mut shared_registry = Registry::default();
+        shared_registry.register(
             "etcd_server_leader_changes_seen",
             "Leader changes seen",
             self.leader_changes.clone(),
         );
-        shared.register(
+        shared_registry.register(
             "etcd_disk_wal_fsync_duration_seconds",
             "Time to sync the log to disk",
             self.fsync.clone(),
         );
         let help = "Time to apply a command to the store, which is in memory";
-        shared.register("etcd_disk_backend_commit_duration_seconds", help, self.apply.clone());
-        self.etcd.render(shared, status, store) + &self.render_as(Format::Text, status)
+        shared_registry.register("etcd_disk_backend_commit_duration_seconds", help, self.apply.clone());
+        self.etcd.render(shared_registry, status, store) + &self.render_as(Format::Text, status)
     }
 
     /// Returns all metrics as text. `status` is the server's current status.

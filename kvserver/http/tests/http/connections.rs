@@ -93,7 +93,7 @@ fn health_checks_work_with_clients_that_do_not_read() {
 fn idle_connections_are_closed_first() {
     let store = store(3);
     let mut busy = connect_busy(&store);
-    let idle = || {
+    let connect_idle = || {
         let mut stream = connect(&store, COMPLETE_REQUEST);
         // Read the whole response, so that the connection is idle from here on.
         let mut response = Vec::new();
@@ -104,12 +104,12 @@ fn idle_connections_are_closed_first() {
         }
         stream
     };
-    let first = idle();
-    let second = idle();
+    let first = connect_idle();
+    let second = connect_idle();
     assert!(!is_closed(&first) && !is_closed(&second));
-    let third_connection = idle();
+    let third = connect_idle();
     wait_until("the oldest idle connection is closed", || is_closed(&first));
-    assert!(!is_closed(&second) && !is_closed(&third_connection));
+    assert!(!is_closed(&second) && !is_closed(&third));
     busy.write_all(&[b'x'; 96]).expect("the server still reads");
     let mut response = [0; 12];
     busy.read_exact(&mut response).expect("the server responds");

@@ -18,7 +18,7 @@ use testkit::http::Response;
 fn values_are_written_read_and_deleted() {
     let store = Store::open();
     // Equivalent to `curl -X PUT -d '{"value":"hello"}'`.
-    let put = store.form("PUT", "/kv/greeting", r#"{"value":"hello"}"#);
+    let put = store.send_form("PUT", "/kv/greeting", r#"{"value":"hello"}"#);
     assert_eq!((put.status, put.json()), (200, json!({"success": true, "index": 1})));
     let response = store.get("/kv/greeting");
     assert_eq!(response.status, 200);
@@ -40,8 +40,8 @@ fn values_are_written_read_and_deleted() {
 #[test]
 fn a_body_is_json_or_a_raw_value() {
     let store = Store::open();
-    let round_trip = |body: &str, kind: &str| {
-        let put = store.send("POST", "/kv/k", &[("content-type", kind)], body);
+    let round_trip = |body: &str, content_type: &str| {
+        let put = store.send("POST", "/kv/k", &[("content-type", content_type)], body);
         assert_eq!(put.status, 200, "{}", put.body);
         store.get("/kv/k").json()["value"].as_str().expect("a value").to_owned()
     };
@@ -57,8 +57,8 @@ fn a_body_is_json_or_a_raw_value() {
 #[test]
 fn conditional_writes_compare_the_current_value() {
     let store = Store::open();
-    assert_eq!(store.form("PUT", "/kv/lock", r#"{"value":"me","if":null}"#).status, 200);
-    let conflict = store.form("PUT", "/kv/lock", r#"{"value":"you","if":null}"#);
+    assert_eq!(store.send_form("PUT", "/kv/lock", r#"{"value":"me","if":null}"#).status, 200);
+    let conflict = store.send_form("PUT", "/kv/lock", r#"{"value":"you","if":null}"#);
     assert_eq!(conflict.status, 409);
     assert_eq!(conflict.json()["error"], "the key's current value does not match `if`; nothing was changed");
     assert_eq!(store.get("/kv/lock").json()["value"], "me");
@@ -67,7 +67,7 @@ fn conditional_writes_compare_the_current_value() {
 #[test]
 fn a_condition_is_never_ignored() {
     let store = Store::open();
-    let value = || store.get("/kv/lock?raw").body;
+    let read_value = || store.get("/kv/lock?raw").body;
     assert_eq!(store.send("PUT", "/kv/lock", &[("if-none-match", "*")], "worker-7").status, 200);
     assert_eq!(store.send("PUT", "/kv/lock", &[("if-none-match", "*")], "worker-8").status, 409);
     for (method, path, header, body, status) in [
@@ -91,11 +91,11 @@ fn a_condition_is_never_ignored() {
         let header = header.split_once(": ").expect("the header has a name and a value");
         let reply = store.send(method, path, &[header], body);
         assert_eq!(reply.status, status, "{method} {path} {header:?} {body}: {}", reply.body);
-        assert_eq!(value(), "worker-7", "{method} {path} {header:?} {body}");
+        assert_eq!(read_value(), "worker-7", "{method} {path} {header:?} {body}");
     }
-    assert_eq!(store.form("DELETE", "/kv/lock", r#"{"if":"worker-7"}"#).status, 200);
+    assert_eq!(store.send_form("DELETE", "/kv/lock", r#"{"if":"worker-7"}"#).status, 200);
     assert_eq!(store.get("/kv/lock").status, 404);
-    assert_eq!(store.form("DELETE", "/kv/lock", r#"{"if":null}"#).status, 200);
+    assert_eq!(store.send_form("DELETE", "/kv/lock", r#"{"if":null}"#).status, 200);
 }
 
 #[test]
@@ -104,7 +104,7 @@ fn keys_can_be_arbitrary_text() {
     for (path, key) in
         [("a/b//c", "a/b//c"), ("a%2Fb%20c", "a/b c"), ("%C3%BC", "ü"), ("/x", "/x"), ("a+b", "a+b")]
     {
-        assert_eq!(store.form("PUT", &format!("/kv/{path}"), key).status, 200, "{path}");
+        assert_eq!(store.send_form("PUT", &format!("/kv/{path}"), key).status, 200, "{path}");
     }
     let page = store.get("/kv?prefix=a&limit=2").json();
     assert_eq!(page["keys"], json!({"a+b": "a+b", "a/b c": "a/b c"}));
@@ -117,7 +117,7 @@ fn keys_and_values_can_be_arbitrary_bytes() {
     let store = Store::open();
     let values = [&b"\xff\xfeABtext"[..], b"", b"\0"];
     for (key, value) in ["b%FF", "b/empty", "%00"].into_iter().zip(values) {
-        assert_eq!(store.bytes("PUT", &format!("/kv/{key}"), &[], value).status, 200, "{key}");
+        assert_eq!(store.send_bytes("PUT", &format!("/kv/{key}"), &[], value).status, 200, "{key}");
         let response = store.get(&format!("/kv/{key}?raw"));
         assert_eq!((response.status, &*response.bytes), (200, value), "{key}");
     }
@@ -130,13 +130,13 @@ fn keys_and_values_can_be_arbitrary_bytes() {
     assert_eq!(next["others"][0]["keyBase64"], "Yv8=");
 
     let other = Store::open();
-    assert_eq!(other.form("POST", "/import", &store.get("/export").body).json()["imported"], 3);
+    assert_eq!(other.send_form("POST", "/import", &store.get("/export").body).json()["imported"], 3);
     for key in ["b%FF", "b/empty", "%00"].map(|key| format!("/kv/{key}?raw")) {
         assert_eq!((other.get(&key).status, other.get(&key).bytes), (200, store.get(&key).bytes), "{key}");
     }
 
     // Binary values can also be compared and appended, and an empty value differs from a missing key.
-    let write = |key: &str, body: &str| store.form("PUT", key, body).status;
+    let write = |key: &str, body: &str| store.send_form("PUT", key, body).status;
     assert_eq!(write("/kv/b%FF", r#"{"valueBase64":"/w==","if":"AB"}"#), 409);
     assert_eq!(write("/kv/b%FF", r#"{"valueBase64":"/w==","ifBase64":"//5BQnRleHQ="}"#), 200);
     assert_eq!(write("/kv/b%FF", r#"{"appendBase64":"/g=="}"#), 200);
@@ -151,49 +151,49 @@ fn keys_and_values_can_be_arbitrary_bytes() {
 fn values_above_one_megabyte_are_supported() {
     let store = Store::open();
     let large_value = "x".repeat(1_400_000);
-    assert_eq!(store.form("PUT", "/kv/k", &large_value).status, 200);
-    assert_eq!(store.form("PUT", "/kv/k", r#"{"append":"y"}"#).status, 200);
+    assert_eq!(store.send_form("PUT", "/kv/k", &large_value).status, 200);
+    assert_eq!(store.send_form("PUT", "/kv/k", r#"{"append":"y"}"#).status, 200);
     assert_eq!(store.get("/kv/k?raw").body, large_value.clone() + "y");
     let export = store.get("/export").body;
     let other = Store::open();
-    assert_eq!(other.form("POST", "/import", &export).json()["imported"], 1);
+    assert_eq!(other.send_form("POST", "/import", &export).json()["imported"], 1);
     assert_eq!(other.get("/kv/k?raw").body, large_value + "y");
 }
 
 #[test]
 fn errors_are_json_with_a_message() {
     let store = Store::open();
-    let error = |reply: Response, status: u16| {
+    let error_of = |reply: Response, status: u16| {
         assert_eq!(reply.status, status, "{}", reply.body);
         assert_eq!(reply.json()["success"], false);
         reply.json()["error"].as_str().expect("a sentence").to_owned()
     };
     assert_eq!(
-        error(store.form("PUT", "/kv/k", r#"{"valeu":"x"}"#), 400),
+        error_of(store.send_form("PUT", "/kv/k", r#"{"valeu":"x"}"#), 400),
         "expected {\"value\":\"new\"}, with \"if\":\"old\" to compare first, or {\"append\":\"more\"}: \
          unknown field `valeu`, expected one of `value`, `valueBase64`, `append`, `appendBase64`, `if`, \
          `ifBase64` at line 1 column 8; to store this text as the value, send it with Content-Type: \
          text/plain"
     );
     assert_eq!(
-        error(store.form("PUT", "/kv/", ""), 405),
+        error_of(store.send_form("PUT", "/kv/", ""), 405),
         "/kv/ does not support PUT. GET / lists the supported methods"
     );
     assert_eq!(
-        error(store.get("/kv/k?consistancy=stale"), 400),
+        error_of(store.get("/kv/k?consistancy=stale"), 400),
         "unknown parameter `consistancy`; expected one of: consistency, raw"
     );
     assert_eq!(
-        error(store.get("/kv/k?consistency=weak"), 400),
+        error_of(store.get("/kv/k?consistency=weak"), 400),
         "unknown consistency level `weak`; expected strong, leader or stale"
     );
-    assert_eq!(error(store.get("/vk"), 404), "/vk does not exist. GET / lists all paths");
+    assert_eq!(error_of(store.get("/vk"), 404), "/vk does not exist. GET / lists all paths");
     assert_eq!(
-        error(store.send("PATCH", "/kv/k", &[], ""), 405),
+        error_of(store.send("PATCH", "/kv/k", &[], ""), 405),
         "/kv/k does not support PATCH. GET / lists the supported methods"
     );
     let large_value = "x".repeat(kv_cluster::protocol::MAX_REQUEST_BYTES);
-    assert!(error(store.form("PUT", "/kv/k", &large_value), 413).ends_with("Split the value"));
+    assert!(error_of(store.send_form("PUT", "/kv/k", &large_value), 413).ends_with("Split the value"));
 }
 
 #[test]
@@ -222,17 +222,17 @@ fn requests_from_other_websites_are_rejected() {
 fn configured_host_names_are_accepted() {
     let hosts = ["kv.example", "Keys.Example:8443"].map(str::to_owned).to_vec();
     let store = Store::with(ServerOptions { hosts, ..ServerOptions::default() });
-    let status = |host: &str, origin: &str| {
+    let status_with = |host: &str, origin: &str| {
         store.send("PUT", "/kv/k", &[("host", host), ("origin", origin)], "x").status
     };
-    assert_eq!(status("kv.example", "https://kv.example"), 200);
+    assert_eq!(status_with("kv.example", "https://kv.example"), 200);
     // The proxy uses a different name than the browser, or omits the port.
-    assert_eq!(status("127.0.0.1:8080", "https://kv.example"), 200);
-    assert_eq!(status("keys.example", "https://keys.example:8443"), 200);
-    assert_eq!(status("localhost:8080", "http://localhost:8080"), 200);
-    assert_eq!(status("kv.example", "https://other.example"), 403);
-    assert_eq!(status("rebound.example", "https://rebound.example"), 421);
-    assert_eq!(status("sub.kv.example", "https://kv.example"), 421);
+    assert_eq!(status_with("127.0.0.1:8080", "https://kv.example"), 200);
+    assert_eq!(status_with("keys.example", "https://keys.example:8443"), 200);
+    assert_eq!(status_with("localhost:8080", "http://localhost:8080"), 200);
+    assert_eq!(status_with("kv.example", "https://other.example"), 403);
+    assert_eq!(status_with("rebound.example", "https://rebound.example"), 421);
+    assert_eq!(status_with("sub.kv.example", "https://kv.example"), 421);
 }
 
 /// On Linux, every address in 127.0.0.0/8 is local, so this name can resolve to an address other than the socket's.
@@ -260,25 +260,25 @@ fn exports_can_be_imported_unchanged() {
     // More than one page, with every key appearing twice. The second value wins.
     let line = |n: usize, value: &str| json!({"key": format!("k{n}"), "value": value}).to_string();
     let lines = (0..25_000).map(|n| line(n, "old")).chain((0..25_000).map(|n| line(n, "\u{1}new\"")));
-    let imported = store.form("POST", "/import", &lines.collect::<Vec<_>>().join("\n"));
-    assert_eq!((imported.status, &imported.json()["imported"]), (200, &json!(50_000)));
+    let response = store.send_form("POST", "/import", &lines.collect::<Vec<_>>().join("\n"));
+    assert_eq!((response.status, &response.json()["imported"]), (200, &json!(50_000)));
     let export = store.get("/export").body;
     let other = Store::open();
     for _ in 0..2 {
-        assert_eq!(other.form("POST", "/import", &export).json()["imported"], 25_000);
+        assert_eq!(other.send_form("POST", "/import", &export).json()["imported"], 25_000);
     }
-    let keys = |export: &str| serde_json::from_str::<Value>(export).expect("JSON")["keys"].clone();
-    assert_eq!(keys(&other.get("/export").body), keys(&export));
-    assert_eq!(keys(&export)["k24999"], "\u{1}new\"");
+    let keys_of = |export: &str| serde_json::from_str::<Value>(export).expect("JSON")["keys"].clone();
+    assert_eq!(keys_of(&other.get("/export").body), keys_of(&export));
+    assert_eq!(keys_of(&export)["k24999"], "\u{1}new\"");
     assert_eq!(store.get("/export?prefix=k123").body.lines().count(), 1 + 111 + 1);
 }
 
 #[test]
 fn failed_imports_report_position_and_progress() {
     let store = Store::open();
-    let failed = store.form("POST", "/import", "{\"keys\":{\"a\":\"1\",\n\"b\":2}}");
+    let response = store.send_form("POST", "/import", "{\"keys\":{\"a\":\"1\",\n\"b\":2}}");
     assert_eq!(
-        (failed.status, failed.json()),
+        (response.status, response.json()),
         (
             400,
             json!({
@@ -311,7 +311,7 @@ fn a_server_without_a_leader_is_alive_but_not_ready() {
     assert!(ready.body.starts_with("[-] leader: there is no leader"), "{}", ready.body);
     // A warning does not make the server unavailable.
     assert!(ready.body.contains("[+] certificate: the certificate ends in 3 days"), "{}", ready.body);
-    let put = store.form("PUT", "/kv/k", "x");
+    let put = store.send_form("PUT", "/kv/k", "x");
     assert_eq!((put.status, put.header("retry-after")), (503, Some("1")));
     assert_eq!(store.get("/cluster/leader").status, 503);
 }
@@ -327,25 +327,25 @@ fn a_connection_serves_many_requests() {
 fn servers_join_leave_and_transfer_leadership() {
     let store = Store::open();
     let join_body = r#"{"node_id":"node4","address":"10.0.1.11:7000"}"#;
-    assert_eq!(store.form("POST", "/cluster/join", join_body).json()["done"], true);
+    assert_eq!(store.send_form("POST", "/cluster/join", join_body).json()["done"], true);
     let pending =
-        store.form("POST", "/admin/nodes", r#"{"id":"5","address":"10.0.1.12:7000","instead_of":"s3"}"#);
+        store.send_form("POST", "/admin/nodes", r#"{"id":"5","address":"10.0.1.12:7000","instead_of":"s3"}"#);
     assert_eq!((pending.status, pending.json()["done"].as_bool()), (202, Some(false)));
-    assert_eq!(store.form("DELETE", "/cluster/leave/s4", "").status, 200);
-    assert_eq!(store.form("DELETE", "/cluster/leave/node-4", "").status, 200);
-    let invalid_name = store.form("DELETE", "/cluster/leave/kv-0", "");
+    assert_eq!(store.send_form("DELETE", "/cluster/leave/s4", "").status, 200);
+    assert_eq!(store.send_form("DELETE", "/cluster/leave/node-4", "").status, 200);
+    let invalid_name = store.send_form("DELETE", "/cluster/leave/kv-0", "");
     assert!(
         invalid_name.status == 400 && invalid_name.body.contains("/cluster/peers"),
         "{}",
         invalid_name.body
     );
-    let unknown = store.form("DELETE", "/cluster/leave/s9", "");
+    let unknown = store.send_form("DELETE", "/cluster/leave/s9", "");
     assert_eq!((unknown.status, &unknown.json()["success"]), (400, &false.into()));
-    assert_eq!(store.form("POST", "/cluster/transfer", r#"{"to":"s3"}"#).json()["leader"], "s3");
-    assert_eq!(store.form("POST", "/cluster/transfer", "").json()["leader"], "s2");
+    assert_eq!(store.send_form("POST", "/cluster/transfer", r#"{"to":"s3"}"#).json()["leader"], "s3");
+    assert_eq!(store.send_form("POST", "/cluster/transfer", "").json()["leader"], "s2");
     for body in
         ["", r#"{"address":"10.0.1.11:7000"}"#, r#"{"node_id":"four"}"#, r#"{"node_id":"s4","port":1}"#]
     {
-        assert_eq!(store.form("POST", "/cluster/join", body).status, 400, "{body}");
+        assert_eq!(store.send_form("POST", "/cluster/join", body).status, 400, "{body}");
     }
 }

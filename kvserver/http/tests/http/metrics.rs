@@ -60,7 +60,7 @@ pub(crate) fn sample_metrics() -> Metrics {
     metrics
 }
 
-fn rendered() -> String {
+fn render_sample() -> String {
     sample_metrics().render(&status())
 }
 
@@ -85,7 +85,7 @@ fn accept_header_selects_the_format() {
 
 #[test]
 fn dashboard_and_alerts_use_existing_metrics() {
-    let text = rendered();
+    let text = render_sample();
     let existing: BTreeSet<&str> = text.lines().filter_map(|line| line.split(['{', ' ']).next()).collect();
     for file in [
         include_str!("../../../metrics/grafana/dashboard.json"),
@@ -103,7 +103,7 @@ fn dashboard_and_alerts_use_existing_metrics() {
 
 #[test]
 fn leader_reports_the_lag_of_followers() {
-    let text = rendered();
+    let text = render_sample();
     for line in ["raft_replication_lag{peer=\"s2\"} 3", "raft_state 2", "raft_log_entries_total 6", "# EOF"] {
         assert!(text.contains(line), "missing {line} in:\n{text}");
     }

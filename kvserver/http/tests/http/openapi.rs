@@ -20,8 +20,8 @@ fn check(api: &Value, schema: &Value, value: &Value, location: &str) {
         Value::Array(_) => "array",
         Value::Object(_) => "object",
     };
-    let kinds = schema["type"].as_array().cloned().unwrap_or_else(|| vec![schema["type"].clone()]);
-    assert!(kinds.iter().any(|kind| kind == actual_type), "{location} is {value}, not one of {kinds:?}");
+    let types = schema["type"].as_array().cloned().unwrap_or_else(|| vec![schema["type"].clone()]);
+    assert!(types.iter().any(|kind| kind == actual_type), "{location} is {value}, not one of {types:?}");
     if let Some(allowed) = schema["enum"].as_array() {
         assert!(allowed.contains(value), "unexpected value of {location}: {value}");
     }

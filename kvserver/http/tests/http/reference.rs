@@ -6,7 +6,7 @@ use raftlab_types::Server;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
-const HTTP: &str = "\
+const HTTP_PAGE_INTRO: &str = "\
 # HTTP API
 
 <!-- Generated from kvserver/http/src/openapi.json: RAFTLAB_UPDATE_GOLDEN=1 cargo test -p kv-http reference -->
@@ -14,7 +14,7 @@ const HTTP: &str = "\
 The manual has [examples and the meaning of errors](index.md#http-api). `GET /openapi.json` also describes every request and response body.
 ";
 
-const METRICS: &str = "\
+const METRICS_PAGE_INTRO: &str = "\
 # Metrics
 
 <!-- Generated from kvserver/http/src/metrics: RAFTLAB_UPDATE_GOLDEN=1 cargo test -p kv-http reference -->
@@ -61,7 +61,7 @@ fn describe_operation(api: &Value, operation: &Value) -> String {
 fn the_http_page_is_current() {
     let api: Value = serde_json::from_str(include_str!("../../src/openapi.json")).expect("it is JSON");
     let paths: BTreeMap<_, _> = api["paths"].as_object().expect("there are paths").iter().collect();
-    let mut page = HTTP.to_owned();
+    let mut page = HTTP_PAGE_INTRO.to_owned();
     for (path, operations) in paths {
         for method in ["get", "put", "post", "delete"] {
             let Some(operation) = operations.get(method) else { continue };
@@ -73,12 +73,15 @@ fn the_http_page_is_current() {
         }
     }
     // Elsewhere in the manual, a code span that starts with a slash is a file, whose existence is checked.
-    let span = |(index, text): (usize, &str)| match index % 2 {
+    let format_span = |(index, text): (usize, &str)| match index % 2 {
         0 => text.to_owned(),
         _ if text.starts_with('/') => format!("<code>{text}</code>"),
         _ => format!("`{text}`"),
     };
-    testkit::assert_golden("../manual/http.md", &page.split('`').enumerate().map(span).collect::<String>());
+    testkit::assert_golden(
+        "../manual/http.md",
+        &page.split('`').enumerate().map(format_span).collect::<String>(),
+    );
 }
 
 #[test]
@@ -88,8 +91,8 @@ fn the_metrics_page_is_current() {
     metrics.etcd.method("KV", "Put", "unary");
     metrics.etcd.peer(Server(2));
     metrics.etcd.record_peer_failure(Server(2));
-    let scraped = metrics.render_for_etcd(&status(), &kv_store::Store::default());
-    let rows = scraped.split("# HELP ").skip(1).map(|family| {
+    let etcd_metrics = metrics.render_for_etcd(&status(), &kv_store::Store::default());
+    let rows = etcd_metrics.split("# HELP ").skip(1).map(|family| {
         let mut lines = family.lines();
         let (name, help) = lines.next().and_then(|line| line.split_once(' ')).expect("a HELP line");
         let kind = lines.next().and_then(|line| line.rsplit(' ').next()).expect("a TYPE line");
@@ -100,5 +103,5 @@ fn the_metrics_page_is_current() {
         format!("| <code>{name}</code> | {kind} | {} | {help} |\n", labels.join(", "))
     });
     let rows: String = rows.collect::<BTreeSet<_>>().into_iter().collect();
-    testkit::assert_golden("../manual/metrics.md", &(METRICS.to_owned() + &rows));
+    testkit::assert_golden("../manual/metrics.md", &(METRICS_PAGE_INTRO.to_owned() + &rows));
 }

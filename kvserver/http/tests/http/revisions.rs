@@ -9,7 +9,7 @@ use testkit::http::Request;
 #[test]
 fn transactions_are_atomic() {
     let store = Store::open();
-    let txn = |body: &str| store.form("POST", "/txn", body);
+    let txn = |body: &str| store.send_form("POST", "/txn", body);
     let first = txn(
         r#"{"if":[{"key":"a","exists":false}],"then":[{"put":{"key":"a","value":"1"}},{"put":{"key":"b","valueBase64":"/w=="}}]}"#,
     );
@@ -33,9 +33,13 @@ fn transactions_are_atomic() {
 fn old_revisions_can_be_read_and_watched() {
     let store = Store::open();
     for value in ["1", "2"] {
-        store.form("POST", "/txn", &format!(r#"{{"then":[{{"put":{{"key":"a","value":"{value}"}}}}]}}"#));
+        store.send_form(
+            "POST",
+            "/txn",
+            &format!(r#"{{"then":[{{"put":{{"key":"a","value":"{value}"}}}}]}}"#),
+        );
     }
-    store.form("POST", "/txn", r#"{"then":[{"delete":{"key":"a"}}]}"#);
+    store.send_form("POST", "/txn", r#"{"then":[{"delete":{"key":"a"}}]}"#);
     assert_eq!(store.get("/pairs?key=a&revision=3").json()["pairs"][0]["value"], "2");
     assert_eq!(store.get("/pairs?key=a&revision=9").status, 400);
     assert_eq!(store.get("/pairs?key=a&revison=3").status, 400);
@@ -55,7 +59,7 @@ fn a_watch_passes_through_proxies() {
     assert_eq!((response.status, response.header("x-accel-buffering")), (200, Some("no")));
     let mut lines = body.lines().map(|line| line.expect("the stream continues"));
     assert_eq!(lines.next().as_deref(), Some(""), "the server did not send an empty line");
-    store.form("POST", "/txn", r#"{"then":[{"put":{"key":"a","value":"1"}}]}"#);
+    store.send_form("POST", "/txn", r#"{"then":[{"put":{"key":"a","value":"1"}}]}"#);
     let event = lines.find(|line| !line.is_empty()).expect("the stream continues");
     assert!(event.contains(r#""key":"a""#), "{event}");
 }
@@ -63,7 +67,7 @@ fn a_watch_passes_through_proxies() {
 #[test]
 fn leases_are_granted_renewed_and_revoked() {
     let store = Store::open();
-    let created = store.form("POST", "/leases", r#"{"seconds":60}"#);
+    let created = store.send_form("POST", "/leases", r#"{"seconds":60}"#);
     assert_eq!((created.status, created.json()["seconds"].clone()), (201, json!(60)));
     let path = format!("/leases/{}", created.json()["lease"].as_str().expect("a name"));
     assert_eq!(store.send("POST", &path, &[], "").status, 200);
@@ -77,7 +81,7 @@ fn leases_are_granted_renewed_and_revoked() {
 fn services_are_registered_renewed_and_deregistered() {
     let store = Store::open();
     let path = "/services/web/10.0.0.1:80";
-    let created = store.form("PUT", path, r#"{"seconds":60}"#);
+    let created = store.send_form("PUT", path, r#"{"seconds":60}"#);
     let expected = json!({"name": "web", "address": "10.0.0.1:80", "seconds": 60});
     assert_eq!((created.status, created.json()), (200, expected.clone()));
     // An address can also contain a path. This service's name starts with another service's name.
@@ -97,5 +101,5 @@ fn services_are_registered_renewed_and_deregistered() {
             response.body
         );
     }
-    assert_eq!(store.form("PUT", path, r#"{"ttl":60}"#).status, 400);
+    assert_eq!(store.send_form("PUT", path, r#"{"ttl":60}"#).status, 400);
 }

@@ -55,13 +55,13 @@ impl FakeNode {
             )),
             NodeRpcRequest::Leave { .. } => NodeRpcResponse::Leave(Ok(())),
             NodeRpcRequest::Checks {} => {
-                let no_leader = self.leaderless.then(|| "there is no leader".to_owned());
-                let expiry = Some("the certificate ends in 3 days".to_owned());
+                let leader_problem = self.leaderless.then(|| "there is no leader".to_owned());
+                let expiry_problem = Some("the certificate ends in 3 days".to_owned());
                 let check =
                     |name: &str, problem, harmless| Check { name: name.to_owned(), problem, harmless };
                 NodeRpcResponse::Checks(vec![
-                    check("leader", no_leader, false),
-                    check("certificate", expiry, true),
+                    check("leader", leader_problem, false),
+                    check("certificate", expiry_problem, true),
                 ])
             }
             NodeRpcRequest::MayStop { .. }
@@ -206,15 +206,21 @@ impl Store {
     }
 
     /// Sends a request as curl does by default.
-    pub(crate) fn form(&self, method: &str, path: &str, body: &str) -> Response {
+    pub(crate) fn send_form(&self, method: &str, path: &str, body: &str) -> Response {
         self.send(method, path, &[("content-type", "application/x-www-form-urlencoded")], body)
     }
 
     pub(crate) fn send(&self, method: &str, path: &str, headers: &[(&str, &str)], body: &str) -> Response {
-        self.bytes(method, path, headers, body.as_bytes())
+        self.send_bytes(method, path, headers, body.as_bytes())
     }
 
-    pub(crate) fn bytes(&self, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> Response {
+    pub(crate) fn send_bytes(
+        &self,
+        method: &str,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: &[u8],
+    ) -> Response {
         let request = http::Request::new(method, path).headers(headers.iter().copied()).body(body);
         request.send(self.address()).expect("the server responds")
     }

@@ -14,7 +14,7 @@ fn write(client: &Client, user: &str, action: &str, result: &str) {
     tracing::info!(target: "audit", user, from, action, result, "audit");
 }
 
-fn name<'a>(client: &Client, caller: &'a Caller) -> Cow<'a, str> {
+fn caller_name<'a>(client: &Client, caller: &'a Caller) -> Cow<'a, str> {
     match (caller, &client.channel) {
         (Caller::User { name, .. }, _) => name.into(),
         (_, Channel::ServerCertificate(certificate)) => {
@@ -32,10 +32,10 @@ fn reason(error: &impl ToString) -> String {
 
 pub(super) fn record<T>(client: &Client, caller: &Caller, action: &str, result: &Result<T, NodeError>) {
     match result {
-        Ok(_) => write(client, &name(client, caller), action, "ok"),
+        Ok(_) => write(client, &caller_name(client, caller), action, "ok"),
         // The client repeats the request until it is complete.
         Err(NodeError::UnderWay) => {}
-        Err(error) => write(client, &name(client, caller), action, &reason(error)),
+        Err(error) => write(client, &caller_name(client, caller), action, &reason(error)),
     }
 }
 
@@ -55,7 +55,12 @@ pub(super) async fn unless_cancelled<T>(
     impl Drop for Guard<'_> {
         fn drop(&mut self) {
             if let Some(action) = self.action {
-                write(self.client, &name(self.client, self.caller), action, &reason(&NodeError::Unknown));
+                write(
+                    self.client,
+                    &caller_name(self.client, self.caller),
+                    action,
+                    &reason(&NodeError::Unknown),
+                );
             }
         }
     }
@@ -66,15 +71,20 @@ pub(super) async fn unless_cancelled<T>(
     result
 }
 
-pub(super) fn failed_login(client: &Client, user: &str, error: AuthError) {
+pub(super) fn record_failed_login(client: &Client, user: &str, error: AuthError) {
     write(client, user, "log in", &reason(&error));
 }
 
-pub(super) fn former_member(client: &Client) {
-    write(client, &name(client, &Caller::Anonymous), "log in", "not a member");
+pub(super) fn record_former_member(client: &Client) {
+    write(client, &caller_name(client, &Caller::Anonymous), "log in", "not a member");
 }
 
-pub(super) fn denied(client: &Client, caller: &Caller, requirement: Requirement<'_>, error: AuthError) {
+pub(super) fn record_denial(
+    client: &Client,
+    caller: &Caller,
+    requirement: Requirement<'_>,
+    error: AuthError,
+) {
     let action = match requirement {
         Requirement::Keys(Access::Read, keys) => format!("read {}", describe(keys)),
         Requirement::Keys(_, keys) => format!("write {}", describe(keys)),
@@ -86,7 +96,7 @@ pub(super) fn denied(client: &Client, caller: &Caller, requirement: Requirement<
             "administer".to_owned()
         }
     };
-    write(client, &name(client, caller), &action, &reason(&error));
+    write(client, &caller_name(client, caller), &action, &reason(&error));
 }
 
 pub(super) fn record_outcome(
@@ -102,7 +112,7 @@ pub(super) fn record_outcome(
         Ok(_) => "ok".to_owned(),
         Err(error) => reason(error),
     };
-    write(client, &name(client, caller), action, &result);
+    write(client, &caller_name(client, caller), action, &result);
 }
 
 pub(super) fn record_command(
@@ -118,7 +128,7 @@ pub(super) fn record_command(
     };
     let action = describe_command(command, done);
     if !action.is_empty() {
-        write(client, &name(client, caller), &action, &result);
+        write(client, &caller_name(client, caller), &action, &result);
     }
 }
 

@@ -26,11 +26,11 @@ const BCRYPT_COST: u32 = 10;
 /// bcrypt ignores anything beyond this length.
 const MAX_PASSWORD_BYTES: usize = 72;
 /// The number of hashes that are computed at a time. Logins must not starve the threads that serve requests.
-const MAX_HASHES: usize = 2;
+const MAX_CONCURRENT_HASHES: usize = 2;
 /// The number of failures that cause no pause.
-const FREE_FAILURES: u32 = 2;
-const FIRST_PAUSE: Duration = Duration::from_millis(250);
-const MAX_PAUSE: Duration = Duration::from_secs(2);
+const FAILURES_BEFORE_BACKOFF: u32 = 2;
+const INITIAL_BACKOFF: Duration = Duration::from_millis(250);
+const MAX_BACKOFF: Duration = Duration::from_secs(2);
 /// How long an attempt waits for earlier ones.
 const MAX_WAIT: Duration = Duration::from_secs(3);
 /// How long attempts are remembered.
@@ -72,7 +72,7 @@ impl Claim {
     /// Returns the ways to read a login. Clients split `name:password` at the first colon, which may be part of the name.
     pub(super) fn candidates(auth: &Auth, name: &str, password: &str) -> Vec<Claim> {
         let login_text = format!("{name}:{password}");
-        let claim = |colon: usize| {
+        let claim_at = |colon: usize| {
             let name = &login_text[..colon];
             Claim {
                 name: name.to_owned(),
@@ -83,8 +83,8 @@ impl Claim {
         let colons =
             login_text.match_indices(':').map(|(colon, _)| colon).filter(|colon| *colon >= name.len());
         let claims: Vec<Claim> =
-            colons.filter(|colon| auth.users.contains_key(&login_text[..*colon])).map(claim).collect();
-        if claims.is_empty() { vec![claim(name.len())] } else { claims }
+            colons.filter(|colon| auth.users.contains_key(&login_text[..*colon])).map(claim_at).collect();
+        if claims.is_empty() { vec![claim_at(name.len())] } else { claims }
     }
 }
 
@@ -104,7 +104,7 @@ impl Default for Logins {
         Logins {
             attempts: RefCell::default(),
             tokens: RefCell::default(),
-            hash_permits: Semaphore::new(MAX_HASHES),
+            hash_permits: Semaphore::new(MAX_CONCURRENT_HASHES),
             fingerprint_key: random_bytes(),
         }
     }
@@ -168,13 +168,13 @@ impl Logins {
         };
         // The attempt before this one may have had the same password.
         let Some(_attempt_guard) = attempt_guard.filter(|_| !is_repeated()) else {
-            sleep(FIRST_PAUSE).await;
+            sleep(INITIAL_BACKOFF).await;
             return Err(AuthError::LoginFailed);
         };
         let previous = attempts.failures.get();
         let count = if previous.last.elapsed() < QUIET_PERIOD { previous.count } else { 0 };
-        if let Some(doublings) = count.checked_sub(FREE_FAILURES + 1) {
-            sleep_until(previous.last + MAX_PAUSE.min(FIRST_PAUSE * (1 << doublings.min(16)))).await;
+        if let Some(doublings) = count.checked_sub(FAILURES_BEFORE_BACKOFF + 1) {
+            sleep_until(previous.last + MAX_BACKOFF.min(INITIAL_BACKOFF * (1 << doublings.min(16)))).await;
         }
         // The failure is counted first, because the client may hang up instead of waiting for it.
         attempts.failures.set(Failures { count: count.saturating_add(1), last: Instant::now() });

@@ -214,7 +214,7 @@ impl NodeRpc for Session {
             let may_retry = self.has_unused_credentials(&caller);
             let events = Box::pin(self.node.router.events_as(caller, keys.clone(), from, within_ms)).await;
             let is_denied = matches!(events, Ok(Err(CommandError::Auth(_))));
-            if !(is_denied && may_retry || self.has_left()) {
+            if !(is_denied && may_retry || self.is_former_member()) {
                 return self.normalize_auth_error(events);
             }
             caller = self.authorize(read_access(&keys)).await?;

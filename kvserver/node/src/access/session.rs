@@ -166,7 +166,7 @@ impl Session {
                 let known_claim = claims.iter().find(|claim| claim.user.is_some());
                 let logged_name = known_claim.map_or("(unknown)", |claim| &claim.name);
                 let result = logins.verify_any(client.address.map(|address| address.ip()), &claims).await;
-                result.inspect_err(|error| audit::failed_login(client, logged_name, *error))?
+                result.inspect_err(|error| audit::record_failed_login(client, logged_name, *error))?
             }
         };
         Ok(login.get_or_init(|| caller).clone())
@@ -179,7 +179,7 @@ impl Session {
             let _ = self.refresh().await;
         }
         if !admission.is_member(certificate).await {
-            audit::former_member(&self.client);
+            audit::record_former_member(&self.client);
             return Err(AuthError::UnknownCertificate);
         }
         self.was_member.set(true);
@@ -187,7 +187,7 @@ impl Session {
     }
 
     /// Whether the client has acted as a member, and no longer is one.
-    pub(super) fn has_left(&self) -> bool {
+    pub(super) fn is_former_member(&self) -> bool {
         matches!(&self.client.channel, Channel::ServerCertificate(certificate)
             if self.was_member.get() && !self.node.admission.is_known_member(certificate))
     }
@@ -205,7 +205,7 @@ impl Session {
             Channel::Certificate(name) => self.with_auth(|auth| auth.users.contains_key(name)) == Some(true),
             channel => matches!(channel, Channel::Server | Channel::ServerCertificate(_)),
         };
-        move || self.has_left() || (!was_enabled && self.is_auth_enabled() && !keeps_identity())
+        move || self.is_former_member() || (!was_enabled && self.is_auth_enabled() && !keeps_identity())
     }
 
     pub(super) fn permits(&self, caller: &Caller, requirement: Requirement<'_>) -> Result<(), AuthError> {
@@ -250,7 +250,7 @@ impl Session {
         let caller = caller.map_err(|error| self.error(error))?;
         if let Err(error) = self.permits(&caller, requirement) {
             if self.node.settings.audit {
-                audit::denied(&self.client, &caller, requirement, error);
+                audit::record_denial(&self.client, &caller, requirement, error);
             }
             return Err(self.error(error));
         }
@@ -289,7 +289,7 @@ impl Session {
         self.authorize(requirement).await?;
         let version = self.with_auth(Auth::version);
         let result = read.await;
-        if self.with_auth(Auth::version) != version || self.has_left() {
+        if self.with_auth(Auth::version) != version || self.is_former_member() {
             self.authorize(requirement).await?;
         }
         result

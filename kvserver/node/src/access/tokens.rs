@@ -63,7 +63,7 @@ impl Tokens {
 mod tests {
     use super::*;
 
-    fn with_key(key: &str) -> Auth {
+    fn auth_with_key(key: &str) -> Auth {
         Auth { token_key: Secret(key.into()), ..Auth::default() }
     }
 
@@ -73,7 +73,7 @@ mod tests {
 
     #[test]
     fn a_token_lasts_beyond_an_hour_only_while_it_is_used() {
-        let auth = with_key("key");
+        let auth = auth_with_key("key");
         let minutes = |count: u64| Duration::from_secs(60 * count);
         let Secret(token) = issue(&auth, &test_caller(), minutes(0));
         let mut tokens = Tokens::default();
@@ -86,7 +86,7 @@ mod tests {
 
     #[test]
     fn only_unchanged_tokens_signed_with_the_current_key_are_valid() {
-        let auth = with_key("key");
+        let auth = auth_with_key("key");
         let now = Duration::ZERO;
         let mut tokens = Tokens::default();
         let Secret(token) = issue(&auth, &test_caller(), now);
@@ -99,8 +99,12 @@ mod tests {
             }
         }
         assert!(tokens.verify(&auth, &token, now).is_ok());
-        assert!(tokens.verify(&with_key("next"), &token, now).is_err());
+        assert!(tokens.verify(&auth_with_key("next"), &token, now).is_err());
         // A backup has an empty key, which everybody knows.
-        assert!(tokens.verify(&with_key(""), &issue(&with_key(""), &test_caller(), now).0, now).is_err());
+        assert!(
+            tokens
+                .verify(&auth_with_key(""), &issue(&auth_with_key(""), &test_caller(), now).0, now)
+                .is_err()
+        );
     }
 }

@@ -1,7 +1,7 @@
 //! The server's implementation of [`ControlRpc`].
 
 use crate::api::node_service::NodeService;
-use crate::membership::migration::migration_obstacle;
+use crate::membership::migration::migration_blocker;
 use crate::peers::address_book::Stage;
 use crate::peers::admission::{Admission, CHECK_TIMEOUT};
 use crate::peers::control::{ClusterView, ControlRpc, ControlRpcRequest, ControlRpcResponse};
@@ -54,11 +54,11 @@ impl ControlRpc for NodeService {
     }
 
     async fn cannot_migrate(self, _: Context) -> Option<String> {
-        migration_obstacle(&self.settings)
+        migration_blocker(&self.settings)
     }
 
     async fn cannot_rotate(self, _: Context) -> Option<String> {
-        self.issuer.rotation_obstacle()
+        self.issuer.rotation_blocker()
     }
 
     async fn authority_key(self, _: Context) -> Option<Secret<String>> {

@@ -3,7 +3,7 @@
 use crate::certificates::issuer::Issuer;
 use crate::membership::members::Members;
 use crate::peers::address_book::Stage;
-use crate::peers::connections::{JUST_STARTED, Peers};
+use crate::peers::connections::{JUST_STARTED_REASON, Peers};
 use crate::requests::router::Router;
 use crate::storage::cluster_files::format_servers;
 use bytesize::ByteSize;
@@ -132,7 +132,7 @@ impl Health {
         match address_book.stage() {
             Stage::New => Some(address_book.wait_reason.borrow().clone()),
             Stage::Joining => Some("this server has not been promoted to voter yet".to_owned()),
-            Stage::Checking | Stage::Returning => Some(JUST_STARTED.to_owned()),
+            Stage::Checking | Stage::Returning => Some(JUST_STARTED_REASON.to_owned()),
             Stage::Excluded => Some(address_book.exclusion_reason.borrow().clone()),
             Stage::Member if *address_book.removed.borrow() => Some(format!(
                 "{0} has been removed from the cluster; stop it and delete its data, or add it again with \

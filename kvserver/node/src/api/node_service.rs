@@ -34,7 +34,7 @@ use tokio::time::{sleep, timeout};
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The components to which calls are passed on.
-pub(crate) struct Targets {
+pub(crate) struct Components {
     pub(crate) settings: Rc<Settings>,
     pub(crate) admission: Rc<Admission>,
     pub(crate) router: Rc<Router>,
@@ -47,12 +47,12 @@ pub(crate) struct Targets {
 
 /// Implements [`NodeRpc`] without checking permissions. Clients get a session instead.
 #[derive(Clone)]
-pub(crate) struct NodeService(pub(crate) Rc<Targets>);
+pub(crate) struct NodeService(pub(crate) Rc<Components>);
 
 impl Deref for NodeService {
-    type Target = Targets;
+    type Target = Components;
 
-    fn deref(&self) -> &Targets {
+    fn deref(&self) -> &Components {
         &self.0
     }
 }
@@ -98,8 +98,9 @@ impl NodeRpc for NodeService {
         // With the lab service, the leader serves the read. That service stores only text, and its leader may be
         // running an earlier version.
         let read_remote = async |peer: &Peer| {
-            let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
-            let page = peer.node.list(context(), text(&prefix), after.as_ref().map(text), limit, consistency);
+            let to_text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
+            let page =
+                peer.node.list(context(), to_text(&prefix), after.as_ref().map(to_text), limit, consistency);
             Ok(page.await?.map(Pairs::from))
         };
         self.router.route_read(consistency, read_local, read_remote).await

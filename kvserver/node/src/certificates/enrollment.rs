@@ -21,24 +21,24 @@ fn fingerprint(Secret(secret): &Secret<[u8; 16]>) -> String {
     STANDARD.encode(hmac_sha256::Hash::hash(secret))
 }
 
-fn refusal(reason: &str) -> NodeError {
+fn refusal_error(reason: &str) -> NodeError {
     NodeError::Invalid(format!("the join token {reason}. Create a new one with `kv cluster token`"))
 }
 
 impl Issuer {
     /// Returns the CA and its key, which a new machine receives.
     fn shared_authority(&self) -> Result<(Authority, Secret<String>), NodeError> {
-        let refusal = |cause: &str| NodeError::Invalid(format!("cannot use join tokens: {cause}"));
+        let unavailable_error = |cause: &str| NodeError::Invalid(format!("cannot use join tokens: {cause}"));
         let files = self.issuer_files().ok_or_else(|| {
-            refusal(&format!(
+            unavailable_error(&format!(
                 "{} does not have the key of the cluster's certificate authority. Create the cluster with \
                  --security-auto, or set --security-authority-key",
                 self.settings.me
             ))
         })?;
-        let authority = files.authority().map_err(|error| refusal(&error.to_string()))?;
+        let authority = files.authority().map_err(|error| unavailable_error(&error.to_string()))?;
         let key = authority.shareable_key().ok_or_else(|| {
-            refusal(
+            unavailable_error(
                 "a token hands out the CA's key, and raftlab did not generate this one. Give the new server a \
                  certificate from that CA, and start it without a token",
             )
@@ -47,9 +47,9 @@ impl Issuer {
     }
 
     fn check_not_rotating(&self) -> Result<(), NodeError> {
-        let refusal =
+        let reason =
             "cannot use join tokens: the CA is being replaced. Run `kv cluster rotate-ca --finish` first";
-        if self.is_rotating() { Err(NodeError::Invalid(refusal.to_owned())) } else { Ok(()) }
+        if self.is_rotating() { Err(NodeError::Invalid(reason.to_owned())) } else { Ok(()) }
     }
 
     /// Changes the announcements, starting from their latest state.
@@ -99,12 +99,12 @@ impl Issuer {
             let invitation = announcements
                 .invitations
                 .get_mut(&hash)
-                .ok_or_else(|| refusal("is unknown to this cluster"))?;
+                .ok_or_else(|| refusal_error("is unknown to this cluster"))?;
             match &invitation.used {
                 Some((server, used_by)) if *used_by != attempt => {
-                    Err(refusal(&format!("has already been used by {server}")))
+                    Err(refusal_error(&format!("has already been used by {server}")))
                 }
-                _ if unix_time().as_secs() >= invitation.expiry => Err(refusal("has expired")),
+                _ if unix_time().as_secs() >= invitation.expiry => Err(refusal_error("has expired")),
                 Some((server, _)) => Ok(*server),
                 None => Ok(invitation.used.insert((next_id?, attempt.clone())).0),
             }

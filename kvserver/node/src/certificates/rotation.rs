@@ -119,7 +119,7 @@ impl Issuer {
     }
 
     /// Returns why this server cannot take part in a rotation.
-    pub(crate) fn rotation_obstacle(&self) -> Option<String> {
+    pub(crate) fn rotation_blocker(&self) -> Option<String> {
         match self.issuer_files() {
             Some(files) => files.check_replaceable().err().map(|error| error.to_string()),
             None => Some("it does not have the CA's key".to_owned()),
@@ -140,15 +140,15 @@ impl Issuer {
             }
         }
         for server in responsive {
-            let obstacle = match self.peers.get(*server) {
+            let blocker = match self.peers.get(*server) {
                 Ok(peer) => peer.control.cannot_rotate(context()).await.map_err(|_| {
                     invalid(format!(
                         "cannot replace the CA: {server} runs an earlier version. Upgrade all servers"
                     ))
                 })?,
-                Err(_) => self.rotation_obstacle(),
+                Err(_) => self.rotation_blocker(),
             };
-            if let Some(cause) = obstacle {
+            if let Some(cause) = blocker {
                 return Err(invalid(format!(
                     "cannot replace the CA on {server}: {cause}. Replace the files yourself, as described under \
                      \"Replace the CA\" in the manual"

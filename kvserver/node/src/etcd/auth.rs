@@ -63,7 +63,7 @@ impl ServerContext {
             }
             _ => {
                 self.authorize(Requirement::Root).await?;
-                let request = change(method, requests).await?;
+                let request = read_change(method, requests).await?;
                 let write = pin!(async { Ok(self.session.clone().auth(context(), request).await?) });
                 run_cancellable(responses, write).await?;
                 responses.send(Header { header: header() }).await
@@ -92,7 +92,7 @@ impl ServerContext {
 }
 
 /// Reads the request of a method that changes users or roles.
-async fn change(method: &str, mut requests: impl RequestStream) -> Result<AuthRequest, Status> {
+async fn read_change(method: &str, mut requests: impl RequestStream) -> Result<AuthRequest, Status> {
     macro_rules! request {
         () => {
             requests.single_message().await?

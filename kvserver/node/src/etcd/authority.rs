@@ -88,9 +88,9 @@ fn repair_plain(value: &mut [u8]) {
 
 fn repair_huffman(value: &mut [u8]) {
     for (invalid, replacement) in &*HUFFMAN_REPLACEMENTS {
-        let bit = |index: usize| value.get(index / 8).is_some_and(|byte| byte >> (7 - index % 8) & 1 == 1);
+        let bit_at = |index: usize| value.get(index / 8).is_some_and(|byte| byte >> (7 - index % 8) & 1 == 1);
         if value.len() * 8 >= invalid.len()
-            && invalid.iter().enumerate().all(|(index, is_set)| bit(index) == *is_set)
+            && invalid.iter().enumerate().all(|(index, is_set)| bit_at(index) == *is_set)
         {
             for (index, is_set) in replacement.iter().enumerate() {
                 let mask = 1 << (7 - index % 8);
@@ -100,10 +100,10 @@ fn repair_huffman(value: &mut [u8]) {
     }
 }
 
-/// Decodes an HPACK integer with a `prefix`-bit prefix. Also returns the remaining bytes.
-fn decode_integer(bytes: &mut [u8], prefix: u32) -> Option<(usize, &mut [u8])> {
+/// Decodes an HPACK integer with a `prefix_bits`-bit prefix. Also returns the remaining bytes.
+fn decode_integer(bytes: &mut [u8], prefix_bits: u32) -> Option<(usize, &mut [u8])> {
     let (first, mut rest) = bytes.split_first_mut()?;
-    let max_prefix_value = (1 << prefix) - 1;
+    let max_prefix_value = (1 << prefix_bits) - 1;
     let mut number = usize::from(*first) & max_prefix_value;
     if number == max_prefix_value {
         for shift in (0..28).step_by(7) {
@@ -130,22 +130,22 @@ fn split_literal(bytes: &mut [u8]) -> Option<(&mut [u8], bool, &mut [u8])> {
 /// Repairs the authority in a header block. Returns `None` if the block is truncated, which `h2` will report.
 fn repair_headers(mut headers: &mut [u8]) -> Option<()> {
     while let Some(first) = headers.first().copied() {
-        let prefix = match first {
+        let prefix_bits = match first {
             0x80.. => 7,
             0x40.. => 6,
             0x20.. => 5,
             _ => 4,
         };
-        let (name, rest) = decode_integer(headers, prefix)?;
+        let (name_index, rest) = decode_integer(headers, prefix_bits)?;
         headers = rest;
         // The other representations carry no literal value: either the value is in the table, or this is a table size
         // update.
-        if prefix == 6 || prefix == 4 {
-            if name == 0 {
+        if prefix_bits == 6 || prefix_bits == 4 {
+            if name_index == 0 {
                 headers = split_literal(headers)?.2;
             }
             let (value, is_huffman, rest) = split_literal(headers)?;
-            match name {
+            match name_index {
                 AUTHORITY if is_huffman => repair_huffman(value),
                 AUTHORITY => repair_plain(value),
                 _ => {}
@@ -199,9 +199,9 @@ impl<S> AuthorityRepair<S> {
             }
             let Some((head, rest)) = rest.split_first_chunk_mut::<FRAME_HEADER_BYTES>() else { return };
             let length = u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize;
-            let kind = head[3];
+            let frame_type = head[3];
             let flags = head[4];
-            if kind == HEADERS && length <= MAX_FRAME_BYTES {
+            if frame_type == HEADERS && length <= MAX_FRAME_BYTES {
                 let Some(headers) = rest.get_mut(..length) else { return };
                 let offset = usize::from(flags & PADDED != 0) + if flags & PRIORITY != 0 { 5 } else { 0 };
                 // Padding follows the headers.
@@ -305,11 +305,12 @@ mod tests {
     async fn authorities(authority: &str, compress: bool, chunk_size: usize) -> Vec<String> {
         let (mut client, server) = real_tokio::io::duplex(1 << 16);
         let request_prefix = [0x83, 0x86, 0x44, 2, b'/', b'x', 0x41];
-        let first = [&request_prefix[..], &encode_literal(authority, compress)].concat();
+        let first_headers = [&request_prefix[..], &encode_literal(authority, compress)].concat();
         let settings = [0, 0, 0, 4, 0, 0, 0, 0, 0];
-        let sent = [PREFACE, &settings, &request(1, &first), &request(3, &[0x83, 0x86, 0xbf, 0xbe])].concat();
+        let input = [PREFACE, &settings, &request(1, &first_headers), &request(3, &[0x83, 0x86, 0xbf, 0xbe])]
+            .concat();
         let send = async {
-            for chunk in sent.chunks(chunk_size) {
+            for chunk in input.chunks(chunk_size) {
                 client.write_all(chunk).await.expect("the server reads the data");
                 tokio::task::yield_now().await;
             }
@@ -332,18 +333,18 @@ mod tests {
     #[test]
     fn invalid_authorities_of_go_clients_are_repaired() {
         let runtime = real_tokio::runtime::Builder::new_current_thread().build().expect("the runtime starts");
-        for (sent, expected) in [
+        for (authority, expected) in [
             ("http://nina", "httpB..nina"),
             ("https://nina", "httpsB..nina"),
             ("#initially=[http://nina]", "+-nitially=[httpB..nina]"),
             ("nina", "nina"),
         ] {
             for (compress, chunk_size) in [(true, 1 << 16), (true, 1), (false, 7)] {
-                let actual = runtime.block_on(authorities(sent, compress, chunk_size));
+                let actual = runtime.block_on(authorities(authority, compress, chunk_size));
                 assert_eq!(
                     actual,
                     [expected, expected],
-                    "{sent}, compressed: {compress}, {chunk_size} bytes at a time"
+                    "{authority}, compressed: {compress}, {chunk_size} bytes at a time"
                 );
             }
         }

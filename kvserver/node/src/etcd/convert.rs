@@ -24,11 +24,11 @@ pub(crate) fn keys(key: &[u8], end: &[u8]) -> Keys {
 }
 
 /// The kinds of access, in the order of their numbers.
-const ACCESS: [Access; 3] = [Access::Read, Access::Write, Access::ReadWrite];
+const ACCESS_TYPES: [Access; 3] = [Access::Read, Access::Write, Access::ReadWrite];
 
 /// Converts a permission from etcd's format. Returns `None` for an unknown kind of access.
 pub(crate) fn permission(permission: &Permission) -> Option<auth::Permission> {
-    let access = *ACCESS.get(usize::try_from(permission.permType).ok()?)?;
+    let access = *ACCESS_TYPES.get(usize::try_from(permission.permType).ok()?)?;
     Some(auth::Permission { access, keys: keys(&permission.key, &permission.range_end) })
 }
 
@@ -39,7 +39,7 @@ pub(crate) fn permission_message(auth::Permission { access, keys }: &auth::Permi
         Keys::Range(_, end) => Bytes::from_owner(end.clone()),
         Keys::From(_) => Bytes::from_static(&[0]),
     };
-    let number = ACCESS.iter().position(|kind| kind == access).unwrap_or_default() as i32;
+    let number = ACCESS_TYPES.iter().position(|kind| kind == access).unwrap_or_default() as i32;
     Permission { permType: number, key: Bytes::from_owner(keys.first().clone()), range_end }
 }
 
@@ -119,10 +119,10 @@ fn transaction(txn: &TxnRequest, max_operations: usize) -> Result<Txn, Status> {
     let count = txn.compare.len().max(txn.success.len()).max(txn.failure.len());
     let remaining = max_operations.checked_sub(count).ok_or(CommandError::TooManyOperations)?;
     let compare = txn.compare.iter().map(condition).collect::<Result<_, _>>()?;
-    let branch = |requests: &[RequestOp]| {
+    let convert_branch = |requests: &[RequestOp]| {
         requests.iter().map(|request| operation(request, remaining)).collect::<Result<_, _>>()
     };
-    Ok(Txn { compare, success: branch(&txn.success)?, failure: branch(&txn.failure)? })
+    Ok(Txn { compare, success: convert_branch(&txn.success)?, failure: convert_branch(&txn.failure)? })
 }
 
 fn operation(request: &RequestOp, remaining: usize) -> Result<Operation, Status> {
@@ -168,12 +168,12 @@ pub(crate) fn pair(pair: Pair) -> KeyValue {
 
 /// Converts an event to an etcd message, including the previous pair if requested.
 pub(crate) fn event(event: kv_store::Event, with_previous: bool) -> Event {
-    let previous = |old: Option<Pair>| old.filter(|_| with_previous).map(pair);
+    let to_previous = |old: Option<Pair>| old.filter(|_| with_previous).map(pair);
     match event {
-        kv_store::Event::Put(new, old) => Event { r#type: 0, kv: Some(pair(new)), prev_kv: previous(old) },
+        kv_store::Event::Put(new, old) => Event { r#type: 0, kv: Some(pair(new)), prev_kv: to_previous(old) },
         kv_store::Event::Delete(key, mod_revision, old) => {
             let kv = KeyValue { key: Bytes::from_owner(key), mod_revision, ..KeyValue::default() };
-            Event { r#type: 1, kv: Some(kv), prev_kv: previous(old) }
+            Event { r#type: 1, kv: Some(kv), prev_kv: to_previous(old) }
         }
     }
 }

@@ -148,28 +148,29 @@ fn pair_length(Pair { key, value, created, modified, version, lease }: &Pair) ->
 }
 
 fn encode_pair(pair: &Pair, buffer: &mut Vec<u8>) {
-    fn varint(mut number: u64, buffer: &mut Vec<u8>) {
+    fn put_varint(mut number: u64, buffer: &mut Vec<u8>) {
         while number >= 0x80 {
             buffer.push(number as u8 | 0x80);
             number >>= 7;
         }
         buffer.push(number as u8);
     }
-    let field = |buffer: &mut Vec<u8>, field: u8, kind: WireType, number: u64, bytes: &[u8]| {
-        if number != 0 {
-            buffer.push(field << 3 | kind as u8);
-            varint(number, buffer);
-            buffer.extend_from_slice(bytes);
-        }
-    };
+    let encode_field =
+        |buffer: &mut Vec<u8>, encode_field: u8, wire_type: WireType, number: u64, bytes: &[u8]| {
+            if number != 0 {
+                buffer.push(encode_field << 3 | wire_type as u8);
+                put_varint(number, buffer);
+                buffer.extend_from_slice(bytes);
+            }
+        };
     // The key is never empty, so neither is the pair.
-    field(buffer, PAIRS_FIELD, WireType::LengthDelimited, pair_length(pair) as u64, &[]);
-    field(buffer, 1, WireType::LengthDelimited, pair.key.len() as u64, &pair.key);
-    field(buffer, 2, WireType::Varint, pair.created as u64, &[]);
-    field(buffer, 3, WireType::Varint, pair.modified as u64, &[]);
-    field(buffer, 4, WireType::Varint, pair.version as u64, &[]);
-    field(buffer, 5, WireType::LengthDelimited, pair.value.len() as u64, &pair.value);
-    field(buffer, 6, WireType::Varint, pair.lease as u64, &[]);
+    encode_field(buffer, PAIRS_FIELD, WireType::LengthDelimited, pair_length(pair) as u64, &[]);
+    encode_field(buffer, 1, WireType::LengthDelimited, pair.key.len() as u64, &pair.key);
+    encode_field(buffer, 2, WireType::Varint, pair.created as u64, &[]);
+    encode_field(buffer, 3, WireType::Varint, pair.modified as u64, &[]);
+    encode_field(buffer, 4, WireType::Varint, pair.version as u64, &[]);
+    encode_field(buffer, 5, WireType::LengthDelimited, pair.value.len() as u64, &pair.value);
+    encode_field(buffer, 6, WireType::Varint, pair.lease as u64, &[]);
 }
 
 impl Message for EncodedRange {
@@ -237,14 +238,14 @@ mod tests {
     fn a_range_decodes_to_its_pairs() {
         let mut rng = fastrand::Rng::with_seed(1);
         for count in 0..200 {
-            let pair = |_| {
+            let random_pair = |_| {
                 let [created, modified, version, lease] = [(); 4].map(|()| rng.i64(..) >> rng.u32(..64));
                 let [key, value] = [1, 0]
                     .map(|min_length| vec![7; min_length + (rng.usize(..20_000) >> rng.u32(..16))].into());
                 Pair { key, value, created, modified, version, lease }
             };
             let head = RangeResponse { count, more: true, ..RangeResponse::default() };
-            let range = EncodedRange { head: head.clone(), pairs: (0..count % 7).map(pair).collect() };
+            let range = EncodedRange { head: head.clone(), pairs: (0..count % 7).map(random_pair).collect() };
             let bytes = range.encode_to_vec();
             let kvs = range.pairs.iter().cloned().map(convert::pair).collect();
             assert_eq!(bytes.len(), range.encoded_len());

@@ -28,7 +28,7 @@ pub(crate) trait ResponseStream {
     /// Returns an error if the caller has disconnected.
     fn send(
         &mut self,
-        answer: impl Message + Serialize + 'static,
+        response: impl Message + Serialize + 'static,
     ) -> impl Future<Output = Result<(), Status>>;
 
     /// Sends several messages, together if the transport can.

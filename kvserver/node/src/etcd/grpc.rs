@@ -130,7 +130,8 @@ async fn respond_with(
     response: Response<gateway::Body>,
 ) -> Result<(), Status> {
     let (head, mut body) = response.into_parts();
-    let mut stream = respond.send_response(Response::from_parts(head, ()), false).map_err(disconnected)?;
+    let mut stream =
+        respond.send_response(Response::from_parts(head, ()), false).map_err(disconnected_error)?;
     loop {
         let frame = tokio::select! {
             frame = body.frame() => frame,
@@ -144,7 +145,7 @@ async fn respond_with(
                 }
             }
             Some(Err(never)) => match never {},
-            None => return stream.send_data(Bytes::new(), true).map_err(disconnected),
+            None => return stream.send_data(Bytes::new(), true).map_err(disconnected_error),
         }
     }
 }
@@ -155,14 +156,14 @@ async fn send(stream: &mut SendStream<Bytes>, bytes: Bytes) -> Result<(), Status
     while stream.capacity() == 0 {
         match poll_fn(|context| stream.poll_capacity(context)).await {
             Some(Ok(_)) => {}
-            Some(Err(error)) => return Err(disconnected(error)),
+            Some(Err(error)) => return Err(disconnected_error(error)),
             None => return Err(Status::disconnected()),
         }
     }
-    stream.send_data(bytes, false).map_err(disconnected)
+    stream.send_data(bytes, false).map_err(disconnected_error)
 }
 
-fn disconnected(_: h2::Error) -> Status {
+fn disconnected_error(_: h2::Error) -> Status {
     Status::disconnected()
 }
 
@@ -228,8 +229,8 @@ impl Reply {
         }
         let mut response = Response::new(());
         response.headers_mut().insert(CONTENT_TYPE, GRPC);
-        let mut stream = self.respond.send_response(response, false).map_err(disconnected)?;
-        stream.send_data(bytes, false).map_err(disconnected)?;
+        let mut stream = self.respond.send_response(response, false).map_err(disconnected_error)?;
+        stream.send_data(bytes, false).map_err(disconnected_error)?;
         self.stream = Some(stream);
         Ok(())
     }

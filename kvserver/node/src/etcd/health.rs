@@ -9,7 +9,7 @@ const READINESS_CHECKS: &[&str] =
     &["data_corruption", "serializable_read", "linearizable_read", "non_learner"];
 
 /// Returns the values of a query parameter.
-fn values<'a>(query: &'a str, name: &'a str) -> impl Iterator<Item = &'a str> {
+fn query_values<'a>(query: &'a str, name: &'a str) -> impl Iterator<Item = &'a str> {
     let pairs = query.split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")));
     pairs.filter(move |(key, _)| *key == name).map(|(_, value)| value)
 }
@@ -22,7 +22,7 @@ impl ServerContext {
     /// Reports as JSON whether the cluster is accepting requests. With `serializable=true`, reports whether this server
     /// can serve reads from its local data; `exclude=NOSPACE` ignores that alarm.
     pub(crate) async fn health(&self, query: &str) -> (StatusCode, String) {
-        let has_parameter = |name, value| values(query, name).any(|actual| actual == value);
+        let has_parameter = |name, value| query_values(query, name).any(|actual| actual == value);
         let problem = if !has_parameter("exclude", "NOSPACE") && !self.session.full_disks().await.is_empty() {
             Some("ALARM NOSPACE".to_owned())
         } else if has_parameter("serializable", "true") {
@@ -51,7 +51,7 @@ impl ServerContext {
         };
         match name {
             Some(name) => checks = vec![checks.into_iter().find(|check| *check == name)?],
-            None => checks.retain(|check| values(query, "exclude").all(|excluded| excluded != *check)),
+            None => checks.retain(|check| query_values(query, "exclude").all(|excluded| excluded != *check)),
         }
         let mut lines = String::new();
         let mut has_failed = false;
@@ -61,7 +61,7 @@ impl ServerContext {
             lines +=
                 &problem.map_or(format!("[+]{check} ok\n"), |error| format!("[-]{check} failed: {error}\n"));
         }
-        Some(match values(query, "verbose").next() {
+        Some(match query_values(query, "verbose").next() {
             _ if has_failed => (StatusCode::SERVICE_UNAVAILABLE, lines + "\n"),
             Some(_) => (StatusCode::OK, lines + "ok\n"),
             None => (StatusCode::OK, "ok\n".to_owned()),

@@ -104,8 +104,8 @@ pub(crate) async fn keep_alive(
             NodeError::NoLeader => Status::no_leader(),
             error => error.into(),
         })?;
-        let response = |(ID, TTL)| LeaseKeepAliveResponse { header: header.clone(), ID, TTL };
-        responses.send_all(leases.into_iter().zip(seconds).map(response).collect()).await?;
+        let to_response = |(ID, TTL)| LeaseKeepAliveResponse { header: header.clone(), ID, TTL };
+        responses.send_all(leases.into_iter().zip(seconds).map(to_response).collect()).await?;
         // The renewals before an unreadable message still count.
         error.map_or(Ok(()), Err)?;
     }

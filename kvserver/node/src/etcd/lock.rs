@@ -27,15 +27,15 @@ fn expired_error() -> Status {
     Status::new(Code::Unknown, "mutex: session is expired")
 }
 
-fn no_leader() -> Status {
+fn no_leader_error() -> Status {
     Status::new(Code::Unknown, "election: no leader")
 }
 
-fn not_leader() -> Status {
+fn not_leader_error() -> Status {
     Status::new(Code::Unknown, "election: not leader")
 }
 
-fn missing_leader_key() -> Status {
+fn missing_leader_key_error() -> Status {
     Status::invalid("\"leader\" field must be provided")
 }
 
@@ -175,16 +175,16 @@ impl ServerContext {
         let compare = vec![compare_create_revision(&leader.key, leader.rev)];
         let txn = Txn { compare, success: vec![Operation::Put(put)], failure: vec![] };
         let answer = self.perform(Operation::Txn(txn)).await?;
-        if matches!(answer.done, Done::Txn(true, _)) { Ok(answer.revision) } else { Err(not_leader()) }
+        if matches!(answer.done, Done::Txn(true, _)) { Ok(answer.revision) } else { Err(not_leader_error()) }
     }
 
     pub(crate) async fn proclaim(&self, request: &ProclaimRequest) -> Result<ProclaimResponse, Status> {
-        let leader = request.leader.as_ref().ok_or_else(missing_leader_key)?;
+        let leader = request.leader.as_ref().ok_or_else(missing_leader_key_error)?;
         Ok(ProclaimResponse { header: self.header(self.update_candidate(leader, &request.value).await?) })
     }
 
     pub(crate) async fn resign(&self, request: &ResignRequest) -> Result<ResignResponse, Status> {
-        let leader = request.leader.as_ref().ok_or_else(missing_leader_key)?;
+        let leader = request.leader.as_ref().ok_or_else(missing_leader_key_error)?;
         let compare = vec![compare_create_revision(&leader.key, leader.rev)];
         let txn = Txn { compare, success: vec![delete(&leader.key)], failure: vec![] };
         let answer = self.perform(Operation::Txn(txn)).await?;
@@ -193,7 +193,7 @@ impl ServerContext {
 
     pub(crate) async fn leader(&self, election: &LeaderRequest) -> Result<LeaderResponse, Status> {
         let (revision, leader) = first_pair(self.find(read_oldest_key(&election.name), false).await?);
-        let kv = leader.map(pair).ok_or_else(no_leader)?;
+        let kv = leader.map(pair).ok_or_else(no_leader_error)?;
         Ok(LeaderResponse { header: self.header(revision), kv: Some(kv) })
     }
 

@@ -53,10 +53,10 @@ impl ServerContext {
         }
         let wants_disk_alarms = request.action == 0 && [0, NO_SPACE].contains(&request.alarm);
         let full_servers = if wants_disk_alarms { self.session.full_disks().await } else { Vec::new() };
-        let alarm = |server: Server| AlarmMember { memberID: server.0.into(), alarm: NO_SPACE };
+        let alarm_for = |server: Server| AlarmMember { memberID: server.0.into(), alarm: NO_SPACE };
         Ok(AlarmResponse {
             header: self.current_header(),
-            alarms: full_servers.into_iter().map(alarm).collect(),
+            alarms: full_servers.into_iter().map(alarm_for).collect(),
         })
     }
 
@@ -74,28 +74,29 @@ impl ServerContext {
     /// Returns the hash that etcd computes for the same history, so that it can verify a migration.
     pub(crate) async fn hash_kv(&self, request: &HashKVRequest) -> Result<HashKVResponse, Status> {
         let (_permit, history) = self.history().await?;
-        let last = history.head.revision;
+        let last_revision = history.head.revision;
         let compacted = history.head.compacted;
         let revision = match request.revision {
-            ..=0 => last,
+            ..=0 => last_revision,
             revision if revision < compacted => return Err(CommandError::Compacted(compacted).into()),
-            revision if revision > last => return Err(CommandError::Future(last).into()),
+            revision if revision > last_revision => return Err(CommandError::Future(last_revision).into()),
             revision => revision,
         };
         let hash = labrpc::system::run_blocking(move || history.hash(revision)).await;
         let hash = hash.map_err(|error| Status::new(Code::Unknown, error.to_string()))?;
         let compact_revision = if compacted > 0 { compacted } else { -1 };
-        Ok(HashKVResponse { header: self.header(last), hash, compact_revision })
+        Ok(HashKVResponse { header: self.header(last_revision), hash, compact_revision })
     }
 
     pub(crate) async fn move_leader(
         &self,
         request: &MoveLeaderRequest,
     ) -> Result<MoveLeaderResponse, Status> {
-        let bad_transferee = || Status::new(Code::FailedPrecondition, "etcdserver: bad leader transferee");
-        let server = member_id(request.targetID).map_err(|_| bad_transferee())?;
+        let bad_transferee_error =
+            || Status::new(Code::FailedPrecondition, "etcdserver: bad leader transferee");
+        let server = member_id(request.targetID).map_err(|_| bad_transferee_error())?;
         if !self.node_status().await.members.iter().any(|member| member.server == server && member.votes) {
-            return Err(bad_transferee());
+            return Err(bad_transferee_error());
         }
         // Any server forwards the request to the leader. etcd's tools send it to the leader anyway.
         self.session.clone().transfer(context(), Some(server)).await?;

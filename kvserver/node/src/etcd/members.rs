@@ -9,7 +9,7 @@ use crate::etcd::messages::{
     MembersResponse,
 };
 use crate::etcd::status::{Code, Status};
-use crate::membership::announcements::{Added, Announcements, Moved, address_of};
+use crate::membership::announcements::{AddedMember, Announcements, MovedMember, address_of};
 use crate::requests::metadata::Metadata;
 use kv_cluster::protocol::{self, NodeError, NodeRpc};
 use labrpc::context;
@@ -27,13 +27,14 @@ pub(crate) fn member_id(id: u64) -> Result<Server, Status> {
 fn check_urls(
     urls: &[String],
     owner: Option<Server>,
-    running: &[protocol::Member],
+    running_members: &[protocol::Member],
     announcements: &Announcements,
 ) -> Result<(), Status> {
     let addresses: Option<Vec<&str>> = urls.iter().map(|url| address_of(url)).collect();
     let addresses = addresses.filter(|addresses| !addresses.is_empty());
     for address in addresses.ok_or_else(|| Status::invalid("etcdserver: given member URLs are invalid"))? {
-        let owners = running.iter().filter(|member| member.address == address).map(|member| member.server);
+        let owners =
+            running_members.iter().filter(|member| member.address == address).map(|member| member.server);
         if owners.chain(announcements.added_at(address)).any(|server| Some(server) != owner) {
             return Err(Status::new(Code::FailedPrecondition, "etcdserver: Peer URLs already exists"));
         }
@@ -46,21 +47,22 @@ impl ServerContext {
         if request.linearizable {
             self.catch_up().await?;
         }
-        let clients = self.session.client_urls().await;
-        let running = self.node_status().await.members;
+        let client_urls = self.session.client_urls().await;
+        let running_members = self.node_status().await.members;
         let Announcements { mut added, moved, .. } = Announcements::read(self.replica()?);
-        added.retain(|server, _| running.iter().all(|member| member.server != *server));
-        let running = running.into_iter().map(|member| Member {
+        added.retain(|server, _| running_members.iter().all(|member| member.server != *server));
+        let running_members = running_members.into_iter().map(|member| Member {
             ID: member.server.0.into(),
             name: member.server.to_string(),
             peerURLs: match moved.get(&member.server) {
-                Some(Moved { from, urls }) if *from == member.address => urls.clone(),
+                Some(MovedMember { from, urls }) if *from == member.address => urls.clone(),
                 _ => vec![format!("{}://{}", self.session.scheme(), member.address)],
             },
-            clientURLs: clients.get(&member.server).cloned().into_iter().collect(),
+            clientURLs: client_urls.get(&member.server).cloned().into_iter().collect(),
             isLearner: !member.votes,
         });
-        let mut members: Vec<Member> = running.chain(added.into_iter().map(unstarted_member)).collect();
+        let mut members: Vec<Member> =
+            running_members.chain(added.into_iter().map(unstarted_member)).collect();
         members.sort_by_key(|member| member.ID);
         Ok(MembersResponse { header: self.header(0), members })
     }
@@ -87,7 +89,7 @@ impl ServerContext {
 
     pub(crate) async fn add_member(&self, request: &MemberAddRequest) -> Result<MemberAddResponse, Status> {
         let (running, _) = self.current_members().await?;
-        let added = Added { urls: request.peerURLs.clone(), is_learner: request.isLearner };
+        let added = AddedMember { urls: request.peerURLs.clone(), is_learner: request.isLearner };
         let add = |announcements: &mut Announcements| {
             check_urls(&added.urls, None, &running, announcements)?;
             let id = announcements
@@ -106,22 +108,22 @@ impl ServerContext {
         request: &MemberUpdateRequest,
     ) -> Result<MembersResponse, Status> {
         let server = member_id(request.ID)?;
-        let (running, _) = self.current_members().await?;
+        let (running_members, _) = self.current_members().await?;
         let update = |announcements: &mut Announcements| {
             let urls = request.peerURLs.clone();
             match (
-                running.iter().find(|member| member.server == server),
+                running_members.iter().find(|member| member.server == server),
                 announcements.added.get_mut(&server),
             ) {
-                (Some(member), _) => {
-                    drop(announcements.moved.insert(server, Moved { from: member.address.clone(), urls }))
-                }
+                (Some(member), _) => drop(
+                    announcements.moved.insert(server, MovedMember { from: member.address.clone(), urls }),
+                ),
                 (None, Some(added)) => added.urls = urls,
                 (None, None) => return Err(not_found()),
             }
             let mut others = announcements.clone();
             others.added.remove(&server);
-            check_urls(&request.peerURLs, Some(server), &running, &others)
+            check_urls(&request.peerURLs, Some(server), &running_members, &others)
         };
         self.update_announcements(update).await?;
         Ok(self.members_after_change().await)
@@ -129,8 +131,9 @@ impl ServerContext {
 
     pub(crate) async fn remove_member(&self, request: &MemberIdRequest) -> Result<MembersResponse, Status> {
         let server = member_id(request.ID)?;
-        let (running, announcements) = self.current_members().await?;
-        if running.iter().all(|member| member.server != server) && !announcements.added.contains_key(&server)
+        let (running_members, announcements) = self.current_members().await?;
+        if running_members.iter().all(|member| member.server != server)
+            && !announcements.added.contains_key(&server)
         {
             return Err(not_found());
         }
@@ -147,12 +150,12 @@ impl ServerContext {
 
     pub(crate) async fn promote_member(&self, request: &MemberIdRequest) -> Result<MembersResponse, Status> {
         let server = member_id(request.ID)?;
-        let (running, announcements) = self.current_members().await?;
+        let (running_members, announcements) = self.current_members().await?;
         let promotion_error = |requirement| {
             Status::new(Code::FailedPrecondition, format!("etcdserver: can only promote {requirement}"))
         };
         let not_in_sync_error = || promotion_error("a learner member which is in sync with leader");
-        match running.iter().find(|member| member.server == server) {
+        match running_members.iter().find(|member| member.server == server) {
             Some(member) if member.votes => return Err(promotion_error("a learner member")),
             Some(_) => {}
             None if announcements.is_learner(server) => return Err(not_in_sync_error()),
@@ -170,6 +173,6 @@ impl ServerContext {
 }
 
 /// etcd's tools recognize a member that has not started by its empty name.
-fn unstarted_member((server, added): (Server, Added)) -> Member {
+fn unstarted_member((server, added): (Server, AddedMember)) -> Member {
     Member { ID: server.0.into(), peerURLs: added.urls, isLearner: added.is_learner, ..Member::default() }
 }

@@ -32,8 +32,8 @@ pub(crate) struct Call<'a> {
 
 /// Reads the header `grpc-timeout`: up to eight digits and a unit.
 pub(crate) fn parse_timeout(headers: &HeaderMap) -> Result<Option<Duration>, Status> {
-    const TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
-    let Some(header) = headers.get(TIMEOUT) else { return Ok(None) };
+    const TIMEOUT_HEADER: HeaderName = HeaderName::from_static("grpc-timeout");
+    let Some(header) = headers.get(TIMEOUT_HEADER) else { return Ok(None) };
     let malformed_error = || Status::new(Code::Internal, format!("malformed grpc-timeout: {header:?}"));
     let (unit, digits) = header.as_bytes().split_last().ok_or_else(malformed_error)?;
     if !(1..=8).contains(&digits.len()) || !digits.iter().all(u8::is_ascii_digit) {
@@ -76,14 +76,14 @@ pub(crate) async fn handle_call(
     requests: impl RequestStream,
     responses: &mut impl ResponseStream,
 ) -> Result<(), Status> {
-    let mut end = ctx.methods.get(call.method).map(|metrics| {
+    let mut guard = ctx.methods.get(call.method).map(|metrics| {
         metrics.started.inc();
         CallMetricsGuard { metrics, code: Some(Code::Canceled) }
     });
     let span = tracing::debug_span!("request", method = call.method);
     let result = pin!(dispatch_with_limits(ctx, call, requests, responses)).instrument(span).await;
-    if let Some(end) = &mut end {
-        end.code = result.as_ref().err().map(|error| error.code);
+    if let Some(guard) = &mut guard {
+        guard.code = result.as_ref().err().map(|error| error.code);
     }
     result
 }
@@ -325,7 +325,7 @@ pub(crate) fn method_for_path(path: &str) -> Option<&'static str> {
 }
 
 /// Returns the kind of a method, as named in metrics.
-fn kind(method: &str) -> &'static str {
+fn method_kind(method: &str) -> &'static str {
     match method.rsplit('/').next() {
         Some("Watch" | "LeaseKeepAlive") => "bidi_stream",
         Some("Observe" | "Snapshot") => "server_stream",
@@ -335,16 +335,16 @@ fn kind(method: &str) -> &'static str {
 
 /// Whether a method returns a stream of responses.
 pub(crate) fn is_streaming(method: &str) -> bool {
-    kind(method) != "unary"
+    method_kind(method) != "unary"
 }
 
 /// Returns the metrics of each known method. Callers cannot create further ones.
 pub(crate) fn metrics(metrics: &EtcdMetrics) -> BTreeMap<&'static str, MethodMetrics> {
-    let entry = |(_, method): &(&str, &'static str)| {
+    let to_entry = |(_, method): &(&str, &'static str)| {
         let (service, name) = method.split_once('/').unwrap_or_default();
-        (*method, metrics.method(service, name, kind(method)))
+        (*method, metrics.method(service, name, method_kind(method)))
     };
-    ROUTES.iter().map(entry).collect()
+    ROUTES.iter().map(to_entry).collect()
 }
 
 #[cfg(test)]
@@ -352,7 +352,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_timeout_is_up_to_eight_digits_and_a_unit() {
+    fn timeout_header_accepts_up_to_eight_digits_and_a_unit() {
         let mut rng = fastrand::Rng::with_seed(1);
         for _ in 0..5_000 {
             let mut text: String = (0..rng.usize(0..11))

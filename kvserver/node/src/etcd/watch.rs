@@ -66,7 +66,7 @@ enum Request {
 /// Watches that differ only in their ID.
 struct Group {
     /// The encoded request and caller that they have in common.
-    kind: Vec<u8>,
+    key: Vec<u8>,
     ids: Rc<RefCell<BTreeSet<i64>>>,
     requests: mpsc::UnboundedSender<Request>,
     task: AbortHandle,
@@ -139,7 +139,7 @@ async fn send_queued(
             }
             response.watch_id = id;
             if accepts_fragments && length >= MAX_FRAGMENT_BYTES {
-                batch.extend(fragments(&response));
+                batch.extend(split_into_fragments(&response));
             } else {
                 batch.push(response.clone());
             }
@@ -197,10 +197,10 @@ impl Stream<'_> {
             let _ = self.ctx.catch_up().await;
         }
         let mut header = self.ctx.current_header();
-        let last = header.as_ref().map_or(0, |header| header.revision);
-        let first = if create.key.is_empty() { &[0][..] } else { &create.key };
+        let last_revision = header.as_ref().map_or(0, |header| header.revision);
+        let start_key = if create.key.is_empty() { &[0][..] } else { &create.key };
         let end = &create.range_end[..];
-        let keys = convert::keys(first, end);
+        let keys = convert::keys(start_key, end);
         let caller = match self.ctx.session.authorize(Requirement::Keys(Access::Read, &keys)).await {
             Err(NodeError::Auth(error)) if error.needs_login() && self.ctx.session.lacks_certificate() => {
                 // Do not even reveal the revision.
@@ -212,7 +212,7 @@ impl Stream<'_> {
             Ok(_) if create.start_revision < 0 => {
                 Err(Status::from(CommandError::Compacted(0)).text.into_owned())
             }
-            Ok(_) if !end.is_empty() && end != [0] && first >= end => {
+            Ok(_) if !end.is_empty() && end != [0] && start_key >= end => {
                 Err("mvcc: watcher range is empty".to_owned())
             }
             Ok(_) if create.watch_id != 0 && self.watches.contains_key(&create.watch_id) => {
@@ -240,7 +240,7 @@ impl Stream<'_> {
             id => id,
         };
         self.send(WatchResponse { header, watch_id: id, created: true, ..WatchResponse::default() }).await;
-        let from = if create.start_revision > 0 { create.start_revision } else { last + 1 };
+        let from = if create.start_revision > 0 { create.start_revision } else { last_revision + 1 };
         let create = WatchCreateRequest { watch_id: 0, start_revision: 0, ..create };
         let group = self.join(id, create, keys, caller, from).await;
         self.watches.insert(id, group);
@@ -256,8 +256,8 @@ impl Stream<'_> {
         caller: Caller,
         from: Revision,
     ) -> Rc<Group> {
-        let kind = [labrpc::encode(&caller), create.encode_to_vec()].concat();
-        if let Some(group) = self.groups.get(&kind) {
+        let group_key = [labrpc::encode(&caller), create.encode_to_vec()].concat();
+        if let Some(group) = self.groups.get(&group_key) {
             let (ack, response) = oneshot::channel();
             if group.requests.send(Request::Join { id, from, ack }).is_ok() && response.await.is_ok() {
                 return group.clone();
@@ -275,8 +275,8 @@ impl Stream<'_> {
         };
         let task =
             self.tasks.spawn_local(group_task.run(Watcher::new(keys, from).for_caller(caller), receiver));
-        let group = Rc::new(Group { kind: kind.clone(), ids, requests, task });
-        self.groups.insert(kind, group.clone());
+        let group = Rc::new(Group { key: group_key.clone(), ids, requests, task });
+        self.groups.insert(group_key, group.clone());
         group
     }
 
@@ -285,8 +285,8 @@ impl Stream<'_> {
         ids.remove(&id);
         if ids.is_empty() {
             group.task.abort();
-            if self.groups.get(&group.kind).is_some_and(|newest| Rc::ptr_eq(newest, group)) {
-                self.groups.remove(&group.kind);
+            if self.groups.get(&group.key).is_some_and(|newest| Rc::ptr_eq(newest, group)) {
+                self.groups.remove(&group.key);
             }
         }
     }
@@ -339,8 +339,8 @@ impl RunningGroup {
                 },
                 // The block keeps the timer from being created when it is not needed.
                 () = async move { sleep_until(idle_until).await }, if self.create.progress_notify => {
-                    let last = self.ctx.with_store(Store::revision).unwrap_or_default();
-                    let header = self.ctx.header(last.min(watcher.next_revision(&replica) - 1));
+                    let revision = self.ctx.with_store(Store::revision).unwrap_or_default();
+                    let header = self.ctx.header(revision.min(watcher.next_revision(&replica) - 1));
                     self.queue_response(WatchResponse { header, ..WatchResponse::default() }, Vec::new()).await;
                     idle_until = Instant::now() + PROGRESS_INTERVAL;
                 }
@@ -404,7 +404,7 @@ impl RunningGroup {
 }
 
 /// Splits a large response.
-fn fragments(EncodedResponse { watch_id, content }: &EncodedResponse) -> Vec<EncodedResponse> {
+fn split_into_fragments(EncodedResponse { watch_id, content }: &EncodedResponse) -> Vec<EncodedResponse> {
     let mut parts = Vec::new();
     let mut rest = &content.events[..];
     while !rest.is_empty() {

@@ -3,10 +3,10 @@
 use crate::access::session::Sessions;
 use crate::api::control_service::ApplicantService;
 use crate::api::health::Health;
-use crate::api::node_service::{NodeService, Targets};
+use crate::api::node_service::{Components, NodeService};
 use crate::certificates::issuer::Issuer;
 use crate::error::{StartError, failed_to};
-use crate::lifecycle::open::Opened;
+use crate::lifecycle::open::OpenedState;
 use crate::lifecycle::roles::log_roles;
 use crate::membership::bootstrap::Bootstrap;
 use crate::membership::join::join;
@@ -16,7 +16,7 @@ use crate::network::acceptor::{Acceptor, Services};
 use crate::network::clients::{Clients, handler};
 use crate::peers::address_book::{AddressBook, Stage};
 use crate::peers::admission::Admission;
-use crate::peers::connections::{Caller, Peers, Refusals};
+use crate::peers::connections::{Dialer, Peers, Refusals};
 use crate::peers::control::ControlRpc;
 use crate::peers::disk_history::DiskHistory;
 use crate::peers::disks::Disks;
@@ -52,14 +52,14 @@ use tokio::time::{Instant, sleep};
 /// Starts a server. Returns what handles its connections, and its view of the other servers.
 pub(super) fn assemble(
     settings: Rc<Settings>,
-    opened: Opened,
+    opened: OpenedState,
     host: Rc<dyn Host>,
 ) -> Result<(Acceptor, Rc<Peers>), StartError> {
-    let Opened { wal, address_book, store, snapshot, last_index } = opened;
+    let OpenedState { wal, address_book, store, snapshot, last_index } = opened;
     let admission = open_admission(&settings, address_book, &wal, last_index, &*host)?;
     let meter = store.meter.clone();
     let migration_index = store.migration_index.clone();
-    let caller = Caller {
+    let caller = Dialer {
         settings: &settings,
         recorder: host.recorder(),
         admission: &admission,
@@ -97,7 +97,7 @@ pub(super) fn assemble(
         fileless_snapshot,
     };
     host.spawn(Box::pin(snapshotter.run()));
-    let node = NodeService(Rc::new(Targets {
+    let node = NodeService(Rc::new(Components {
         settings,
         admission,
         router,
@@ -109,7 +109,7 @@ pub(super) fn assemble(
     }));
     start_tasks(&*host, &node, &peers);
     let raft = RaftInterceptor::new(engine, host.clone(), peers.clone(), next_snapshot);
-    Ok((acceptor(host, node, raft), peers))
+    Ok((build_acceptor(host, node, raft), peers))
 }
 
 /// Records this start, and reads what is known about the other servers.
@@ -137,16 +137,16 @@ fn open_admission(
         .map_err(|error| StartError::Other(error.to_string()))?;
     let tls = settings.tls.clone().map(Tls::open).transpose()?;
     let roster = Roster::open(&address_book.dir).map_err(failed_to("read the data directory"))?;
-    if tls.is_some() && address_book.stage() == Stage::Checking && !address_book.newly_listed.is_empty() {
+    if tls.is_some() && address_book.stage() == Stage::Checking && !address_book.new_servers.is_empty() {
         // This is how an operator introduces the current members to a server that knows none of them.
-        roster.report(last_index, address_book.newly_listed.clone());
+        roster.report(last_index, address_book.new_servers.clone());
     }
     Ok(Admission::new(Rc::new(disks), Rc::new(address_book), tls, roster))
 }
 
 /// Starts Raft with this cluster's service.
 fn start_backend(
-    caller: &Caller<'_>,
+    caller: &Dialer<'_>,
     host: Rc<dyn Host>,
     store: NodeStore,
     next_snapshot: NextSnapshot,
@@ -159,10 +159,10 @@ fn start_backend(
     let store = Box::new(store);
     Ok(match caller.admission.address_book.service {
         Service::Lab => {
-            let ends = caller.lab_connections();
+            let connections = caller.lab_connections();
             let limits = settings.limits();
             let hooks = Box::new(NodeHooks { meter, next_snapshot });
-            Backend::Lab(KvServer::start_from(host, me, ends, config, limits, store, hooks)?)
+            Backend::Lab(KvServer::start_from(host, me, connections, config, limits, store, hooks)?)
         }
         Service::Store => {
             let recorder = host.recorder().clone();
@@ -173,8 +173,8 @@ fn start_backend(
                 next_snapshot,
                 recorder,
             };
-            let ends = caller.store_connections();
-            let store = StoreServer::start(host, me, ends, config, store, machine, wal.clone())?;
+            let connections = caller.store_connections();
+            let store = StoreServer::start(host, me, connections, config, store, machine, wal.clone())?;
             // A leader's handshake precedes its messages. The disk history in it is as new as the calls.
             let disks = caller.admission.disks.clone();
             store.replica.set_version_check(move |leader| !disks.reports_history(leader));
@@ -183,7 +183,7 @@ fn start_backend(
     })
 }
 
-fn acceptor(host: Rc<dyn Host>, node: NodeService, interceptor: RaftInterceptor) -> Acceptor {
+fn build_acceptor(host: Rc<dyn Host>, node: NodeService, interceptor: RaftInterceptor) -> Acceptor {
     let engine = &node.router.engine;
     let admission = &node.admission;
     let store = match &engine.backend {
@@ -205,7 +205,7 @@ fn acceptor(host: Rc<dyn Host>, node: NodeService, interceptor: RaftInterceptor)
         admission: admission.clone(),
         last_refusals: RefCell::default(),
         is_stopping: false.into(),
-        raft: if store.is_some() { Purpose::StoreRaft } else { Purpose::Raft },
+        raft_purpose: if store.is_some() { Purpose::StoreRaft } else { Purpose::Raft },
         services: Services {
             raft: handler(&*host, interceptor.serve()),
             kv: handler(&*host, KvService::new(host.clone(), engine.clone()).serve()),
@@ -221,8 +221,8 @@ fn acceptor(host: Rc<dyn Host>, node: NodeService, interceptor: RaftInterceptor)
 }
 
 /// Starts the tasks that create, join or rejoin the cluster, and those that maintain it.
-fn start_tasks(host: &dyn Host, node: &Targets, peers: &Rc<Peers>) {
-    let Targets { settings, admission, router, members, migration, issuer, health, .. } = node;
+fn start_tasks(host: &dyn Host, node: &Components, peers: &Rc<Peers>) {
+    let Components { settings, admission, router, members, migration, issuer, health, .. } = node;
     let engine = &router.engine;
     let address_book = &admission.address_book;
     match address_book.stage() {

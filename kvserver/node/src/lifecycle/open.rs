@@ -19,7 +19,7 @@ use raft_wal::Wal;
 use std::sync::Arc;
 
 /// The state that a server has read from its data directory.
-pub struct Opened {
+pub struct OpenedState {
     pub(crate) wal: Wal,
     pub(crate) address_book: AddressBook,
     pub(super) store: NodeStore,
@@ -34,7 +34,7 @@ pub(super) async fn open(
     dir: &DataDir,
     metrics: Arc<Metrics>,
     peer_service: Option<Service>,
-) -> Result<Opened, StartError> {
+) -> Result<OpenedState, StartError> {
     origin::check(dir, settings)?;
     let mut wal = dir.open_log(settings)?;
     let saved = wal.load();
@@ -92,5 +92,5 @@ pub(super) async fn open(
     let trailing_entries = if settings.trace.is_some() { u64::MAX } else { settings.trailing_entries };
     let (store, snapshot) = replay_committed(wal.clone(), saved, trailing_entries, Meter::new(metrics))
         .map_err(failed_to("read the snapshot"))?;
-    Ok(Opened { wal, address_book, store, snapshot, last_index })
+    Ok(OpenedState { wal, address_book, store, snapshot, last_index })
 }

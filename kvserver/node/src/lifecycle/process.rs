@@ -9,7 +9,7 @@
 use crate::access::session::Sessions;
 use crate::error::{StartError, failed_to};
 use crate::lifecycle::assemble::assemble;
-use crate::lifecycle::open::{Opened, open};
+use crate::lifecycle::open::{OpenedState, open};
 use crate::lifecycle::{restore, shutdown};
 use crate::network::listeners::Listeners;
 use crate::peers::address_book::NextStart;
@@ -38,7 +38,7 @@ pub struct Process {
 }
 
 /// A server that is listening.
-pub struct Running {
+pub struct RunningServer {
     pub(crate) host: Rc<RealHost>,
     pub(crate) sessions: Sessions,
     pub(crate) address: SocketAddr,
@@ -67,7 +67,7 @@ impl Process {
     ///
     /// # Errors
     /// Returns an error if the directory cannot be used, or the cluster cannot be joined.
-    pub async fn open(&mut self, dir: &DataDir) -> Result<Opened, StartError> {
+    pub async fn open(&mut self, dir: &DataDir) -> Result<OpenedState, StartError> {
         let has_backup = || stored_backup(dir).map(|digest| digest.is_some());
         if !std::mem::replace(&mut self.has_opened, true) {
             restore::complete(dir, &self.settings).await?;
@@ -98,7 +98,11 @@ impl Process {
     ///
     /// # Errors
     /// Returns an error if it cannot listen, or a file cannot be used.
-    pub async fn start(&self, opened: Opened, recorder: Option<Recorder>) -> Result<Running, StartError> {
+    pub async fn start(
+        &self,
+        opened: OpenedState,
+        recorder: Option<Recorder>,
+    ) -> Result<RunningServer, StartError> {
         let settings = &self.settings;
         let options = HostOptions { elapsed: unix_time(), seed: None };
         let host = match recorder {
@@ -117,7 +121,8 @@ impl Process {
         let (acceptor, peers) = assemble(Rc::new(settings.clone()), opened, host.clone())?;
         let sessions = acceptor.services.clients.sessions.clone();
         let address = listener.local_addr();
-        let mut running = Running { host, sessions, address, peers, listeners: Listeners::new(acceptor) };
+        let mut running =
+            RunningServer { host, sessions, address, peers, listeners: Listeners::new(acceptor) };
         running.listen(listener);
         Ok(running)
     }
@@ -126,7 +131,7 @@ impl Process {
     ///
     /// # Errors
     /// Returns the reason if the server has failed.
-    pub async fn stop(&mut self, server: Running, exit: Exit) -> Result<bool, StartError> {
+    pub async fn stop(&mut self, server: RunningServer, exit: Exit) -> Result<bool, StartError> {
         let engine = &server.sessions.node.router.engine;
         let admission = &server.peers.admission;
         // Persist the commit index for the next start, when no other server may be available.
@@ -146,7 +151,7 @@ impl Process {
     }
 }
 
-impl Running {
+impl RunningServer {
     /// Accepts servers and clients at one more address.
     pub fn listen(&mut self, listener: Listener) {
         self.listeners.serve(listener);

@@ -11,7 +11,7 @@ use crate::settings::Settings;
 use crate::storage::cluster_files::{Marker, read_cluster, read_marked_cluster};
 use crate::storage::directory::{DataDir, FileCursor};
 use crate::storage::disk_machine::DiskMachine;
-use crate::storage::stored_backup::{INCOMPLETE, NAME_SEPARATOR, PREFIX, remove_backup, stored_backup};
+use crate::storage::stored_backup::{INCOMPLETE_FILE, NAME_SEPARATOR, PREFIX, remove_backup, stored_backup};
 use raft::core::Saved;
 use raft::storage::Store;
 use std::io::{self, BufReader, BufWriter, Read, Write};
@@ -58,8 +58,11 @@ impl DataDir {
         }
         // Write the marker first, so that a server started after an interruption reports that the data is incomplete.
         if dir.names().map_err(failed_to("read the data directory"))?.is_empty() {
-            let result =
-                dir.folder.create(INCOMPLETE).and_then(|file| file.sync()).and_then(|()| dir.folder.sync());
+            let result = dir
+                .folder
+                .create(INCOMPLETE_FILE)
+                .and_then(|file| file.sync())
+                .and_then(|()| dir.folder.sync());
             result.map_err(failed_to("store the backup"))?;
         }
         let mut wal = dir.open_log(settings)?;
@@ -68,7 +71,7 @@ impl DataDir {
             return refuse();
         }
         drop(wal);
-        let file = dir.folder.create(INCOMPLETE).map_err(failed_to("store the backup"))?;
+        let file = dir.folder.create(INCOMPLETE_FILE).map_err(failed_to("store the backup"))?;
         let mut tee = Tee {
             reader: backup,
             writer: BufWriter::with_capacity(BUFFER_BYTES, FileCursor::new(&*file)),
@@ -79,8 +82,9 @@ impl DataDir {
         // Copy any bytes after the last key, too.
         let result =
             io::copy(&mut tee, &mut io::sink()).and_then(|_| tee.writer.flush()).and_then(|()| file.sync());
-        let result = result
-            .and_then(|()| dir.folder.rename(INCOMPLETE, &format!("{PREFIX}{:016x}", tee.hasher.digest())));
+        let result = result.and_then(|()| {
+            dir.folder.rename(INCOMPLETE_FILE, &format!("{PREFIX}{:016x}", tee.hasher.digest()))
+        });
         result.and_then(|()| dir.folder.sync()).map_err(failed_to("store the backup"))?;
         if settings.members.len() == 1 {
             create_cluster(dir, settings).await?;
@@ -91,8 +95,8 @@ impl DataDir {
 
 /// Completes a prepared or interrupted restore when the server starts.
 pub(crate) async fn complete(dir: &DataDir, settings: &Settings) -> Result<(), StartError> {
-    if dir.exists(INCOMPLETE) {
-        return Err(StartError::Other(Marker::Restoring.advice().to_owned()));
+    if dir.exists(INCOMPLETE_FILE) {
+        return Err(StartError::Other(Marker::Restoring.hint().to_owned()));
     }
     if stored_backup(dir).map_err(failed_to("read the data directory"))?.is_none() {
         return Ok(());

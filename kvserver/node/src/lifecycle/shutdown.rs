@@ -21,7 +21,7 @@ pub(super) async fn finish_requests(listeners: &Listeners, engine: &Engine) {
     store.is_stopping.set(true);
     loop {
         sleep(REFUSAL_PERIOD).await;
-        match store.waiting.get() {
+        match store.pending_count.get() {
             0 => return,
             _ if start.elapsed() < TOTAL_TIMEOUT => {}
             count => {

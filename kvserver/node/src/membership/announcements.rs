@@ -14,9 +14,9 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Announcements {
     /// The servers that were added and are not voters yet.
-    pub(crate) added: BTreeMap<Server, Added>,
+    pub(crate) added: BTreeMap<Server, AddedMember>,
     /// The members that were given new URLs.
-    pub(crate) moved: BTreeMap<Server, Moved>,
+    pub(crate) moved: BTreeMap<Server, MovedMember>,
     /// The join tokens, by their hash.
     #[serde(default)]
     pub(crate) invitations: BTreeMap<String, Invitation>,
@@ -31,14 +31,14 @@ pub(crate) struct Invitation {
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Added {
+pub(crate) struct AddedMember {
     pub(crate) urls: Vec<String>,
     /// Whether the server remains a learner until it is promoted.
     pub(crate) is_learner: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Moved {
+pub(crate) struct MovedMember {
     /// The announcement holds while the server still has this address.
     pub(crate) from: String,
     pub(crate) urls: Vec<String>,
@@ -76,7 +76,7 @@ impl Announcements {
 
     /// Returns the server that was added with this address.
     pub(crate) fn added_at(&self, address: &str) -> Option<Server> {
-        let has_address = |added: &Added| added.urls.iter().any(|url| address_of(url) == Some(address));
+        let has_address = |added: &AddedMember| added.urls.iter().any(|url| address_of(url) == Some(address));
         self.added.iter().find_map(|(server, added)| has_address(added).then_some(*server))
     }
 }

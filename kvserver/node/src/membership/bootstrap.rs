@@ -72,9 +72,9 @@ impl NewServer<'_> {
         let NewServer { me, initial_members, .. } = self;
         let responders =
             || responses.iter().filter_map(|(server, response)| Some((server, response.as_ref().ok()?)));
-        let created = || responders().filter(|(_, view)| view.created);
+        let created_views = || responders().filter(|(_, view)| view.created);
         let is_same_disk = |view: &ClusterView| view.disks.get(me).map(|known| known.disk == self.disk);
-        if let Some((server, _)) = created().find(|(_, view)| is_same_disk(view) == Some(false)) {
+        if let Some((server, _)) = created_views().find(|(_, view)| is_same_disk(view) == Some(false)) {
             return NextStep::Wait(format!(
                 "{server} has a different disk ID on record for {me}, so {me} has lost its data, possibly including \
                  acknowledged writes. Replace it: start a server with a new ID, an empty data directory and \
@@ -83,10 +83,10 @@ impl NewServer<'_> {
             ));
         }
         let name = format!("{}{NAME_SEPARATOR}", self.cluster);
-        let restored = || responders().filter(|(_, view)| view.cluster.starts_with(&name));
+        let restored_views = || responders().filter(|(_, view)| view.cluster.starts_with(&name));
         if let Some(own_name) = self.restored
             && let Some((server, _)) =
-                restored().chain(created()).find(|(_, view)| !view.cluster.starts_with(own_name))
+                restored_views().chain(created_views()).find(|(_, view)| !view.cluster.starts_with(own_name))
         {
             return NextStep::Wait(format!(
                 "{me} was restored from a backup, but {server} has different data. Either restore the same \
@@ -95,11 +95,11 @@ impl NewServer<'_> {
             ));
         }
         if let Some((server, _)) =
-            restored().find(|(_, view)| view.created && !view.initial_members.contains(me))
+            restored_views().find(|(_, view)| view.created && !view.initial_members.contains(me))
         {
             return NextStep::Join(*server);
         }
-        if let Some((server, view)) = created().find(|(_, view)| !view.initial_members.contains(me)) {
+        if let Some((server, view)) = created_views().find(|(_, view)| !view.initial_members.contains(me)) {
             return NextStep::Wait(format!(
                 "{server} already belongs to a cluster, whose initial members are {}. To join it, start \
                  this server with `--cluster-join` and the address of {server}",
@@ -115,7 +115,7 @@ impl NewServer<'_> {
         }
         // If no server in the cluster has this disk on record, then either none of them has seen this server, or they
         // run an earlier version that does not record disk IDs. In that case, all servers must respond.
-        if created().any(|(_, view)| is_same_disk(view) == Some(true)) {
+        if created_views().any(|(_, view)| is_same_disk(view) == Some(true)) {
             return NextStep::Follow;
         }
         let unresponsive_peers =
@@ -131,7 +131,7 @@ impl NewServer<'_> {
                 reasons.join("; ")
             ));
         }
-        match restored().map(|(server, _)| *server).chain(self.restored.map(|_| *me)).min() {
+        match restored_views().map(|(server, _)| *server).chain(self.restored.map(|_| *me)).min() {
             // When an operator has excluded servers, this server does not wait for the first one.
             Some(first) if first == *me || (self.restored.is_some() && !self.excluded_servers.is_empty()) => {
                 return NextStep::Restore;
@@ -144,7 +144,7 @@ impl NewServer<'_> {
             None => {}
         }
         let first = responders().map(|(server, _)| *server).chain([*me]).min();
-        if created().next().is_some() {
+        if created_views().next().is_some() {
             NextStep::Follow
         } else if first == Some(*me) || !self.excluded_servers.is_empty() {
             NextStep::Create
@@ -314,20 +314,20 @@ mod tests {
     use super::*;
     use crate::peers::disk_history::DiskIdentity;
 
-    const LIST: [Server; 3] = [Server(1), Server(2), Server(3)];
+    const MEMBERS: [Server; 3] = [Server(1), Server(2), Server(3)];
 
     fn view(
         created: bool,
         initial_members: &[Server],
         disks: &[(u8, u64)],
     ) -> Result<ClusterView, QueryError> {
-        let identity =
+        let to_identity =
             |(server, disk): &(u8, u64)| (Server(*server), DiskIdentity { disk: *disk, start: 1, nonce: 0 });
         Ok(ClusterView {
             created,
             initial_members: initial_members.to_vec(),
             addresses: BTreeMap::new(),
-            disks: disks.iter().map(identity).collect(),
+            disks: disks.iter().map(to_identity).collect(),
             cluster: "kv".to_owned(),
         })
     }
@@ -344,11 +344,11 @@ mod tests {
         responses: [Result<ClusterView, QueryError>; 2],
     ) -> NextStep {
         let excluded = excluded.iter().copied().map(Server).collect();
-        let others = LIST.into_iter().filter(|server| server.0 != me);
+        let others = MEMBERS.into_iter().filter(|server| server.0 != me);
         let new_server = NewServer {
             me: Server(me),
             disk: 7,
-            initial_members: &LIST,
+            initial_members: &MEMBERS,
             excluded_servers: &excluded,
             cluster: "kv",
             restored,
@@ -356,8 +356,8 @@ mod tests {
         new_server.decide(&others.zip(responses).collect())
     }
 
-    fn new() -> Result<ClusterView, QueryError> {
-        view(false, &LIST, &[])
+    fn new_view() -> Result<ClusterView, QueryError> {
+        view(false, &MEMBERS, &[])
     }
 
     fn timed_out() -> Result<ClusterView, QueryError> {
@@ -370,29 +370,32 @@ mod tests {
 
     #[test]
     fn the_first_server_creates_the_cluster_once_all_have_answered() {
-        assert_eq!(decide(1, &[], [new(), new()]), NextStep::Create);
-        assert_waits_for(decide(2, &[], [new(), new()]), "the first listed server");
-        assert_waits_for(decide(1, &[], [new(), timed_out()]), "Missing: s3: request timed out");
-        assert_waits_for(decide(1, &[], [new(), view(false, &LIST[..2], &[])]), "s3 has a different list");
+        assert_eq!(decide(1, &[], [new_view(), new_view()]), NextStep::Create);
+        assert_waits_for(decide(2, &[], [new_view(), new_view()]), "the first listed server");
+        assert_waits_for(decide(1, &[], [new_view(), timed_out()]), "Missing: s3: request timed out");
+        assert_waits_for(
+            decide(1, &[], [new_view(), view(false, &MEMBERS[..2], &[])]),
+            "s3 has a different list",
+        );
     }
 
     #[test]
     fn missing_servers_must_be_excluded_by_name() {
-        assert_eq!(decide(2, &[1], [timed_out(), new()]), NextStep::Create);
-        assert_waits_for(decide(2, &[3], [timed_out(), new()]), "Missing: s1");
+        assert_eq!(decide(2, &[1], [timed_out(), new_view()]), NextStep::Create);
+        assert_waits_for(decide(2, &[3], [timed_out(), new_view()]), "Missing: s1");
         // A server that responds and has data is taken into account even if it was excluded.
-        assert_waits_for(decide(2, &[1], [view(true, &LIST, &[(2, 6)]), new()]), "lost its data");
+        assert_waits_for(decide(2, &[1], [view(true, &MEMBERS, &[(2, 6)]), new_view()]), "lost its data");
     }
 
     #[test]
     fn an_existing_cluster_accepts_only_its_initial_disks() {
-        let created = |disks| view(true, &LIST, disks);
-        assert_eq!(decide(3, &[], [created(&[(3, 7)]), timed_out()]), NextStep::Follow);
-        assert_waits_for(decide(3, &[], [created(&[(3, 6)]), new()]), "lost its data");
-        assert_waits_for(decide(3, &[], [created(&[]), created(&[(3, 6)])]), "lost its data");
+        let created_view = |disks| view(true, &MEMBERS, disks);
+        assert_eq!(decide(3, &[], [created_view(&[(3, 7)]), timed_out()]), NextStep::Follow);
+        assert_waits_for(decide(3, &[], [created_view(&[(3, 6)]), new_view()]), "lost its data");
+        assert_waits_for(decide(3, &[], [created_view(&[]), created_view(&[(3, 6)])]), "lost its data");
         // No server has seen this one before, but that is conclusive only if all of them have responded.
-        assert_eq!(decide(3, &[], [created(&[]), created(&[])]), NextStep::Follow);
-        assert_waits_for(decide(3, &[], [created(&[]), timed_out()]), "Missing: s2");
+        assert_eq!(decide(3, &[], [created_view(&[]), created_view(&[])]), NextStep::Follow);
+        assert_waits_for(decide(3, &[], [created_view(&[]), timed_out()]), "Missing: s2");
     }
 
     #[test]
@@ -402,30 +405,39 @@ mod tests {
         };
         let a = "kv, restored from backup a";
         let b = "kv, restored from backup b";
-        let same_backup = || with_cluster_name(a, new());
-        assert_eq!(decide_restored(1, &[], Some(a), [same_backup(), same_backup()]), NextStep::Restore);
+        let restored_view = || with_cluster_name(a, new_view());
+        assert_eq!(decide_restored(1, &[], Some(a), [restored_view(), restored_view()]), NextStep::Restore);
         assert_waits_for(
-            decide_restored(2, &[], Some(a), [same_backup(), same_backup()]),
+            decide_restored(2, &[], Some(a), [restored_view(), restored_view()]),
             "for s1 to restore the backup",
         );
-        assert_waits_for(decide_restored(1, &[], Some(a), [same_backup(), timed_out()]), "Missing: s3");
-        assert_waits_for(decide_restored(1, &[], Some(b), [same_backup(), new()]), "s2 has different data");
-        // A server without the backup does not create the cluster.
-        assert_waits_for(decide(1, &[], [same_backup(), new()]), "for s2 to restore the backup");
-        assert_eq!(decide_restored(2, &[], Some(a), [new(), new()]), NextStep::Restore);
-        let created = || with_cluster_name(&format!("{a} on s1 (1f)"), view(true, &LIST[..1], &[]));
-        assert_eq!(decide_restored(2, &[], Some(a), [created(), new()]), NextStep::Join(Server(1)));
-        assert_eq!(decide(3, &[], [created(), new()]), NextStep::Join(Server(1)));
-        assert_waits_for(decide_restored(2, &[], Some(b), [created(), new()]), "s1 has different data");
+        assert_waits_for(decide_restored(1, &[], Some(a), [restored_view(), timed_out()]), "Missing: s3");
         assert_waits_for(
-            decide_restored(2, &[], Some(a), [view(true, &LIST, &[]), new()]),
+            decide_restored(1, &[], Some(b), [restored_view(), new_view()]),
+            "s2 has different data",
+        );
+        // A server without the backup does not create the cluster.
+        assert_waits_for(decide(1, &[], [restored_view(), new_view()]), "for s2 to restore the backup");
+        assert_eq!(decide_restored(2, &[], Some(a), [new_view(), new_view()]), NextStep::Restore);
+        let created_view = || with_cluster_name(&format!("{a} on s1 (1f)"), view(true, &MEMBERS[..1], &[]));
+        assert_eq!(decide_restored(2, &[], Some(a), [created_view(), new_view()]), NextStep::Join(Server(1)));
+        assert_eq!(decide(3, &[], [created_view(), new_view()]), NextStep::Join(Server(1)));
+        assert_waits_for(
+            decide_restored(2, &[], Some(b), [created_view(), new_view()]),
+            "s1 has different data",
+        );
+        assert_waits_for(
+            decide_restored(2, &[], Some(a), [view(true, &MEMBERS, &[]), new_view()]),
             "s1 has different data",
         );
     }
 
     #[test]
-    fn a_new_server_is_told_to_join_an_existing_cluster() {
-        let single_server = view(true, &LIST[..1], &[]);
-        assert_waits_for(decide(2, &[], [single_server, new()]), "`--cluster-join` and the address of s1");
+    fn new_server_joins_an_existing_cluster() {
+        let single_server = view(true, &MEMBERS[..1], &[]);
+        assert_waits_for(
+            decide(2, &[], [single_server, new_view()]),
+            "`--cluster-join` and the address of s1",
+        );
     }
 }

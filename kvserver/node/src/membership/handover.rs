@@ -38,7 +38,7 @@ impl Members {
         if to == Some(me) {
             return Ok(me);
         }
-        let elected = async {
+        let election = async {
             loop {
                 match raft.state().leader_id {
                     Some(leader) if leader != me => return leader,
@@ -46,7 +46,7 @@ impl Members {
                 }
             }
         };
-        timeout(ELECTION_TIMEOUT, elected).await.map_err(|_| NodeError::NoLeader)
+        timeout(ELECTION_TIMEOUT, election).await.map_err(|_| NodeError::NoLeader)
     }
 
     /// Whether another server has disk space for writes; `None` if it does not respond.
@@ -61,15 +61,15 @@ impl Members {
         let members = self.raft.members();
         let last = raft.state().last_index;
         let progress = raft.heard();
-        let lag = |server: &Server| {
+        let lag_of = |server: &Server| {
             last.saturating_sub(progress.get(server).map_or(0, |progress| progress.matched))
         };
         let candidates =
-            members.voters().iter().filter(|voter| **voter != self.settings.me && lag(voter) <= MAX_LAG);
+            members.voters().iter().filter(|voter| **voter != self.settings.me && lag_of(voter) <= MAX_LAG);
         let space_checks = candidates.map(|voter| async {
             self.has_space(*voter).await.filter(|has_space| *has_space).map(|_| *voter)
         });
-        let Some(to) = join_all(space_checks).await.into_iter().flatten().min_by_key(lag) else { return };
+        let Some(to) = join_all(space_checks).await.into_iter().flatten().min_by_key(lag_of) else { return };
         tracing::warn!("the disk is nearly full; transferring leadership to {to}");
         if let Err(error) = raft.transfer(Some(to)).await {
             tracing::warn!("{to} has not become the leader yet: {error}");

@@ -23,7 +23,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The delay between retries.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// How long a new server waits for the members to respond before it asks to be added.
-const GREETING_TIMEOUT: Duration = Duration::from_millis(500);
+const INITIAL_CONTACT_TIMEOUT: Duration = Duration::from_millis(500);
 
 fn cluster(settings: &Settings, tls: &Option<Tls>, addresses: Vec<String>) -> Cluster {
     let cluster = Some(settings.cluster.clone());
@@ -66,7 +66,7 @@ pub(crate) async fn fetch_cluster_info(settings: &Settings, disk: u64) -> Result
 
 /// Why no server has described the cluster.
 #[derive(Debug, thiserror::Error)]
-enum NoResponse {
+enum DiscoveryError {
     #[error("no address was given")]
     NoAddress,
     /// The last address that was tried, and its error.
@@ -78,12 +78,12 @@ enum NoResponse {
 async fn first_response(
     settings: &Settings,
     tls: &Option<Tls>,
-) -> Result<(ClusterView, Service), NoResponse> {
-    let mut last_error = NoResponse::NoAddress;
+) -> Result<(ClusterView, Service), DiscoveryError> {
+    let mut last_error = DiscoveryError::NoAddress;
     for address in &settings.join {
         match query(settings, tls, address).await {
             Ok(response) => return Ok(response),
-            Err(error) => last_error = NoResponse::Failed(address.clone(), error),
+            Err(error) => last_error = DiscoveryError::Failed(address.clone(), error),
         }
     }
     Err(last_error)
@@ -97,14 +97,14 @@ async fn query(
     let name = Some(settings.cluster.clone());
     let hello =
         Hello { cluster: name, from: settings.me.into(), to: None, purpose: Purpose::Control, card: None };
-    let control = || {
+    let connect_control = || {
         let handshake = Rc::new(Handshake::new(hello.clone(), tls.clone()));
         let connection = Connection::through(address, tcp::Options::default(), handshake);
         ControlRpcClient::from(End::over_tcp(settings.me.into(), Rc::new(|| None), connection))
     };
     let client = cluster(settings, tls, vec![address.to_owned()]);
-    let status = async || Ok(client.ask(async |node| node.status(context()).await).await?);
-    query_server(control, status).await
+    let fetch_status = async || Ok(client.ask(async |node| node.status(context()).await).await?);
+    query_server(connect_control, fetch_status).await
 }
 
 /// Makes this server a member. It has never been one, but may have begun to catch up before it restarted.
@@ -132,7 +132,7 @@ async fn request_membership(settings: &Settings, admission: &Admission, raft: &R
     if tls.is_some() {
         // Once the leader has announced this ID, only servers that have met it before can tell it from a removed one.
         let queries = addresses.iter().map(|address| query(settings, tls, address));
-        let _ = timeout(GREETING_TIMEOUT, join_all(queries)).await;
+        let _ = timeout(INITIAL_CONTACT_TIMEOUT, join_all(queries)).await;
     }
     let mut servers = cluster(settings, tls, addresses.clone());
     let address = settings.members.get(&settings.me);

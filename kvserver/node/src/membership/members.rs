@@ -358,33 +358,35 @@ impl Members {
     ) -> (ClusterHealth, BTreeMap<Server, String>) {
         let mut health = ClusterHealth::default();
         let mut problems = BTreeMap::new();
-        for (server, (refused, problem)) in
-            join_all(servers.into_iter().map(async |server| (server, self.query(server).await))).await
+        for (server, (refused_peers, problem)) in
+            join_all(servers.into_iter().map(async |server| (server, self.query_health(server).await))).await
         {
             match problem {
                 Some(problem) => drop(problems.insert(server, problem)),
                 None => drop(health.up.insert(server)),
             }
-            health.conflicts.extend(refused.into_iter().map(|other| (server.min(other), server.max(other))));
+            health
+                .conflicts
+                .extend(refused_peers.into_iter().map(|other| (server.min(other), server.max(other))));
         }
         (health, problems)
     }
 
     /// Queries a server. Returns the members that it cannot connect to and, if it cannot currently count toward a
     /// majority, the reason.
-    async fn query(&self, server: Server) -> (Vec<Server>, Option<String>) {
+    async fn query_health(&self, server: Server) -> (Vec<Server>, Option<String>) {
         if server == self.settings.me {
             let members = self.raft.members().all().into_iter();
-            let refused = members.filter(|member| self.peers.refusals.borrow().contains_key(member));
+            let refused_peers = members.filter(|member| self.peers.refusals.borrow().contains_key(member));
             let free_bytes = self.router.engine.wal.space().free_bytes;
-            return (refused.collect(), self.health_problem(server, free_bytes));
+            return (refused_peers.collect(), self.health_problem(server, free_bytes));
         }
         let Some(status) = self.peers.status(server).await else {
             return (Vec::new(), Some(format!("{server} is not responding")));
         };
-        let refused =
+        let refused_peers =
             status.members.iter().filter(|member| member.refused.is_some()).map(|member| member.server);
-        (refused.collect(), self.health_problem(server, status.disk.free_bytes))
+        (refused_peers.collect(), self.health_problem(server, status.disk.free_bytes))
     }
 
     fn health_problem(&self, server: Server, free_bytes: u64) -> Option<String> {

@@ -47,8 +47,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const GRACE_PERIOD: Duration = Duration::from_millis(200);
 
 /// Whether the committed part of the log contains the migration entry.
-pub(crate) fn has_migrated(log: &Log, committed: Index) -> bool {
-    (1..=committed).contains(&migration_entry_index(log))
+pub(crate) fn has_migrated(log: &Log, commit_index: Index) -> bool {
+    (1..=commit_index).contains(&migration_entry_index(log))
 }
 
 /// Records that this server runs the store from now on. `stored_cluster` is `None` if the data directory has no cluster
@@ -63,7 +63,7 @@ pub(crate) fn record_migration(
 }
 
 /// Returns the reason, if any, why this server cannot migrate to the store.
-pub(crate) fn migration_obstacle(settings: &Settings) -> Option<String> {
+pub(crate) fn migration_blocker(settings: &Settings) -> Option<String> {
     if settings.service == Some(Service::Lab) {
         return Some("it is configured with `--service lab`; remove that setting".to_owned());
     }
@@ -72,7 +72,7 @@ pub(crate) fn migration_obstacle(settings: &Settings) -> Option<String> {
     let value = "value".to_owned();
     let mut machine = Machine::default();
     machine.execute(op, &KvCall::Put { key: key.clone(), value: value.clone() });
-    let has_released_form =
+    let has_released_format =
         StoreMachine::migrate(&kvserver::save(&machine), FIRST_REVISION).is_ok_and(|mut store| {
             // Repeating the same operation must have no effect.
             store.execute_entry(
@@ -81,7 +81,7 @@ pub(crate) fn migration_obstacle(settings: &Settings) -> Option<String> {
             );
             store.text(&key) == value
         });
-    (!has_released_form).then(|| {
+    (!has_released_format).then(|| {
         "its state machine differs from that of released versions, so the store cannot convert its data. Run `kv \
          export`, then `kv import` the data into a new cluster"
             .to_owned()
@@ -105,7 +105,7 @@ impl Migration {
             return Ok(true);
         }
         if let Some(leader) = self.peers.remote_leader()? {
-            if let Some(reason) = self.peer_migration_obstacle(leader).await {
+            if let Some(reason) = self.peer_migration_blocker(leader).await {
                 return Err(NodeError::Invalid(reason));
             }
             let response = self.peers.get(leader)?.node.finalize_upgrade(context()).await;
@@ -119,8 +119,8 @@ impl Migration {
             return Ok(false);
         }
         let others = members.voters().iter().copied().filter(|member| *member != settings.me);
-        let problems = join_all(others.map(|member| self.peer_migration_obstacle(member))).await;
-        let local_problem = migration_obstacle(settings).map(|reason| format!("{}: {reason}", settings.me));
+        let problems = join_all(others.map(|member| self.peer_migration_blocker(member))).await;
+        let local_problem = migration_blocker(settings).map(|reason| format!("{}: {reason}", settings.me));
         let problems: Vec<String> = problems.into_iter().flatten().chain(local_problem).collect();
         if !problems.is_empty() {
             return Err(NodeError::Invalid(problems.join("; ")));
@@ -137,7 +137,7 @@ impl Migration {
     }
 
     /// Returns the reason, if any, why a peer cannot migrate to the store.
-    async fn peer_migration_obstacle(&self, server: Server) -> Option<String> {
+    async fn peer_migration_blocker(&self, server: Server) -> Option<String> {
         let Ok(peer) = self.peers.get(server) else { return Some(format!("{server} is unknown")) };
         let query = || timeout(RESPONSE_TIMEOUT, peer.control.cannot_migrate(context()));
         let mut response = query().await.ok();

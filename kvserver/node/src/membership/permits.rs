@@ -20,7 +20,7 @@ pub(crate) struct Permits(RefCell<BTreeMap<Server, Permit>>);
 struct Permit {
     expires_at: Instant,
     /// The server's start number when it received the permit, if known.
-    start: Option<u32>,
+    incarnation: Option<u32>,
 }
 
 impl Permits {
@@ -29,12 +29,16 @@ impl Permits {
     pub(crate) fn record(&self, server: Server, duration: Duration, disks: &Disks) -> BTreeSet<Server> {
         let mut permits = self.0.borrow_mut();
         let now = Instant::now();
-        permits
-            .retain(|server, permit| permit.expires_at > now && permit.start == disks.start_number(*server));
+        permits.retain(|server, permit| {
+            permit.expires_at > now && permit.incarnation == disks.incarnation(*server)
+        });
         permits.remove(&server);
         let others = permits.keys().copied().collect();
         if !duration.is_zero() {
-            permits.insert(server, Permit { expires_at: now + duration, start: disks.start_number(server) });
+            permits.insert(
+                server,
+                Permit { expires_at: now + duration, incarnation: disks.incarnation(server) },
+            );
         }
         others
     }

@@ -36,12 +36,12 @@ impl Members {
         let (health, problems) = self.check_health(others.collect()).await;
         let mut reasons: Vec<String> = problems.into_values().collect();
         if health.can_write_without(&BTreeSet::new(), voter_count) {
-            let stopping = self.record_stop_permit(&health.up, server, PERMIT_TTL).await;
-            if health.can_write_without(&stopping, voter_count) {
+            let stopping_servers = self.record_stop_permit(&health.up, server, PERMIT_TTL).await;
+            if health.can_write_without(&stopping_servers, voter_count) {
                 return Ok(None);
             }
             self.record_stop_permit(&health.up, server, Duration::ZERO).await;
-            let permit_holders = health.up.intersection(&stopping);
+            let permit_holders = health.up.intersection(&stopping_servers);
             reasons.extend(permit_holders.map(|other| format!("{other} was just given permission to stop")));
         }
         // Ignore refused connections that involve a server that is down anyway.

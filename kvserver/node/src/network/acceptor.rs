@@ -13,7 +13,7 @@ use crate::peers::admission::Admission;
 use crate::peers::counted::CountingStream;
 use crate::peers::disk_history::{PeerRefusal, RefusalAction};
 use crate::peers::revocable::RevocableStream;
-use crate::peers::rights::{PeerStatus, outsider_message};
+use crate::peers::rights::{PeerStatus, non_member_message};
 use crate::settings::DIFFERENT_SERVICE_HINT;
 use kv_cluster::auth::{Channel, Client};
 use kv_cluster::handshake::{self, ClientExtension, Hello, Purpose, Reply, Welcome};
@@ -56,7 +56,7 @@ pub(crate) struct Acceptor {
     /// Called when another server's Raft connection ends.
     pub(crate) on_disconnect: Box<dyn Fn(Server)>,
     /// The handshake purpose of Raft connections for this server's service.
-    pub(crate) raft: Purpose,
+    pub(crate) raft_purpose: Purpose,
     pub(crate) services: Services,
 }
 
@@ -126,7 +126,7 @@ impl Acceptor {
                 "the caller has the same ID as this server ({me}); give every server a unique ID"
             )),
             Node::Server(_) if hello.purpose == Purpose::Control => None,
-            Node::Server(server) if is_raft(hello) && hello.purpose != self.raft => Some(format!(
+            Node::Server(server) if is_raft(hello) && hello.purpose != self.raft_purpose => Some(format!(
                 "{server} runs a different service than {me}, possibly because it is on an earlier version; \
                  {DIFFERENT_SERVICE_HINT}"
             )),
@@ -342,7 +342,7 @@ impl Acceptor {
             (Some(certificate), Node::Server(server)) => match self.refusal_reason(hello) {
                 None => {
                     peer_status = self.admission.peer_status(server, certificate).await;
-                    (!self.may_connect(server, hello, peer_status)).then(|| outsider_message(server))
+                    (!self.may_connect(server, hello, peer_status)).then(|| non_member_message(server))
                 }
                 reason => reason,
             },
@@ -400,7 +400,7 @@ impl Acceptor {
             (Channel::ServerCertificate(certificate), None) if hello.from.server().is_none() => {
                 let is_known =
                     self.admission.is_member(certificate).await || self.admission.is_applicant(certificate);
-                if is_known { Ok(()) } else { Err(outsider_message(certificate.server_names()).into()) }
+                if is_known { Ok(()) } else { Err(non_member_message(certificate.server_names()).into()) }
             }
             (Channel::NoCertificate | Channel::ServerCertificate(_), Some(_)) => {
                 let session = self.services.clients.sessions.open(client.clone(), false);

@@ -38,9 +38,9 @@ where
 
 /// Handles each request in a span.
 #[derive(Clone)]
-struct Spans<S>(S);
+struct InstrumentedService<S>(S);
 
-impl<S: Serve> Serve for Spans<S> {
+impl<S: Serve> Serve for InstrumentedService<S> {
     type Req = S::Req;
     type Resp = S::Resp;
 
@@ -61,14 +61,16 @@ impl Clients {
     pub(crate) fn handler(&self, client: Client, is_legacy: bool, purpose: Purpose) -> ConnectionHandler {
         let session = self.sessions.open(client, is_legacy);
         match purpose {
-            Purpose::Kv => handler(&*self.host, Spans(KvService::new(self.host.clone(), session).serve())),
-            _ => handler(&*self.host, Spans(NodeRpc::serve(session))),
+            Purpose::Kv => {
+                handler(&*self.host, InstrumentedService(KvService::new(self.host.clone(), session).serve()))
+            }
+            _ => handler(&*self.host, InstrumentedService(NodeRpc::serve(session))),
         }
     }
 
     /// Reserves a client ID. Returns it with the handler for the connection, or `None` if this server is not ready.
     pub(crate) fn reserve(&self, client: Client) -> Option<(Reservation, ConnectionHandler)> {
         let session = self.sessions.open(client, false);
-        Some((session.reserve()?, handler(&*self.host, Spans(NodeRpc::serve(session)))))
+        Some((session.reserve()?, handler(&*self.host, InstrumentedService(NodeRpc::serve(session)))))
     }
 }

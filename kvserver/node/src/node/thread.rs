@@ -2,8 +2,8 @@
 
 use crate::access::session::Sessions;
 use crate::error::{StartError, failed_to};
-use crate::lifecycle::open::Opened;
-use crate::lifecycle::process::{Process, Running};
+use crate::lifecycle::open::OpenedState;
+use crate::lifecycle::process::{Process, RunningServer};
 use crate::settings::Settings;
 use crate::storage::directory::DataDir;
 use futures::StreamExt;
@@ -68,12 +68,12 @@ impl AddedSockets {
     }
 }
 
-/// Runs a server until it fails or is stopped. `started` receives the listen address, or the startup error.
+/// Runs a server until it fails or is stopped. `startup_sender` receives the listen address, or the startup error.
 pub(super) fn run(
     settings: &Settings,
     metrics: Arc<Metrics>,
     mut channels: Channels,
-    started: &StartupSender,
+    startup_sender: &StartupSender,
 ) -> Result<(), StartError> {
     let mut process = Process::new(settings.clone(), metrics);
     let dir = DataDir::real(&settings.data);
@@ -82,7 +82,7 @@ pub(super) fn run(
         let opened = real::run(process.open(&dir)).map_err(runtime_error())??;
         warn_if_shared(&settings.data);
         let trace_file = open_trace(settings, &opened)?;
-        let serve = serve(&mut process, opened, &mut channels, started);
+        let serve = serve(&mut process, opened, &mut channels, startup_sender);
         let Some(trace_file) = trace_file else { return real::run(serve).map_err(runtime_error())? };
         let result = trace_file.listen(|| real::run(serve)).map_err(runtime_error())?;
         trace_file.finish().map_err(failed_to("write the trace"))?;
@@ -95,7 +95,7 @@ pub(super) fn run(
             Err(error) => {
                 let message = error.to_string();
                 // If the server had already started, the receiver no longer exists.
-                let _ = started.send(Err(error));
+                let _ = startup_sender.send(Err(error));
                 return Err(StartError::Other(message));
             }
         }
@@ -105,12 +105,12 @@ pub(super) fn run(
 /// Returns whether the server should start again.
 async fn serve(
     process: &mut Process,
-    opened: Opened,
+    opened: OpenedState,
     channels: &mut Channels,
     started: &StartupSender,
 ) -> Result<bool, StartError> {
     let Channels { requests, sockets, etcd, stop_receiver: stopped } = channels;
-    let mut server: Running = process.start(opened, None).await?;
+    let mut server: RunningServer = process.start(opened, None).await?;
     server.host.spawn(Box::pin(serve_local_requests(server.sessions.clone(), requests.clone())));
     // Sending fails if the caller is no longer waiting.
     let _ = started.send(Ok(server.address));
@@ -134,26 +134,26 @@ async fn serve(
 /// Handles requests from other threads.
 async fn serve_local_requests(sessions: Sessions, requests: LocalRequests) {
     let mut requests = requests.lock().await;
-    let mut running = FuturesUnordered::new();
+    let mut in_flight = FuturesUnordered::new();
     loop {
         tokio::select! {
             request = requests.recv() => {
-                let Some((client, request, caller)) = request else { return };
-                let serving = NodeRpc::serve(sessions.open(client, false)).serve(context(), request);
-                running.push(async move {
-                    if let Ok(response) = serving.await {
+                let Some((client, request, reply_sender)) = request else { return };
+                let response_future = NodeRpc::serve(sessions.open(client, false)).serve(context(), request);
+                in_flight.push(async move {
+                    if let Ok(response) = response_future.await {
                         // Sending fails if the caller has given up.
-                        let _ = caller.send(response);
+                        let _ = reply_sender.send(response);
                     }
                 });
             }
-            Some(()) = running.next() => {}
+            Some(()) = in_flight.next() => {}
         }
     }
 }
 
 /// Creates the trace of this start, if the settings ask for one.
-fn open_trace(settings: &Settings, opened: &Opened) -> Result<Option<JsonLines<File>>, StartError> {
+fn open_trace(settings: &Settings, opened: &OpenedState) -> Result<Option<JsonLines<File>>, StartError> {
     let Some(prefix) = &settings.trace else { return Ok(None) };
     let mut name = prefix.as_os_str().to_owned();
     name.push(format!("-{}.jsonl", opened.wal.incarnation()));

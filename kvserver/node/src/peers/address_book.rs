@@ -93,7 +93,7 @@ pub(crate) struct AddressBook {
     /// at the same time.
     configured_addresses: BTreeMap<Server, String>,
     /// The servers that the settings list for the first time.
-    pub(crate) newly_listed: BTreeSet<Server>,
+    pub(crate) new_servers: BTreeSet<Server>,
     /// Candidate addresses for new servers. An address is adopted once the server responds at it.
     candidates: RefCell<BTreeMap<Server, String>>,
     /// The highest log index at which another server reported that this server is not a member.
@@ -166,7 +166,7 @@ impl AddressBook {
         };
         let text = dir.read("places")?.unwrap_or_default();
         let lines = text.lines().filter(|line| !line.trim().is_empty());
-        let known = lines.map(|line| parse_entry(line).ok_or_else(|| dir.bad_line("places", line)));
+        let known = lines.map(|line| parse_entry(line).ok_or_else(|| dir.invalid_line_error("places", line)));
         let mut addresses: BTreeMap<_, _> = known.collect::<Result<_, _>>()?;
         let newly_listed =
             settings.members.keys().copied().filter(|server| !addresses.contains_key(server)).collect();
@@ -195,7 +195,7 @@ impl AddressBook {
             service,
             addresses: addresses.into(),
             configured_addresses: settings.members.clone(),
-            newly_listed,
+            new_servers: newly_listed,
             candidates: RefCell::default(),
             removed_at: Cell::new(0),
             stage: watch::Sender::new(stage),
@@ -307,10 +307,12 @@ impl AddressBook {
         if let Some(address) = self.candidates.borrow().get(&server) {
             return vec![address.clone()];
         }
-        let known = self.entry(server).map(|entry| entry.address);
-        let configured =
-            self.configured_addresses.get(&server).filter(|configured| Some(*configured) != known.as_ref());
-        known.iter().chain(configured).cloned().collect()
+        let known_address = self.entry(server).map(|entry| entry.address);
+        let configured = self
+            .configured_addresses
+            .get(&server)
+            .filter(|configured| Some(*configured) != known_address.as_ref());
+        known_address.iter().chain(configured).cloned().collect()
     }
 
     /// Returns the one of these servers that has this address.
@@ -381,11 +383,11 @@ impl AddressBook {
 
     fn save(&self) -> io::Result<()> {
         let addresses = self.addresses.borrow();
-        let line = |(server, entry): (&Server, &ServerAddresses)| {
+        let format_line = |(server, entry): (&Server, &ServerAddresses)| {
             let http = entry.http.as_deref().unwrap_or_default();
             format!("{server} {} {} {http}", entry.address, entry.start).trim_end().to_owned() + "\n"
         };
-        self.dir.write("places", &addresses.iter().map(line).collect::<String>())
+        self.dir.write("places", &addresses.iter().map(format_line).collect::<String>())
     }
 }
 

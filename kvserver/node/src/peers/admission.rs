@@ -44,7 +44,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// How long a positive result is valid.
 const RESULT_TTL: Duration = Duration::from_secs(10);
 /// How long a process that accepts connections but never responds can block a restarted server.
-const SILENCE_LIMIT: Duration = Duration::from_secs(60);
+const UNRESPONSIVE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A probe that checks one incarnation of a server.
 struct Probe {
@@ -242,7 +242,7 @@ impl Admission {
             addresses.into_iter().map(async |address| (self.probe_address(server, &address).await, address));
         for (result, address) in join_all(probes).await {
             let consequence = result.action_for(identity);
-            if consequence == RefusalAction::AskAgain && started_at.elapsed() > SILENCE_LIMIT {
+            if consequence == RefusalAction::AskAgain && started_at.elapsed() > UNRESPONSIVE_TIMEOUT {
                 continue;
             }
             let reason = match consequence {

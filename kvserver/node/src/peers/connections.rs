@@ -44,8 +44,8 @@ impl Peer {
     /// Returns what the peer knows about its cluster, and which service it runs. Older servers create their cluster
     /// without waiting for the others, so their cluster is always considered created.
     pub(crate) async fn cluster_info(&self) -> Result<(ClusterView, Service), QueryError> {
-        let status = async || self.node.status(context()).await.map_err(QueryError::Rpc);
-        query_server(|| self.control.clone(), status).await
+        let fetch_status = async || self.node.status(context()).await.map_err(QueryError::Rpc);
+        query_server(|| self.control.clone(), fetch_status).await
     }
 }
 
@@ -116,7 +116,7 @@ impl Peers {
 }
 
 /// The reason that a restarted server gives for refusing requests.
-pub(crate) const JUST_STARTED: &str =
+pub(crate) const JUST_STARTED_REASON: &str =
     "this server has just started and is checking with the other servers that its data is up to date";
 
 /// For each peer, the reason why connections to or from it are refused.
@@ -146,8 +146,10 @@ impl PeerConnector {
                 Some("the cluster has not added this server yet")
             }
             // A handshake for any other purpose would make the others record this start.
-            Stage::Checking if purpose != Purpose::Control => Some(JUST_STARTED),
-            Stage::Returning if matches!(purpose, Purpose::Raft | Purpose::StoreRaft) => Some(JUST_STARTED),
+            Stage::Checking if purpose != Purpose::Control => Some(JUST_STARTED_REASON),
+            Stage::Returning if matches!(purpose, Purpose::Raft | Purpose::StoreRaft) => {
+                Some(JUST_STARTED_REASON)
+            }
             Stage::Excluded if !matches!(purpose, Purpose::Control | Purpose::Node) => {
                 Some("this server is excluded from the cluster")
             }
@@ -157,8 +159,8 @@ impl PeerConnector {
 
     async fn dial(self: Rc<Self>) -> io::Result<Box<dyn Stream>> {
         let PeerConnector { hello, to, admission, attempts, refusals, metrics } = &*self;
-        if let Some(obstacle) = self.blocking_reason() {
-            return Err(io::Error::new(ErrorKind::NotConnected, obstacle));
+        if let Some(reason) = self.blocking_reason() {
+            return Err(io::Error::new(ErrorKind::NotConnected, reason));
         }
         let addresses = admission.address_book.addresses_of(*to);
         let attempt = attempts.replace(attempts.get().wrapping_add(1));
@@ -209,7 +211,7 @@ pub(crate) struct StoreConnections {
 }
 
 /// Creates connections on behalf of one server.
-pub(crate) struct Caller<'a> {
+pub(crate) struct Dialer<'a> {
     pub(crate) settings: &'a Settings,
     pub(crate) recorder: &'a Recorder,
     pub(crate) admission: &'a Rc<Admission>,
@@ -217,7 +219,7 @@ pub(crate) struct Caller<'a> {
     pub(crate) metrics: Arc<Metrics>,
 }
 
-impl Caller<'_> {
+impl Dialer<'_> {
     /// Returns the connections that Raft and the lab service need.
     pub(crate) fn lab_connections(&self) -> Vec<PeerEnds> {
         let connect = |server| PeerEnds {
@@ -243,7 +245,7 @@ impl Caller<'_> {
 
     /// Returns the clients for the other servers.
     pub(crate) fn peers(&self, raft: Raft) -> Peers {
-        let peer = |server| {
+        let connect_peer = |server| {
             let node = NodeClient::from(self.endpoint(server, Purpose::Node));
             let internal = PeerRpcClient::from(self.endpoint(server, Purpose::Peer));
             let control = ControlRpcClient::from(self.endpoint(server, Purpose::Control));
@@ -254,7 +256,7 @@ impl Caller<'_> {
             raft,
             admission: self.admission.clone(),
             refusals: self.refusals.clone(),
-            clients: self.peer_ids().map(peer).collect(),
+            clients: self.peer_ids().map(connect_peer).collect(),
             etcd_addresses: RefCell::default(),
         }
     }

@@ -70,28 +70,28 @@ fn was_closed(error: &RpcError) -> bool {
 /// A client for one server.
 pub(crate) type ControlClient = ControlRpcClient<End<ControlRpcRequest, ControlRpcResponse>>;
 
-/// Returns what a server knows about its cluster, and which service it runs. `status` fetches the server's status, a
-/// call that all versions support. `control` returns a connection to the same server; it must open a new one each time
+/// Returns what a server knows about its cluster, and which service it runs. `fetch_status` fetches the server's status, a
+/// call that all versions support. `connect_control` returns a connection to the same server; it must open a new one each time
 /// if the address can route to different servers.
 ///
 /// # Errors
 /// Returns an error if any of the requests fails, in which case the caller must not assume anything about the server.
 pub(crate) async fn query_server(
-    control: impl Fn() -> ControlClient,
-    status: impl AsyncFn() -> Result<NodeStatus, QueryError>,
+    connect_control: impl Fn() -> ControlClient,
+    fetch_status: impl AsyncFn() -> Result<NodeStatus, QueryError>,
 ) -> Result<(ClusterView, Service), QueryError> {
     let mut legacy_view = None;
     loop {
-        let control = control();
-        match (control.view(context()).await, legacy_view) {
+        let connect_control = connect_control();
+        match (connect_control.view(context()).await, legacy_view) {
             (Ok(view), _) => {
-                let service = control.service(context()).await;
+                let service = connect_control.service(context()).await;
                 return service.map(|service| (view, service)).map_err(QueryError::Rpc);
             }
             // Older servers close the connection on this request but respond to other requests. A server that is
             // shutting down also closes it, but does not respond to the next request.
             (Err(error), None) if was_closed(&error) => {
-                legacy_view = Some(ClusterView::from(status().await?))
+                legacy_view = Some(ClusterView::from(fetch_status().await?))
             }
             (Err(error), Some(view)) if was_closed(&error) => return Ok((view, Service::Lab)),
             (Err(error), _) => return Err(QueryError::Rpc(error)),

@@ -51,7 +51,7 @@ pub(crate) struct KnownServer {
     /// The address at which it was reached.
     pub(crate) address: Option<String>,
     /// The index up to which its log was committed and durable.
-    pub(crate) confirmed: Index,
+    pub(crate) confirmed_index: Index,
 }
 
 /// The comparison result for a server that is allowed to participate.
@@ -146,8 +146,11 @@ impl KnownServer {
         if history.starts.iter().any(|(start, nonce)| *start == previous.start && *nonce != previous.nonce) {
             return Err(Conflict::Diverged);
         }
-        if history.last_index < self.confirmed {
-            return Err(Conflict::LostEntries { last_index: history.last_index, confirmed: self.confirmed });
+        if history.last_index < self.confirmed_index {
+            return Err(Conflict::LostEntries {
+                last_index: history.last_index,
+                confirmed: self.confirmed_index,
+            });
         }
         Ok(StartStatus::Restarted)
     }

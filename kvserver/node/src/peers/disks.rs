@@ -31,9 +31,9 @@ pub(crate) struct Disks {
     pub(crate) history: DiskHistory,
     known_servers: RefCell<BTreeMap<Server, KnownServer>>,
     /// The servers that run a version that reports disk history.
-    reports_history: RefCell<BTreeSet<Server>>,
+    history_reporters: RefCell<BTreeSet<Server>>,
     /// The servers that have reported their durable log index since their last start.
-    has_reported: RefCell<BTreeSet<Server>>,
+    reported_servers: RefCell<BTreeSet<Server>>,
     /// The version of the file's content, incremented with each change.
     version: Cell<u64>,
     /// The version that was last written.
@@ -45,11 +45,12 @@ fn parse(line: &str) -> Option<(Server, KnownServer)> {
     let mut fields = line.split_whitespace();
     let server = fields.next()?.parse().ok()?;
     let disk = u64::from_str_radix(fields.next()?, 16).ok()?;
-    let start = fields.next()?.parse().ok()?;
-    let identity = DiskIdentity { disk, start, nonce: u64::from_str_radix(fields.next()?, 16).ok()? };
+    let incarnation = fields.next()?.parse().ok()?;
+    let identity =
+        DiskIdentity { disk, start: incarnation, nonce: u64::from_str_radix(fields.next()?, 16).ok()? };
     let address = fields.next().filter(|address| *address != "-").map(str::to_owned);
     let confirmed = fields.next().map_or(Some(0), |index| index.parse().ok())?;
-    Some((server, KnownServer { identity, address, confirmed }))
+    Some((server, KnownServer { identity, address, confirmed_index: confirmed }))
 }
 
 impl Disks {
@@ -58,15 +59,15 @@ impl Disks {
         let text = dir.read(FILE)?.unwrap_or_default();
         let lines = text.lines().filter(|line| !line.trim().is_empty());
         let known = lines
-            .map(|line| parse(line).ok_or_else(|| dir.bad_line(FILE, line)))
+            .map(|line| parse(line).ok_or_else(|| dir.invalid_line_error(FILE, line)))
             .collect::<Result<_, _>>()?;
         Ok(Disks {
             dir: dir.clone(),
             identity,
             history,
             known_servers: RefCell::new(known),
-            reports_history: RefCell::default(),
-            has_reported: RefCell::default(),
+            history_reporters: RefCell::default(),
+            reported_servers: RefCell::default(),
             version: Cell::new(0),
             written_version: Arc::default(),
             saved_at: Cell::new(Instant::now()),
@@ -93,9 +94,9 @@ impl Disks {
             return Err(PeerRefusal::from(reason));
         }
         if history.is_some() {
-            self.reports_history.borrow_mut().insert(server);
+            self.history_reporters.borrow_mut().insert(server);
         } else {
-            self.reports_history.borrow_mut().remove(&server);
+            self.history_reporters.borrow_mut().remove(&server);
         }
         let Some(record) = self.get(server) else { return Ok(None) };
         match record.compare(identity.into(), history) {
@@ -119,23 +120,26 @@ impl Disks {
         address: Option<&str>,
     ) -> Result<(), PeerRefusal> {
         let previous = self.known_servers.borrow().get(&server).cloned();
-        let confirmed = previous.as_ref().map_or(0, |record| record.confirmed);
+        let confirmed = previous.as_ref().map_or(0, |record| record.confirmed_index);
         let known_address = previous.as_ref().and_then(|record| record.address.clone());
-        let record =
-            KnownServer { identity, address: address.map(str::to_owned).or(known_address), confirmed };
+        let record = KnownServer {
+            identity,
+            address: address.map(str::to_owned).or(known_address),
+            confirmed_index: confirmed,
+        };
         if previous.as_ref() == Some(&record) {
             return Ok(());
         }
         if previous.as_ref().is_none_or(|previous| previous.identity != identity) {
-            self.has_reported.borrow_mut().remove(&server);
+            self.reported_servers.borrow_mut().remove(&server);
         }
         self.known_servers.borrow_mut().insert(server, record);
-        let saved = match self.save() {
+        let save_result = match self.save() {
             // The file will be written later. Refusing the server would be worse than forgetting its start.
             Err(error) if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => Ok(()),
-            saved => saved,
+            save_result => save_result,
         };
-        saved.map_err(|error| {
+        save_result.map_err(|error| {
             match previous {
                 Some(previous) => self.known_servers.borrow_mut().insert(server, previous),
                 None => self.known_servers.borrow_mut().remove(&server),
@@ -146,13 +150,13 @@ impl Disks {
 
     /// Records that a server's log is committed and durable up to `index`. The server either reported this for its
     /// current start or acknowledged it to this leader.
-    pub(crate) fn confirm(&self, server: Server, start: Option<DiskIdentity>, index: Index) {
+    pub(crate) fn confirm(&self, server: Server, identity: Option<DiskIdentity>, index: Index) {
         if let Some(record) = self.known_servers.borrow_mut().get_mut(&server)
-            && start.is_none_or(|start| start == record.identity)
+            && identity.is_none_or(|identity| identity == record.identity)
         {
-            record.confirmed = record.confirmed.max(index);
-            if start.is_some() {
-                self.has_reported.borrow_mut().insert(server);
+            record.confirmed_index = record.confirmed_index.max(index);
+            if identity.is_some() {
+                self.reported_servers.borrow_mut().insert(server);
             }
         }
         if self.saved_at.get().elapsed() > SAVE_INTERVAL {
@@ -163,12 +167,12 @@ impl Disks {
 
     /// Whether a server runs a version that reports disk history.
     pub(crate) fn reports_history(&self, server: Server) -> bool {
-        self.reports_history.borrow().contains(&server)
+        self.history_reporters.borrow().contains(&server)
     }
 
     /// Whether a server has reported its durable log index since its last start.
     pub(crate) fn has_reported(&self, server: Server) -> bool {
-        self.has_reported.borrow().contains(&server)
+        self.reported_servers.borrow().contains(&server)
     }
 
     /// Returns what is known about a server.
@@ -189,7 +193,7 @@ impl Disks {
     }
 
     /// Returns the start number that a server had when it last connected.
-    pub(crate) fn start_number(&self, server: Server) -> Option<u32> {
+    pub(crate) fn incarnation(&self, server: Server) -> Option<u32> {
         self.known_servers.borrow().get(&server).map(|record| record.identity.start)
     }
 
@@ -200,7 +204,7 @@ impl Disks {
         disks: impl Iterator<Item = (Server, DiskIdentity)>,
     ) -> io::Result<()> {
         for (server, identity) in disks.filter(|(server, _)| *server != me) {
-            let record = KnownServer { identity, address: None, confirmed: 0 };
+            let record = KnownServer { identity, address: None, confirmed_index: 0 };
             self.known_servers.borrow_mut().entry(server).or_insert(record);
         }
         self.save()
@@ -219,12 +223,15 @@ impl Disks {
         let written = self.written_version.clone();
         let folder = self.dir.folder.clone();
         let known = self.known_servers.borrow();
-        let line = |(server, KnownServer { identity, address, confirmed }): (&Server, &KnownServer)| {
+        let format_line = |(server, KnownServer { identity, address, confirmed_index: confirmed }): (
+            &Server,
+            &KnownServer,
+        )| {
             let DiskIdentity { disk, start, nonce } = identity;
             let address = address.as_deref().unwrap_or("-");
             format!("{server} {disk:016x} {start} {nonce:016x} {address} {confirmed}\n")
         };
-        let text: String = known.iter().map(line).collect();
+        let text: String = known.iter().map(format_line).collect();
         move || {
             // A thread that panicked has not written anything.
             let mut written = written.lock().unwrap_or_else(PoisonError::into_inner);

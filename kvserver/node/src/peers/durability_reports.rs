@@ -46,11 +46,11 @@ impl Peers {
 
     /// Sends a final report before this server stops, so that peers can detect any rollback of its disk.
     pub(crate) async fn send_final_report(&self, wal: &Wal) {
-        let committed = self.raft.state().commit_index;
-        wal.committed(committed);
+        let commit_index = self.raft.state().commit_index;
+        wal.committed(commit_index);
         let report = async {
             // Give the log thread time to catch up.
-            while wal.durably_committed() < committed {
+            while wal.durably_committed() < commit_index {
                 sleep(Duration::from_millis(1)).await;
             }
             self.report_to_all(wal).await;

@@ -86,7 +86,7 @@ mod tests {
 
     #[test]
     fn wire_format_matches_the_released_version() {
-        let gossip = || {
+        let make_gossip = || {
             let entry = ServerAddresses { address: "a".to_owned(), http: Some("h".to_owned()), start: 1 };
             Gossip { addresses: [(Server(1), entry)].into(), members: [Server(2)].into(), index: 3 }
         };
@@ -95,19 +95,19 @@ mod tests {
         let requests = [
             PeerRpcRequest::Piece { of: descriptor, offset: 5 },
             PeerRpcRequest::Make {},
-            PeerRpcRequest::Gossip { told: gossip() },
+            PeerRpcRequest::Gossip { told: make_gossip() },
         ];
         let responses = [
             PeerRpcResponse::Piece(Ok(vec![7])),
             PeerRpcResponse::Piece(Err("w".to_owned())),
             PeerRpcResponse::Make(()),
-            PeerRpcResponse::Gossip(gossip()),
+            PeerRpcResponse::Gossip(make_gossip()),
         ];
         let bytes = requests.iter().map(labrpc::encode).chain(responses.iter().map(labrpc::encode));
-        let hex = |bytes: Vec<u8>| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-        let sent: Vec<String> = bytes.map(hex).collect();
+        let to_hex = |bytes: Vec<u8>| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+        let encodings: Vec<String> = bytes.map(to_hex).collect();
         assert_eq!(
-            sent.join(" "),
+            encodings.join(" "),
             RELEASED_ENCODING,
             "servers of two versions would misunderstand each other during an upgrade. Restore the order \
              and the types of fields and calls, and add new ones at the end"

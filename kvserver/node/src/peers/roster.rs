@@ -39,8 +39,9 @@ pub(crate) struct Roster {
 
 impl Roster {
     pub(crate) fn open(dir: &DataDir) -> io::Result<Roster> {
-        let stored =
-            dir.read(FILE)?.map(|text| serde_json::from_str(&text).map_err(|_| dir.bad_line(FILE, &text)));
+        let stored = dir
+            .read(FILE)?
+            .map(|text| serde_json::from_str(&text).map_err(|_| dir.invalid_line_error(FILE, &text)));
         Ok(Roster { state: RefCell::new(stored.transpose()?.unwrap_or_default()), dir: dir.clone() })
     }
 
@@ -58,15 +59,15 @@ impl Roster {
 
     /// Records the members according to a member with this commit index.
     pub(crate) fn report(&self, index: Index, mut members: BTreeSet<Server>) {
-        let mut stored = self.state.borrow_mut();
-        if index == stored.newest.index {
-            members.extend(&stored.newest.members);
+        let mut state = self.state.borrow_mut();
+        if index == state.newest.index {
+            members.extend(&state.newest.members);
         }
-        if index >= stored.newest.index {
-            let has_changed = members != stored.newest.members;
-            stored.newest = Report { index, members };
+        if index >= state.newest.index {
+            let has_changed = members != state.newest.members;
+            state.newest = Report { index, members };
             if has_changed {
-                self.save(&stored);
+                self.save(&state);
             }
         }
     }
@@ -77,15 +78,15 @@ impl Roster {
     }
 
     pub(crate) fn set_key(&self, server: Server, key: &KeyId) {
-        let mut stored = self.state.borrow_mut();
-        if stored.keys.insert(server, key.clone()).as_ref() != Some(key) {
-            self.save(&stored);
+        let mut state = self.state.borrow_mut();
+        if state.keys.insert(server, key.clone()).as_ref() != Some(key) {
+            self.save(&state);
         }
     }
 
     /// A failure is not fatal, because the other members provide the same information again.
-    fn save(&self, stored: &RosterState) {
-        let json = serde_json::to_string(stored).expect("the keys of the map are text");
+    fn save(&self, state: &RosterState) {
+        let json = serde_json::to_string(state).expect("the keys of the map are text");
         if let Err(error) = self.dir.write(FILE, &json) {
             tracing::warn!("cannot write {}: {error}", self.dir.folder.path(FILE).display());
         }
@@ -97,23 +98,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_view_decides_who_is_a_member_also_after_a_restart() {
+    fn newest_view_determines_membership_across_restarts() {
         let folder = tempfile::tempdir().expect("a directory");
-        let servers = |ids: &[u8]| ids.iter().copied().map(Server).collect::<BTreeSet<_>>();
+        let to_servers = |ids: &[u8]| ids.iter().copied().map(Server).collect::<BTreeSet<_>>();
         let open = || Roster::open(&DataDir::real(folder.path())).expect("the file is valid");
         let roster = open();
-        roster.report(20, servers(&[1, 2, 4]));
-        roster.report(10, servers(&[1, 2, 3]));
+        roster.report(20, to_servers(&[1, 2, 4]));
+        roster.report(10, to_servers(&[1, 2, 3]));
         for roster in [roster, open()] {
             let members = |ids, commit_index, last_index| {
-                roster.members(LocalView { members: servers(ids), commit_index, last_index })
+                roster.members(LocalView { members: to_servers(ids), commit_index, last_index })
             };
             // This server has missed that s4 replaced s3.
-            assert_eq!(members(&[1, 2, 3], 9, 12), servers(&[1, 2, 4]));
+            assert_eq!(members(&[1, 2, 3], 9, 12), to_servers(&[1, 2, 4]));
             // It has just been told about s5.
-            assert_eq!(members(&[1, 2, 4, 5], 20, 21), servers(&[1, 2, 4, 5]));
+            assert_eq!(members(&[1, 2, 4, 5], 20, 21), to_servers(&[1, 2, 4, 5]));
             // The removal of s4 is committed, and nobody has reported it yet.
-            assert_eq!(members(&[1, 2], 22, 22), servers(&[1, 2]));
+            assert_eq!(members(&[1, 2], 22, 22), to_servers(&[1, 2]));
         }
     }
 }

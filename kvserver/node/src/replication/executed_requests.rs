@@ -54,7 +54,7 @@ impl ExecutedRequests {
     }
 
     /// Returns the latest run of `server` that had a request executed, or 0 if there is none.
-    pub fn last_start(&self, server: u8) -> u64 {
+    pub fn last_incarnation(&self, server: u8) -> u64 {
         self.0.get(&server).map_or(0, |executed| executed.start)
     }
 

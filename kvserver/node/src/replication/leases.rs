@@ -264,16 +264,16 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
                 let moved = pin!(replica.raft().moved());
                 let interruption = select(moved, host.sleep_until(host.now() + RESPONSE_TIMEOUT));
                 if is_reachable
-                    && let Either::Left((Ok(answer), _)) = select(pin!(call(remote)), interruption).await
+                    && let Either::Left((Ok(response), _)) = select(pin!(call(remote)), interruption).await
                 {
-                    return answer;
+                    return response;
                 }
                 let retry_timer = host.sleep_until(host.now() + CHECK_INTERVAL / 4);
                 select(pin!(replica.raft().moved()), retry_timer).await;
             }
         };
         match select(pin!(attempts), host.sleep_until(deadline)).await {
-            Either::Left((answer, _)) => Ok(answer),
+            Either::Left((response, _)) => Ok(response),
             Either::Right(_) => Err(RequestError::NoLeader),
         }
     }

@@ -70,7 +70,7 @@ impl<M: Machine> Log<M> {
             return Some((id, Execution::Executed(self.machine.execute(entry, command))));
         }
         self.machine.skip(entry);
-        let execution = if self.executed.last_start(id.server) > id.start {
+        let execution = if self.executed.last_incarnation(id.server) > id.start {
             Execution::Outdated
         } else {
             Execution::Duplicate
@@ -104,11 +104,17 @@ mod tests {
 
     #[test]
     fn a_machine_sees_every_entry_once() {
-        let request =
+        let encode_request =
             |start, number| encode_entry(&RequestId { server: 1, start, number, answered_below: 0 }, b"x");
         // A request and its duplicate; a request from the next run; a late request from the first run; an entry without
         // a request.
-        let entries = [request(1, 1), request(1, 1), request(2, 1), request(1, 2), EMPTY_ENTRY.to_vec()];
+        let entries = [
+            encode_request(1, 1),
+            encode_request(1, 1),
+            encode_request(2, 1),
+            encode_request(1, 2),
+            EMPTY_ENTRY.to_vec(),
+        ];
         let mut log = Log::<RecordingMachine>::default();
         for (index, bytes) in (1..).zip(&entries) {
             log.replay(LogEntry { index, term: 1, bytes });

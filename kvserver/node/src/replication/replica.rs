@@ -71,9 +71,9 @@ pub struct Shared<M: Machine> {
     /// Notifies tasks that are waiting for this server to execute more entries.
     executed: Notify,
     /// Checks whether there is disk space for a command while this server is the leader.
-    has_space: OnceCell<CommandCheck>,
+    space_check: OnceCell<CommandCheck>,
     /// Checks whether a command must stay out of the log for the moment.
-    must_wait: OnceCell<CommandCheck>,
+    delay_check: OnceCell<CommandCheck>,
     /// Whether reads are confirmed through log entries. Needed if Raft cannot confirm reads because lab 3A is not
     /// implemented.
     confirms_by_entries: Cell<bool>,
@@ -81,7 +81,7 @@ pub struct Shared<M: Machine> {
     proposals: proposals::Queue,
     /// The last term in which a quorum has confirmed this server as the leader.
     confirmed_term: Cell<Option<Term>>,
-    is_older_version: OnceCell<Box<dyn Fn(Server) -> bool>>,
+    version_check: OnceCell<Box<dyn Fn(Server) -> bool>>,
 }
 
 type CommandCheck = Box<dyn Fn(&[u8]) -> bool>;
@@ -89,7 +89,7 @@ type CommandCheck = Box<dyn Fn(&[u8]) -> bool>;
 struct State<M: Machine> {
     log: Log<M>,
     /// Identifies this run's requests.
-    start: u64,
+    incarnation: u64,
     /// A random offset, so that two runs that follow the same earlier run get different numbers.
     jitter: u64,
     last_number: u64,
@@ -119,25 +119,25 @@ impl<M: Machine> State<M> {
                 else {
                     return;
                 };
-                if (id.server, id.start) != (me.0, self.start) {
+                if (id.server, id.start) != (me.0, self.incarnation) {
                     return;
                 }
                 match execution {
                     Execution::Executed(answer) => self.complete(id.number, Outcome::Answer(answer)),
                     Execution::Duplicate => {}
-                    Execution::Outdated => self.start_new_run(me, || Outcome::Outdated),
+                    Execution::Outdated => self.start_new_incarnation(me, || Outcome::Outdated),
                 }
             }
             Delivery::Snapshot(snap) => {
                 M::restore(&mut self.log, &snap);
                 self.log.applied = (snap.index, snap.term);
-                let last_start = self.log.executed.last_start(me.0);
-                if last_start > self.start {
+                let last_start = self.log.executed.last_incarnation(me.0);
+                if last_start > self.incarnation {
                     // Some requests may have been executed before the server that took the snapshot learned of that
                     // run.
-                    return self.start_new_run(me, || Outcome::LOST);
+                    return self.start_new_incarnation(me, || Outcome::LOST);
                 }
-                let is_current = last_start == self.start;
+                let is_current = last_start == self.incarnation;
                 let is_lost = |number: &u64| is_current && self.log.executed.was_executed(me.0, *number);
                 let numbers: Vec<u64> = self.waiters.keys().copied().filter(is_lost).collect();
                 numbers.into_iter().for_each(|number| self.complete(number, Outcome::LOST));
@@ -147,8 +147,8 @@ impl<M: Machine> State<M> {
 
     /// Starts a new run, because the other servers know of a higher-numbered run of this server and refuse requests
     /// from the current one.
-    fn start_new_run(&mut self, me: Server, outcome: impl Fn() -> Outcome<M::Answer>) {
-        self.start = self.log.executed.last_start(me.0) + 1 + self.jitter;
+    fn start_new_incarnation(&mut self, me: Server, outcome: impl Fn() -> Outcome<M::Answer>) {
+        self.incarnation = self.log.executed.last_incarnation(me.0) + 1 + self.jitter;
         // The other pending requests' entries will be refused too. Requests that were executed have already been
         // answered.
         let waiters = std::mem::take(&mut self.waiters);
@@ -179,7 +179,7 @@ impl<M: Machine> Replica<M> {
             log: Log { machine, executed: ExecutedRequests::default(), applied: (0, 0) },
             // Higher than in all earlier runs, unless the clock was set back. In that case the first request reveals
             // the conflict.
-            start: ((host.now().as_millis() as u64) << 20) + jitter,
+            incarnation: ((host.now().as_millis() as u64) << 20) + jitter,
             jitter,
             last_number: 0,
             waiters: BTreeMap::new(),
@@ -193,13 +193,13 @@ impl<M: Machine> Replica<M> {
             raft: OnceCell::new(),
             state: RefCell::new(state),
             executed: Notify::new(),
-            has_space: OnceCell::new(),
-            must_wait: OnceCell::new(),
+            space_check: OnceCell::new(),
+            delay_check: OnceCell::new(),
             confirms_by_entries: Cell::new(false),
             reads,
             proposals,
             confirmed_term: Cell::new(None),
-            is_older_version: OnceCell::new(),
+            version_check: OnceCell::new(),
         }));
         let receiver = replica.clone();
         let raft = start_raft(Box::new(move |delivery| {
@@ -222,14 +222,14 @@ impl<M: Machine> Replica<M> {
     /// call has an effect.
     pub fn set_space_check(&self, has_space: impl Fn(&[u8]) -> bool + 'static) {
         // Fails if the function is already set.
-        let _ = self.has_space.set(Box::new(has_space));
+        let _ = self.space_check.set(Box::new(has_space));
     }
 
     /// Sets the function that decides whether this server, as the leader, turns a command away for now. Its sender then
     /// retries. Only the first call has an effect.
     pub(crate) fn set_delay_check(&self, must_wait: impl Fn(&[u8]) -> bool + 'static) {
         // Fails if the function is already set.
-        let _ = self.must_wait.set(Box::new(must_wait));
+        let _ = self.delay_check.set(Box::new(must_wait));
     }
 
     /// Confirms reads through log entries from now on.
@@ -245,7 +245,7 @@ impl<M: Machine> Replica<M> {
     pub async fn confirm(&self) -> Result<(), NotAccepted> {
         if !self.confirms_by_entries.get() {
             let term = self.raft().state().term;
-            self.raft().read().await.map_err(not_accepted)?;
+            self.raft().read().await.map_err(to_not_accepted)?;
             if self.raft().get_state() == (term, true) {
                 self.confirmed_term.set(Some(term));
             }
@@ -269,11 +269,11 @@ impl<M: Machine> Replica<M> {
     /// received one of the newer calls. Only the first call has an effect.
     pub fn set_version_check(&self, is_older: impl Fn(Server) -> bool + 'static) {
         // Fails if the function is already set.
-        let _ = self.is_older_version.set(Box::new(is_older));
+        let _ = self.version_check.set(Box::new(is_older));
     }
 
-    fn leader_has_new_calls(&self) -> bool {
-        let check = self.is_older_version.get().zip(self.raft().state().leader_id);
+    fn leader_supports_new_rpcs(&self) -> bool {
+        let check = self.version_check.get().zip(self.raft().state().leader_id);
         check.is_none_or(|(is_older, leader)| !is_older(leader))
     }
 
@@ -373,7 +373,7 @@ impl<M: Machine> Replica<M> {
     }
 }
 
-fn not_accepted(error: ProposeError) -> NotAccepted {
+fn to_not_accepted(error: ProposeError) -> NotAccepted {
     match error {
         ProposeError::NotLeader(_) => NotAccepted::NotLeader,
         ProposeError::Gone => NotAccepted::Unknown,

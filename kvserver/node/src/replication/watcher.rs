@@ -16,7 +16,7 @@ const SCAN_BATCH: usize = 1_000;
 #[derive(Debug)]
 pub struct Watcher {
     keys: Keys,
-    next: Revision,
+    next_revision: Revision,
     caller: Caller,
     /// Notified when one of the keys changes. Set once all earlier events have been returned.
     notification: Option<oneshot::Receiver<Revision>>,
@@ -25,7 +25,7 @@ pub struct Watcher {
 impl Watcher {
     /// Creates a watcher for these keys that starts at revision `from`.
     pub fn new(keys: Keys, from: Revision) -> Watcher {
-        Watcher { keys, next: from, caller: Caller::Anonymous, notification: None }
+        Watcher { keys, next_revision: from, caller: Caller::Anonymous, notification: None }
     }
 
     /// Watches with this caller's permissions instead of anonymously.
@@ -43,12 +43,14 @@ impl Watcher {
             Some(Err(TryRecvError::Empty)) => {
                 let last = replica.with_log(|log| log.machine.as_mut().store.revision());
                 // This server may be behind the one that delivered the previous events.
-                self.next = self.next.max(last + 1);
+                self.next_revision = self.next_revision.max(last + 1);
             }
-            Some(Ok(revision)) => (self.next, self.notification) = (revision.max(self.next), None),
+            Some(Ok(revision)) => {
+                (self.next_revision, self.notification) = (revision.max(self.next_revision), None)
+            }
             Some(Err(TryRecvError::Closed)) | None => self.notification = None,
         }
-        self.next
+        self.next_revision
     }
 
     /// Waits for the next events. Events of one revision are always returned together.
@@ -63,18 +65,20 @@ impl Watcher {
             if let Some(notification) = &mut self.notification {
                 // None of these keys changed before the revision in the notification. The channel closes without a
                 // notification when the whole store is replaced.
-                self.next = notification.await.map_or(self.next, |revision| revision.max(self.next));
+                self.next_revision = notification
+                    .await
+                    .map_or(self.next_revision, |revision| revision.max(self.next_revision));
                 self.notification = None;
             }
             let events = replica.with_log(|log| {
                 let StoreMachine { store, watchers, .. } = log.machine.as_mut();
                 store.authorize(&self.caller, Requirement::Keys(Access::Read, &self.keys))?;
-                let (events, next) = store.events(&self.keys, self.next, SCAN_BATCH)?;
-                self.next = next;
+                let (events, next) = store.events(&self.keys, self.next_revision, SCAN_BATCH)?;
+                self.next_revision = next;
                 if next > store.revision() {
-                    let (watcher, changed) = oneshot::channel();
+                    let (watcher, receiver) = oneshot::channel();
                     watchers.wait(&self.keys, watcher, oneshot::Sender::is_closed);
-                    self.notification = Some(changed);
+                    self.notification = Some(receiver);
                 }
                 Ok::<_, CommandError>(events)
             })?;

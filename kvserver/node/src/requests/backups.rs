@@ -61,12 +61,12 @@ impl Backups {
         parts_received: u64,
     ) -> Result<Option<BackupPart>, NodeError> {
         let mut backups = self.0.borrow_mut();
-        let cannot_resume =
+        let resume_error =
             || NodeError::Invalid("this server cannot resume the backup; start a new one".to_owned());
         let backup = backups
             .get_mut(&id)
             .filter(|backup| backup.parts_sent == parts_received)
-            .ok_or_else(cannot_resume)?;
+            .ok_or_else(resume_error)?;
         (backup.parts_sent, backup.last_request) = (parts_received + 1, Instant::now());
         if backup.unsent_bytes.is_empty() {
             match store.replica.with_machine(|machine| backup.parts.next(&machine.store)) {
@@ -75,7 +75,7 @@ impl Backups {
                 }
                 result => {
                     backups.remove(&id);
-                    return result.map(|_| None).map_err(|_| cannot_resume());
+                    return result.map(|_| None).map_err(|_| resume_error());
                 }
             }
         }

@@ -16,14 +16,14 @@ use tokio::time::timeout;
 impl Router {
     /// Rejects a command if any member might not support it.
     pub(crate) async fn check_supported(&self, command: &Command) -> Result<(), NodeError> {
-        let required = command.needs();
+        let required_kinds = command.needs();
         // What the cluster has already executed must keep working while a server is down.
-        if required <= self.store()?.with_store(kv_store::Store::proven_kinds) {
+        if required_kinds <= self.store()?.with_store(kv_store::Store::proven_kinds) {
             return Ok(());
         }
         let known = &self.known_commands;
         let is_supported =
-            |server: &Server| known.borrow().get(server).is_some_and(|kinds| *kinds >= required);
+            |server: &Server| known.borrow().get(server).is_some_and(|kinds| *kinds >= required_kinds);
         let members = self.engine.raft().members().all();
         let others = || members.iter().copied().filter(|member| *member != self.peers.me);
         join_all(others().filter(|member| !is_supported(member)).map(async |member| {
@@ -33,14 +33,14 @@ impl Router {
             }
         }))
         .await;
-        let unknown: Vec<Server> = others().filter(|member| !is_supported(member)).collect();
-        if unknown.is_empty() {
+        let unconfirmed_members: Vec<Server> = others().filter(|member| !is_supported(member)).collect();
+        if unconfirmed_members.is_empty() {
             return Ok(());
         }
         Err(NodeError::Invalid(format!(
             "this request requires all servers to run this version. Start or upgrade the servers that are \
              unresponsive or running an earlier version ({}), then retry",
-            format_servers(&unknown)
+            format_servers(&unconfirmed_members)
         )))
     }
 }

@@ -37,7 +37,8 @@ impl MachineHooks for NodeHooks {
 }
 
 /// The error for an append that was replaced because the value would have become too long.
-pub(crate) const VALUE_TOO_LONG: &str = "the value would exceed the limit of 1 MiB; append to another key";
+pub(crate) const VALUE_TOO_LONG_MESSAGE: &str =
+    "the value would exceed the limit of 1 MiB; append to another key";
 
 /// Whether an append was refused because the value would have become too long.
 pub(crate) fn is_too_long(call: &KvCall, outcome: &KvOutcome) -> bool {

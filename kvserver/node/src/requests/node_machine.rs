@@ -122,15 +122,15 @@ impl NodeMachine {
         let answer = self.store.execute_entry(term, entry);
         self.publish_auth();
         if self.recorder.is_enabled() {
-            let operation = xxh3_64(bytes);
+            let operation_hash = xxh3_64(bytes);
             // The judge does not model permissions. It can skip a denied request, which has no effect.
             let is_denied = self.store.store.auth().enabled
                 && matches!(answer, EntryResult::Call(KvOutcome::Failed {} | KvOutcome::Unknown {}));
             let event = match (traced_request, &answer) {
                 (Some((op, call)), EntryResult::Call(outcome)) if !is_denied => {
-                    Event::Executed { index, operation, op, call, outcome: outcome.clone() }
+                    Event::Executed { index, operation: operation_hash, op, call, outcome: outcome.clone() }
                 }
-                _ => Event::StoreExecuted { index, operation },
+                _ => Event::StoreExecuted { index, operation: operation_hash },
             };
             self.recorder.record(event, None, None);
         }

@@ -75,12 +75,12 @@ impl Router {
         caller: Caller,
         keys: Keys,
         from: Option<Revision>,
-        within_ms: u64,
+        timeout_ms: u64,
     ) -> StoreResult<Events> {
         let store = self.store()?;
         let from = self.watch_start(from).await?;
         let mut watcher = Watcher::new(keys, from).for_caller(caller);
-        let wait = Duration::from_millis(within_ms).min(MAX_WATCH_TIME);
+        let wait = Duration::from_millis(timeout_ms).min(MAX_WATCH_TIME);
         let events = timeout(wait, watcher.events(&store.replica)).await.unwrap_or(Ok(Vec::new()));
         let events = events.map(omit_previous_if_too_large);
         Ok(events.map(|events| Events { events, next: watcher.next_revision(&store.replica) }))

@@ -4,7 +4,7 @@
 //! changes owner, so no operation is mistaken for a retry of another.
 
 use crate::requests::engine::{Backend, Engine};
-use crate::requests::lab_hooks::{VALUE_TOO_LONG, is_too_long};
+use crate::requests::lab_hooks::{VALUE_TOO_LONG_MESSAGE, is_too_long};
 use crate::requests::store_server::{StoreServer, to_client_error};
 use kv_cluster::protocol::{ClientIdLease, NodeError, OperationResult};
 use kv_store::auth::Caller;
@@ -36,7 +36,7 @@ pub(crate) struct ClientIds {
     /// The IDs for this server itself.
     server: RangeInclusive<u32>,
     /// The position of the next ID in `clients`. Starts at a random value.
-    next_client: Cell<u32>,
+    next_client_position: Cell<u32>,
     /// The position of the next ID in `server`. Starts at a random value.
     next_id_position: Cell<u32>,
     /// This server's idle IDs, each with its last operation number.
@@ -51,7 +51,7 @@ impl ClientIds {
         let random_position =
             |ids: &RangeInclusive<u32>| Cell::new(host.draw(0..=u64::from(ids.end() - ids.start())) as u32);
         ClientIds {
-            next_client: random_position(&clients),
+            next_client_position: random_position(&clients),
             next_id_position: random_position(&server),
             clients,
             server,
@@ -64,7 +64,8 @@ impl ClientIds {
     /// previous owner is then told that the outcome of its operation is unknown.
     pub(crate) fn lease(&self) -> ClientIdLease {
         let returned = self.returned_ids.borrow_mut().pop_first();
-        let (client_id, last) = returned.unwrap_or_else(|| (next_id(&self.clients, &self.next_client), 0));
+        let (client_id, last) =
+            returned.unwrap_or_else(|| (next_id(&self.clients, &self.next_client_position), 0));
         // The clock may have been set back since then.
         ClientIdLease { client_id, last_op: initial_op_number().max(last) }
     }
@@ -79,8 +80,8 @@ impl ClientIds {
     }
 
     fn take_local_id(&self) -> (u32, u64) {
-        let free = self.idle_ids.borrow_mut().pop();
-        free.unwrap_or_else(|| (next_id(&self.server, &self.next_id_position), initial_op_number()))
+        let idle_id = self.idle_ids.borrow_mut().pop();
+        idle_id.unwrap_or_else(|| (next_id(&self.server, &self.next_id_position), initial_op_number()))
     }
 }
 
@@ -126,7 +127,7 @@ pub(crate) async fn operate(
     }
     let outcome = result?;
     if is_too_long(&request.call, &outcome) {
-        return Err(NodeError::TooLarge(VALUE_TOO_LONG.to_owned()));
+        return Err(NodeError::TooLarge(VALUE_TOO_LONG_MESSAGE.to_owned()));
     }
     let index = match executed {
         Some(executed) => {
@@ -157,7 +158,7 @@ async fn operate_store(
     };
     let outcome = result.map_err(to_client_error)?;
     if is_too_long(&request.call, &outcome) {
-        return Err(NodeError::TooLarge(VALUE_TOO_LONG.to_owned()));
+        return Err(NodeError::TooLarge(VALUE_TOO_LONG_MESSAGE.to_owned()));
     }
     Ok(OperationResult { outcome, index: engine.applied_index() })
 }
@@ -198,7 +199,7 @@ mod tests {
 
     /// Returns the IDs for a new run of server 3. The random starting position is the same every time, which is
     /// unlikely in practice but possible.
-    fn new_run() -> ClientIds {
+    fn new_client_ids() -> ClientIds {
         let options = HostOptions { seed: Some(1), ..HostOptions::default() };
         let host = RealHost::without_disk(Server(3).into(), 1, options, false)
             .expect("a host without a disk cannot fail");
@@ -217,14 +218,14 @@ mod tests {
     #[test]
     fn a_server_that_lost_its_disk_does_not_reuse_operation_numbers() {
         let mut machine = Machine::default();
-        let first_run = new_run();
-        let local_id = first_run.take_local_id();
-        let first = first_run.lease();
+        let first_ids = new_client_ids();
+        let local_id = first_ids.take_local_id();
+        let first = first_ids.lease();
         assert_eq!(put(&mut machine, local_id.0, local_id.1, "1").as_deref(), Some("1"));
         assert_eq!(put(&mut machine, first.client_id, first.last_op, "2").as_deref(), Some("2"));
-        let second_run = new_run();
-        let reused_id = second_run.take_local_id();
-        let second = second_run.lease();
+        let second_ids = new_client_ids();
+        let reused_id = second_ids.take_local_id();
+        let second = second_ids.lease();
         assert_eq!(
             (reused_id.0, second.client_id),
             (local_id.0, first.client_id),
@@ -236,7 +237,7 @@ mod tests {
 
     #[test]
     fn a_returned_id_is_reused_with_higher_numbers() {
-        let ids = new_run();
+        let ids = new_client_ids();
         let mut machine = Machine::default();
         let first = ids.lease();
         assert_ne!(ids.lease().client_id, first.client_id);

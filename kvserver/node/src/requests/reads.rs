@@ -34,14 +34,14 @@ impl Router {
         contacts.sort_unstable_by(|a, b| b.cmp(a));
         // Walk back from the most recent contact until those servers and this one form a majority.
         let mut quorum = BTreeSet::from([self.peers.me]);
-        let mut at = now;
-        let mut earlier = contacts.into_iter();
+        let mut quorum_time = now;
+        let mut earlier_contacts = contacts.into_iter();
         while !members.is_quorum(&quorum) {
-            let Some((time, server)) = earlier.next() else { return now.as_millis() as u64 };
-            at = time;
+            let Some((time, server)) = earlier_contacts.next() else { return now.as_millis() as u64 };
+            quorum_time = time;
             quorum.insert(server);
         }
-        now.saturating_sub(at).as_millis() as u64
+        now.saturating_sub(quorum_time).as_millis() as u64
     }
 
     /// Reads on this server or on the leader, and tries again if the leader changes.
@@ -55,10 +55,10 @@ impl Router {
             return Err(NodeError::Removed);
         }
         let Router { host, engine, .. } = self;
-        if let Some(on_disk) = self.disk_fallback(consistency).await? {
+        if let Some(disk_state) = self.disk_fallback(consistency).await? {
             return Ok(read_local(
-                on_disk.0.view(),
-                ReadInfo { consistency, index: on_disk.1, age_ms: None },
+                disk_state.0.view(),
+                ReadInfo { consistency, index: disk_state.1, age_ms: None },
             ));
         }
         let deadline = host.now() + CONFIRMATION_TIMEOUT;
@@ -104,18 +104,18 @@ impl Router {
         if consistency != Consistency::Stale || raft.state().leader_id.is_some() || raft.has_joined() {
             return Ok(None);
         }
-        let on_disk = Box::pin(disk_copy.get(&engine.wal)).await;
-        let on_disk =
-            on_disk.map_err(|error| NodeError::Invalid(format!("cannot read the disk: {error}")))?;
+        let disk_state = Box::pin(disk_copy.get(&engine.wal)).await;
+        let disk_state =
+            disk_state.map_err(|error| NodeError::Invalid(format!("cannot read the disk: {error}")))?;
         // The caller was authorized by the users in memory, so that is all it may see if the disk has others.
-        let has_other_users = match (&on_disk.0, &engine.backend) {
+        let has_other_users = match (&disk_state.0, &engine.backend) {
             (DiskMachine::Store(log), Backend::Store(store)) => {
                 let disk_version = log.machine.store.auth().version();
                 store.with_store(|store| store.auth().version()) != disk_version
             }
             _ => false,
         };
-        Ok((!has_other_users).then_some(on_disk))
+        Ok((!has_other_users).then_some(disk_state))
     }
 
     /// Waits until a read with this consistency level is possible, and returns where to serve it.
@@ -136,8 +136,8 @@ impl Router {
             Some(leader) if leader != self.peers.me => match &engine.backend {
                 // The server fetches only the leader's read index, and serves the read itself.
                 Backend::Store(store) => {
-                    let caught_up = store.replica.catch_up(host.now() + CONFIRMATION_TIMEOUT).await;
-                    caught_up.map(|()| local_target(Some(0))).map_err(|_| NodeError::NoLeader)
+                    let catch_up_result = store.replica.catch_up(host.now() + CONFIRMATION_TIMEOUT).await;
+                    catch_up_result.map(|()| local_target(Some(0))).map_err(|_| NodeError::NoLeader)
                 }
                 Backend::Lab(_) => Ok(ReadTarget::Leader(leader)),
             },

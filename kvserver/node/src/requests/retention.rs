@@ -39,14 +39,14 @@ impl Router {
         loop {
             tokio::time::sleep(INTERVAL).await;
             let Ok(server) = self.store() else { continue };
-            let due = server.with_store(|store| {
+            let cutoff = server.with_store(|store| {
                 let age_cutoff = settings
                     .max_history_age
                     .and_then(|age| timeline.advance(self.host.now(), store.revision(), age));
                 let count_cutoff = settings.max_history_revisions.map(|count| store.oldest_of_latest(count));
                 age_cutoff.max(count_cutoff).filter(|revision| *revision > store.compacted())
             });
-            if let Some(revision) = due.filter(|_| server.replica.raft().state().role == Role::Leader) {
+            if let Some(revision) = cutoff.filter(|_| server.replica.raft().state().role == Role::Leader) {
                 // If this fails, the next round tries again.
                 let _ = server.command(&Caller::Server, Command::Compact(revision)).await;
             }
@@ -64,12 +64,12 @@ mod tests {
             let mut timeline = Timeline::default();
             // One revision per second.
             for now in 0..300 {
-                let due =
+                let cutoff =
                     timeline.advance(Duration::from_secs(now), now as Revision, Duration::from_secs(age));
-                let kept_seconds = due.map_or(now, |due| now - due as u64);
+                let retained_seconds = cutoff.map_or(now, |cutoff| now - cutoff as u64);
                 assert!(
-                    kept_seconds >= age.min(now) && kept_seconds <= age + age / 10,
-                    "{kept_seconds} s are kept after {now} s"
+                    retained_seconds >= age.min(now) && retained_seconds <= age + age / 10,
+                    "{retained_seconds} s are kept after {now} s"
                 );
             }
             assert!(timeline.0.len() <= 12);

@@ -65,7 +65,7 @@ impl Snapshotter {
         let Snapshotter { engine, requested, .. } = &self;
         let wal = &engine.wal;
         let mut requests = requested.subscribe();
-        let mut written: Option<Descriptor> = None;
+        let mut pending_snapshot: Option<Descriptor> = None;
         let mut last_reclaim = Instant::now();
         let mut last_error = String::new();
         loop {
@@ -87,17 +87,18 @@ impl Snapshotter {
                 last_reclaim = Instant::now();
             }
             let is_urgent = *requested.borrow() || should_reclaim;
-            if let Some(descriptor) = written.take_if(|written| is_urgent || self.can_compact(written.index))
+            if let Some(descriptor) = pending_snapshot
+                .take_if(|pending_snapshot| is_urgent || self.can_compact(pending_snapshot.index))
             {
                 Raft::snapshot(engine.raft(), descriptor.index, descriptor.encode());
                 requested.send_replace(false);
-            } else if written.is_none() && (is_urgent || self.is_due()) {
+            } else if pending_snapshot.is_none() && (is_urgent || self.is_due()) {
                 match self.take().await {
                     Ok(None) => drop(requested.send_replace(false)),
                     Ok(Some(descriptor)) if is_urgent && self.is_stuck(descriptor.index).await => {
                         self.restart_from(descriptor).await
                     }
-                    Ok(descriptor) => (written, last_error) = (descriptor, String::new()),
+                    Ok(descriptor) => (pending_snapshot, last_error) = (descriptor, String::new()),
                     Err(error) => {
                         let error = error.to_string();
                         if last_error != error {
@@ -170,8 +171,8 @@ impl Snapshotter {
         // A leader's internal entries change nothing. If the log ends with one, the snapshot covers it, too.
         let is_all_committed = state.commit_index == state.last_index;
         let position = if is_all_committed { (state.last_index, state.last_term) } else { applied };
-        let last = raft.snapshot_index();
-        if position.0 <= last {
+        let snapshot_index = raft.snapshot_index();
+        if position.0 <= snapshot_index {
             return Ok(None);
         }
         let snapshots = self.engine.wal.snapshots();
@@ -195,7 +196,7 @@ impl Snapshotter {
         }
         let started_at = Instant::now();
         // All committed entries have been executed, and a leader's internal entries change nothing.
-        let committed = self.engine.raft().state().commit_index;
+        let commit_index = self.engine.raft().state().commit_index;
         let disk = self.engine.wal.reader();
         let snapshots = self.engine.wal.snapshots();
         let recorder = self.host.recorder();
@@ -203,7 +204,7 @@ impl Snapshotter {
         let is_lab = matches!(self.engine.backend, Backend::Lab(_));
         let write = run_blocking(move || -> io::Result<_> {
             let saved = disk.read().map_err(io::Error::other)?;
-            let mut index = committed.min(saved.log.last_index());
+            let mut index = commit_index.min(saved.log.last_index());
             // From the migration entry on, a snapshot would contain the store, which the lab service cannot read.
             if is_lab && migration_entry_index(&saved.log) > 0 {
                 index = index.min(migration_entry_index(&saved.log) - 1);
@@ -353,12 +354,12 @@ impl RaftRpc for RaftInterceptor {
     }
 
     async fn install_snapshot(self, cx: Context, args: InstallArgs) -> InstallReply {
-        let needed = args.last_index > self.engine.raft().state().commit_index;
+        let is_needed = args.last_index > self.engine.raft().state().commit_index;
         // Another leader's snapshot for the same index has a different file.
         let is_same = |snap: &Snap| (snap.index, &snap.data) == (args.last_index, &args.data);
         let has_file = !has_no_file(&args.data)
             && self.next_snapshot.0.borrow().as_ref().is_some_and(|(snap, _)| is_same(snap));
-        if needed && !has_file {
+        if is_needed && !has_file {
             self.fetch(args.leader, &args.data);
             // Raft treats the message as lost, and the leader resends it with its next heartbeat.
             refuse(ErrorKind::WouldBlock, "the snapshot file has not arrived yet".to_owned()).await

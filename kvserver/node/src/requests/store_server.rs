@@ -26,7 +26,7 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a request waits if its entry may be in the log.
 const MAX_WAIT: Duration = Duration::from_secs(10);
 /// The maximum number of waiting requests.
-const MAX_WAITING: usize = 10_000;
+const MAX_PENDING_REQUESTS: usize = 10_000;
 /// The interval between attempts to announce this server's start.
 const ANNOUNCE_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -36,7 +36,7 @@ pub(crate) struct StoreServer {
     pub(crate) replica: Replica<NodeMachine>,
     pub(crate) leases: Leases<NodeMachine>,
     pub(crate) host: Rc<dyn Host>,
-    pub(crate) waiting: Rc<Cell<usize>>,
+    pub(crate) pending_count: Rc<Cell<usize>>,
     /// Whether the server is shutting down, and refuses new requests.
     pub(crate) is_stopping: Rc<Cell<bool>>,
     me: Server,
@@ -67,9 +67,9 @@ fn to_response(result: Result<KvOutcome, RequestError>) -> Response {
 }
 
 /// A waiting request. Dropping it frees its slot.
-struct WaitingSlot(Rc<Cell<usize>>);
+struct RequestSlot(Rc<Cell<usize>>);
 
-impl Drop for WaitingSlot {
+impl Drop for RequestSlot {
     fn drop(&mut self) {
         self.0.set(self.0.get() - 1);
     }
@@ -80,27 +80,27 @@ impl StoreServer {
     pub(crate) fn start(
         host: Rc<dyn Host>,
         me: Server,
-        ends: StoreConnections,
+        connections: StoreConnections,
         config: Config,
         store: Box<dyn Store>,
         machine: NodeMachine,
         wal: Wal,
     ) -> Result<StoreServer, StartError> {
-        let StoreConnections { raft, replicas, leases, kv } = ends;
-        let start = |deliver| Raft::start_from(host.clone(), me, raft, config, store, deliver);
-        let replica = Replica::start(host.clone(), me, replicas, machine, start)?;
+        let StoreConnections { raft, replicas, leases, kv } = connections;
+        let start_raft = |deliver| Raft::start_from(host.clone(), me, raft, config, store, deliver);
+        let replica = Replica::start(host.clone(), me, replicas, machine, start_raft)?;
         if !raft::can_read() {
             replica.confirm_by_entries();
         }
         replica.set_space_check(move |command| !wal.space().low || Entry::decode(command).frees_space());
         let leases = Leases::start(host.clone(), me, replica.clone(), leases);
-        let remote = |(to, end)| (to, Remote::new(host.clone(), to, end));
-        let peers = Rc::new(kv.into_iter().map(remote).collect());
+        let to_remote = |(to, end)| (to, Remote::new(host.clone(), to, end));
+        let peers = Rc::new(kv.into_iter().map(to_remote).collect());
         let server = StoreServer {
             replica,
             leases,
             host: host.clone(),
-            waiting: Rc::default(),
+            pending_count: Rc::default(),
             is_stopping: Rc::default(),
             me,
             peers,
@@ -119,11 +119,11 @@ impl StoreServer {
         encode(&if includes_caller { Entry::As(caller.clone(), Box::new(entry)) } else { entry })
     }
 
-    fn reserve_slot(&self) -> Option<WaitingSlot> {
-        let waiting = self.waiting.get();
-        (waiting < MAX_WAITING && !self.is_stopping.get()).then(|| {
-            self.waiting.set(waiting + 1);
-            WaitingSlot(self.waiting.clone())
+    fn reserve_slot(&self) -> Option<RequestSlot> {
+        let waiting = self.pending_count.get();
+        (waiting < MAX_PENDING_REQUESTS && !self.is_stopping.get()).then(|| {
+            self.pending_count.set(waiting + 1);
+            RequestSlot(self.pending_count.clone())
         })
     }
 

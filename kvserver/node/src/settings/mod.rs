@@ -135,11 +135,11 @@ impl Settings {
 
     /// Returns Raft's configuration for a cluster with these initial members.
     pub(crate) fn raft_config(&self, initial_members: impl IntoIterator<Item = Server>) -> Config {
-        let ms = |time: Duration| time.as_millis() as u64;
+        let to_ms = |time: Duration| time.as_millis() as u64;
         Config {
-            election_timeout: ms(self.election_timeout)..=2 * ms(self.election_timeout),
-            heartbeat: ms(self.heartbeat),
-            quorum_check: ms(self.quorum_timeout()),
+            election_timeout: to_ms(self.election_timeout)..=2 * to_ms(self.election_timeout),
+            heartbeat: to_ms(self.heartbeat),
+            quorum_check: to_ms(self.quorum_timeout()),
             max_entries: self.max_entries,
             members: raft::can_change_members(),
             unsafe_mode: lesson::mode(&self.cluster),

@@ -33,7 +33,7 @@ impl Marker {
     }
 
     /// Returns the recovery instructions for an interrupted operation.
-    pub(crate) fn advice(self) -> &'static str {
+    pub(crate) fn hint(self) -> &'static str {
         match self {
             Marker::Restoring => {
                 "a backup was only partially restored here. Empty the data directory and restore the backup again"
@@ -81,10 +81,10 @@ pub(crate) fn read_marked_cluster(
     let mut markers =
         [Marker::Restoring, Marker::Recovering].into_iter().filter(|marker| Some(*marker) != in_progress);
     if let Some(marker) = markers.find(|marker| marker.is_set(dir)) {
-        return Err(io::Error::other(marker.advice()));
+        return Err(io::Error::other(marker.hint()));
     }
     let Some(text) = dir.read(MEMBERS_FILE)? else { return Ok(None) };
-    let bad_line = || dir.bad_line(MEMBERS_FILE, &text);
+    let bad_line = || dir.invalid_line_error(MEMBERS_FILE, &text);
     let (names, service) = text.trim_end().split_once('\n').unwrap_or((&text, "lab"));
     let service = service.split_whitespace().next().unwrap_or_default();
     let names = names.split(',').map(|name| name.trim().parse().map_err(|_| bad_line()));

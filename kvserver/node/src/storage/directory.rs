@@ -61,7 +61,7 @@ impl DataDir {
         ignore_not_found(self.folder.remove(name)).map(drop)
     }
 
-    pub(crate) fn bad_line(&self, name: &str, line: &str) -> io::Error {
+    pub(crate) fn invalid_line_error(&self, name: &str, line: &str) -> io::Error {
         let message =
             format!("{} contains an invalid line: `{}`", self.folder.path(name).display(), line.trim());
         io::Error::new(ErrorKind::InvalidData, message)

@@ -32,7 +32,7 @@ pub(crate) struct Origin {
     pub(crate) starts: Vec<(u32, u64)>,
     /// The last start that ended in a clean shutdown. Everything that the server had acknowledged by then is in this
     /// directory.
-    stopped: Option<u32>,
+    last_clean_shutdown: Option<u32>,
 }
 
 impl Origin {
@@ -51,7 +51,9 @@ impl Origin {
                         origin.starts.push(start);
                     })
                 }
-                ["stopped", start] => start.parse().ok().map(|start| origin.stopped = Some(start)),
+                ["stopped", start] => {
+                    start.parse().ok().map(|start| origin.last_clean_shutdown = Some(start))
+                }
                 _ => None,
             };
             parsed.ok_or(line)?;
@@ -63,13 +65,16 @@ impl Origin {
         let files =
             self.files.iter().map(|(name, FileId { inode, born })| format!("file {name} {inode} {born}\n"));
         let starts = self.starts.iter().map(|(start, nonce)| format!("start {start} {nonce:016x}\n"));
-        files.chain(starts).chain(self.stopped.map(|start| format!("stopped {start}\n"))).collect()
+        files
+            .chain(starts)
+            .chain(self.last_clean_shutdown.map(|start| format!("stopped {start}\n")))
+            .collect()
     }
 
     /// Reads the file. The result is empty if this version has never run in the directory.
     fn read(dir: &DataDir) -> io::Result<Origin> {
         let text = dir.read(FILE)?.unwrap_or_default();
-        Origin::parse(&text).map_err(|line| dir.bad_line(FILE, line))
+        Origin::parse(&text).map_err(|line| dir.invalid_line_error(FILE, line))
     }
 
     /// Replaces the file with a new one that contains its own identity.
@@ -83,11 +88,11 @@ impl Origin {
 
     /// Whether the identity of any file in the directory has changed.
     fn is_copied(&self, dir: &DataDir) -> io::Result<bool> {
-        for (name, recorded) in &self.files {
+        for (name, recorded_id) in &self.files {
             // Old segments are deleted. On a file system without stable inodes, only the other servers can detect a copy.
             if ignore_not_found(dir.folder.identity(name))?
                 .flatten()
-                .is_some_and(|current| current != *recorded)
+                .is_some_and(|current| current != *recorded_id)
             {
                 return Ok(true);
             }
@@ -114,21 +119,25 @@ pub(crate) fn check(dir: &DataDir, settings: &Settings) -> Result<(), StartError
 
 /// Records a start (its number and random number), and the segment to which the log is written. Returns the earlier
 /// starts.
-pub(crate) fn record_start(dir: &DataDir, start: (u32, u64), segment: &str) -> io::Result<Vec<(u32, u64)>> {
+pub(crate) fn record_start(
+    dir: &DataDir,
+    incarnation: (u32, u64),
+    segment: &str,
+) -> io::Result<Vec<(u32, u64)>> {
     let mut origin = Origin::read(dir)?;
-    origin.stopped = None;
+    origin.last_clean_shutdown = None;
     origin.files = dir.folder.identity(segment)?.map(|id| (segment.to_owned(), id)).into_iter().collect();
-    let earlier = origin.starts.clone();
-    origin.starts.push(start);
+    let earlier_starts = origin.starts.clone();
+    origin.starts.push(incarnation);
     origin.starts.drain(..origin.starts.len().saturating_sub(MAX_STARTS));
     origin.write(dir)?;
-    Ok(earlier)
+    Ok(earlier_starts)
 }
 
 /// Records that the server has shut down cleanly.
 pub(crate) fn record_clean_shutdown(dir: &DataDir) -> io::Result<()> {
     let mut origin = Origin::read(dir)?;
-    origin.stopped = origin.starts.last().map(|(start, _)| *start);
+    origin.last_clean_shutdown = origin.starts.last().map(|(start, _)| *start);
     origin.write(dir)
 }
 
@@ -141,8 +150,8 @@ pub(crate) fn adopt(dir: &DataDir, settings: &Settings) -> Result<(), StartError
         return Err(StartError::Other(format!("{folder} is not a copy; start {me} with `kvserver run`")));
     }
     // An earlier version, which does not update this file, may have run since then.
-    let last = raft_wal::incarnation(&*dir.folder)?;
-    if origin.stopped != Some(last) {
+    let last_incarnation = raft_wal::incarnation(&*dir.folder)?;
+    if origin.last_clean_shutdown != Some(last_incarnation) {
         return Err(StartError::Other(format!(
             "{folder} was copied while {me} was running or after it had crashed, so acknowledged writes may be \
              missing. If the original can still be started, start it, stop it, and copy it again. If a majority of \
@@ -152,8 +161,9 @@ pub(crate) fn adopt(dir: &DataDir, settings: &Settings) -> Result<(), StartError
     }
     let files = std::mem::take(&mut origin.files);
     for (name, _) in files.into_iter().filter(|(name, _)| name != FILE) {
-        let current = ignore_not_found(dir.folder.identity(&name)).map_err(failed_to("read the log file"))?;
-        origin.files.extend(current.flatten().map(|current| (name, current)));
+        let current_id =
+            ignore_not_found(dir.folder.identity(&name)).map_err(failed_to("read the log file"))?;
+        origin.files.extend(current_id.flatten().map(|current_id| (name, current_id)));
     }
     origin.write(dir).map_err(failed_to("write to the data directory"))
 }

@@ -6,7 +6,7 @@ use std::io::{self};
 /// The file name prefix of a stored backup. It is followed by the content digest as 16 hexadecimal digits.
 pub(crate) const PREFIX: &str = "restored-backup-";
 /// The name of the file while it is being written. The file is left behind if the write is interrupted.
-pub(crate) const INCOMPLETE: &str = "restored-backup-incomplete";
+pub(crate) const INCOMPLETE_FILE: &str = "restored-backup-incomplete";
 
 /// Separates the cluster name from the digest of the backup in the name of a restored cluster.
 pub(crate) const NAME_SEPARATOR: &str = ", restored from backup ";

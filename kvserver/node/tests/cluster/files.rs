@@ -18,7 +18,7 @@ fn copy(cluster: &Cluster, name: &str) -> Settings {
 }
 
 #[test]
-fn a_directory_is_recovered_adopted_and_restored() {
+fn data_directory_can_be_recovered_adopted_and_restored() {
     let mut cluster = Cluster::new(1);
     let settings = cluster.settings(1);
     let error = recover(&settings).expect_err("the directory is empty").to_string();
@@ -27,15 +27,16 @@ fn a_directory_is_recovered_adopted_and_restored() {
 
     cluster.start_node(1);
     let mut backup = Vec::new();
-    let mut next = None;
+    let mut cursor = None;
     block_on(async {
         let mut client = cluster.client().client(Patience::default()).await.expect("the server answers");
         for key in ["a", "b", "c"] {
             client.put(key, "x").await.expect("the write succeeds");
         }
         let node = cluster.node(1).client();
-        while let Some(part) = node.backup(context(), next).await.expect("it runs").expect("it has a store") {
-            next = Some((part.number, next.map_or(1, |(_, count)| count + 1)));
+        while let Some(part) = node.backup(context(), cursor).await.expect("it runs").expect("it has a store")
+        {
+            cursor = Some((part.number, cursor.map_or(1, |(_, count)| count + 1)));
             backup.extend(part.bytes);
         }
     });

@@ -7,7 +7,7 @@ use serde_json::json as value;
 use std::net::SocketAddr;
 
 #[test]
-fn a_server_speaks_both_http_versions_and_probes_idle_connections() {
+fn server_supports_both_http_versions_and_tcp_keepalive() {
     let cluster = Cluster::start(1);
     assert_values_written_as_json_can_be_read_over_grpc(cluster.etcd_address(1));
     #[cfg(target_os = "linux")]

@@ -69,13 +69,13 @@ fn send_gets(
 }
 
 #[test]
-fn the_trace_files_prove_every_get() {
+fn traces_verify_every_get() {
     let mut servers = kv_testing::Cluster::start_with(3, |settings| {
         settings.trace = Some(settings.data.with_extension("trace"));
     });
     let records = Rc::new(Records::default());
     send_gets(&servers, &records, 1, None, replace_leaders);
-    send_gets(&servers, &records, 11, Some(Credentials::Password(root(), password())), enable_logins);
+    send_gets(&servers, &records, 11, Some(Credentials::Password(root(), password())), enable_auth);
     let mut records = records.0.take();
     let mut header = None;
     for server in 1..=3 {
@@ -117,7 +117,7 @@ fn password() -> Secret<String> {
     Secret("secret".to_owned())
 }
 
-async fn enable_logins(cluster: &Cluster) {
+async fn enable_auth(cluster: &Cluster) {
     let grant = AuthRequest::Change(AuthChange::GrantRole { user: root(), role: root() });
     for request in [AuthRequest::AddUser(root(), Some(password())), grant, AuthRequest::Enable] {
         // On a busy machine, a retry may find that the first attempt has succeeded. The login checks the result.

@@ -34,10 +34,11 @@ impl Machine for RecordingStore {
 
     fn execute(&mut self, entry: LogEntry<'_>, command: &[u8]) -> Self::Answer {
         let answer = self.machine.execute(entry, command);
-        let new = (command.to_vec(), answer.clone());
-        let known = self.executed.borrow_mut().entry(entry.index).or_insert_with(|| new.clone()).clone();
+        let new_entry = (command.to_vec(), answer.clone());
+        let recorded_entry =
+            self.executed.borrow_mut().entry(entry.index).or_insert_with(|| new_entry.clone()).clone();
         assert_eq!(
-            known, new,
+            recorded_entry, new_entry,
             "servers executed different commands, or got different responses, at index {}",
             entry.index
         );
@@ -108,25 +109,26 @@ impl Cluster {
         let recorder = host.recorder().clone();
         let last: Rc<dyn Fn() -> _> = Rc::new(move || recorder.last());
         let others: Vec<Server> = self.servers.iter().copied().filter(|other| *other != me).collect();
-        let wire = |to: Server, service, describe| self.sim.wire(me.into(), to.into(), service, describe);
+        let open_wire =
+            |to: Server, service, describe| self.sim.wire(me.into(), to.into(), service, describe);
         let raft_connections: Vec<_> = others
             .iter()
-            .map(|to| (*to, End::over_wire(me.into(), last.clone(), wire(*to, RAFT, raft::describe))))
+            .map(|to| (*to, End::over_wire(me.into(), last.clone(), open_wire(*to, RAFT, raft::describe))))
             .collect();
-        let ends = others
+        let replica_connections = others
             .iter()
-            .map(|to| (*to, End::over_wire(me.into(), last.clone(), wire(*to, SERVICE, |_, _| None))))
+            .map(|to| (*to, End::over_wire(me.into(), last.clone(), open_wire(*to, SERVICE, |_, _| None))))
             .collect();
         let store_connections = others
             .iter()
-            .map(|to| (*to, End::over_wire(me.into(), last.clone(), wire(*to, STORE, |_, _| None))))
+            .map(|to| (*to, End::over_wire(me.into(), last.clone(), open_wire(*to, STORE, |_, _| None))))
             .collect();
         let config = Config { members: true, ..Config::new(self.servers.iter().copied(), Durability::Real) };
         let machine = RecordingStore { machine: StoreMachine::default(), executed: self.executed.clone() };
-        let start = |deliver| Raft::start(host.clone(), me, raft_connections, config, deliver);
+        let start_raft = |deliver| Raft::start(host.clone(), me, raft_connections, config, deliver);
         let replica = self
             .sim
-            .on_sync(me.into(), || Replica::start(host.clone(), me, ends, machine, start))
+            .on_sync(me.into(), || Replica::start(host.clone(), me, replica_connections, machine, start_raft))
             .expect("the configuration is valid");
         if self.sim.seed().is_multiple_of(3) {
             replica.confirm_by_entries();
@@ -152,10 +154,10 @@ impl Cluster {
         &self,
         server: Server,
         command: Command,
-        end: Duration,
+        deadline: Duration,
     ) -> Result<EntryResult, RequestError> {
         let command = encode(&Entry::Command(command));
-        self.sim.on(server.into(), self.running(server).replica.execute(&command, end)).await
+        self.sim.on(server.into(), self.running(server).replica.execute(&command, deadline)).await
     }
 
     /// Returns a server if it is running.

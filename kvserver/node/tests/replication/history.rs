@@ -47,9 +47,12 @@ async fn run_client(cluster: Cluster, id: u64, history: History) {
             let result = cluster.sim.on(server.into(), running.replica.execute(&command, end)).await;
             (Some(command), result)
         } else {
-            let caught_up = cluster.sim.on(server.into(), running.replica.catch_up(end)).await;
+            let catch_up_result = cluster.sim.on(server.into(), running.replica.catch_up(end)).await;
             let read = Read::of(Keys::all());
-            (None, caught_up.map(|()| EntryResult::Store(running.with_store(|store| store.read(&read)))))
+            (
+                None,
+                catch_up_result.map(|()| EntryResult::Store(running.with_store(|store| store.read(&read)))),
+            )
         };
         // A server that has crashed in the meantime returns no result.
         let is_down = cluster.server(server).is_none();
@@ -82,12 +85,12 @@ pub(crate) async fn inject_faults(cluster: Cluster) {
                 cluster.sim.resume(victim);
             }
             _ => {
-                let loss = rng.u16(..200);
-                let duplication = rng.u16(..300);
+                let loss_rate = rng.u16(..200);
+                let duplication_rate = rng.u16(..300);
                 let link = Link {
-                    lose_requests: loss,
-                    lose_replies: loss,
-                    duplicate_requests: duplication,
+                    lose_requests: loss_rate,
+                    lose_replies: loss_rate,
+                    duplicate_requests: duplication_rate,
                     ..Link::reliable()
                 };
                 cluster.sim.links(&link);
@@ -118,7 +121,7 @@ fn check(seed: u64, history: &[ClientOperation], executed: Vec<(Vec<u8>, EntryRe
     for (index, (command, _)) in executed.iter().enumerate() {
         assert_eq!(positions.insert(command, index), None, "seed {seed}: a command was executed twice");
     }
-    let mut answered = 0;
+    let mut answered_count = 0;
     for operation in history {
         match (&operation.command, &operation.result) {
             (Some(command), Ok(answer)) => {
@@ -129,7 +132,7 @@ fn check(seed: u64, history: &[ClientOperation], executed: Vec<(Vec<u8>, EntryRe
                     executed[*index].1, *answer,
                     "seed {seed}: the client's response differs from the one in the log"
                 );
-                answered += 1;
+                answered_count += 1;
             }
             (Some(command), Err(RequestError::NoLeader)) => {
                 assert!(
@@ -137,25 +140,25 @@ fn check(seed: u64, history: &[ClientOperation], executed: Vec<(Vec<u8>, EntryRe
                     "seed {seed}: a command was executed although it was reported as not applied"
                 );
             }
-            (None, Ok(_)) => answered += 1,
+            (None, Ok(_)) => answered_count += 1,
             _ => {}
         }
     }
     // An operation must see everything that was acknowledged before it started.
-    let revision = |operation: &ClientOperation| match &operation.result {
+    let revision_of = |operation: &ClientOperation| match &operation.result {
         Ok(EntryResult::Store(Ok(answer))) => Some(answer.revision),
         _ => None,
     };
     for later in history {
-        let Some(seen) = revision(later) else { continue };
+        let Some(seen_revision) = revision_of(later) else { continue };
         let before =
-            history.iter().filter(|operation| operation.end < later.start).filter_map(revision).max();
+            history.iter().filter(|operation| operation.end < later.start).filter_map(revision_of).max();
         assert!(
-            before.is_none_or(|before| seen >= before),
-            "seed {seed}: revision {seen} follows {before:?}"
+            before.is_none_or(|before| seen_revision >= before),
+            "seed {seed}: revision {seen_revision} follows {before:?}"
         );
     }
-    (answered, history.len() - answered)
+    (answered_count, history.len() - answered_count)
 }
 
 #[test]

@@ -23,9 +23,9 @@ async fn hold_lease(cluster: Cluster, id: i64) -> Duration {
         let server = cluster.servers[rng.usize(..3)];
         let Some(running) = cluster.server(server) else { continue };
         let start = cluster.sim.now();
-        let end = cluster.sim.now() + ms(400);
+        let deadline = cluster.sim.now() + ms(400);
         if is_granted {
-            let renewal = cluster.sim.on(server.into(), running.leases.renew(vec![id], end)).await;
+            let renewal = cluster.sim.on(server.into(), running.leases.renew(vec![id], deadline)).await;
             match renewal.as_deref() {
                 Ok([TTL_SECONDS]) => valid_until = start + Duration::from_secs(1),
                 Ok([0]) => {
@@ -39,11 +39,11 @@ async fn hold_lease(cluster: Cluster, id: i64) -> Duration {
             let put =
                 Put { key: key.clone(), value: Some(Bytes::default()), lease: Some(id), previous: false };
             let put = encode(&Entry::Command(Command::Do(Operation::Put(put))));
-            let granted = cluster.sim.on(server.into(), running.replica.execute(&grant, end)).await;
-            is_granted = matches!(granted, Ok(EntryResult::Store(Ok(_))));
+            let grant_result = cluster.sim.on(server.into(), running.replica.execute(&grant, deadline)).await;
+            is_granted = matches!(grant_result, Ok(EntryResult::Store(Ok(_))));
             if is_granted {
                 valid_until = start + Duration::from_secs(1);
-                let _ = cluster.sim.on(server.into(), running.replica.execute(&put, end)).await;
+                let _ = cluster.sim.on(server.into(), running.replica.execute(&put, deadline)).await;
             }
         }
         // No server may delete the key before that time.
@@ -62,7 +62,7 @@ async fn hold_lease(cluster: Cluster, id: i64) -> Duration {
 }
 
 #[test]
-fn a_lease_lasts_as_long_as_promised_and_then_expires() {
+fn lease_lasts_for_its_ttl_and_then_expires() {
     for seed in 0..60 {
         simulate(seed, 3, async move |cluster| {
             let holders = (1..=5).map(|id| hold_lease(cluster.clone(), id));
@@ -116,7 +116,7 @@ fn a_revoked_lease_does_not_expire() {
 }
 
 #[test]
-fn an_expiry_never_ends_a_later_lease_with_the_same_id() {
+fn stale_expiry_does_not_revoke_a_new_lease_with_the_same_id() {
     for seed in 0..10 {
         let (_, leases) = run_clients(seed, async |cluster, lease| {
             let server = lease as usize % 3;
@@ -127,11 +127,14 @@ fn an_expiry_never_ends_a_later_lease_with_the_same_id() {
             let (_, is_granted) = join(execute(cluster, server, Command::Revoke(lease)), grant()).await;
             assert!(is_granted || grant().await);
             let server = cluster.servers[server];
-            let end = cluster.sim.now() + ms(5_000);
+            let deadline = cluster.sim.now() + ms(5_000);
             let leases = cluster.running(server).leases;
-            let remaining = cluster.sim.on(server.into(), leases.remaining(lease, end)).await;
+            let remaining = cluster.sim.on(server.into(), leases.remaining(lease, deadline)).await;
             assert!(matches!(remaining, Ok(Some((599.., 600)))), "lease {lease}: {remaining:?}");
-            assert_eq!(cluster.sim.on(server.into(), leases.renew(vec![lease], end)).await, Ok(vec![600]));
+            assert_eq!(
+                cluster.sim.on(server.into(), leases.renew(vec![lease], deadline)).await,
+                Ok(vec![600])
+            );
         });
         assert_eq!(leases, CLIENTS, "seed {seed}");
     }

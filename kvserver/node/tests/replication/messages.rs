@@ -42,7 +42,7 @@ fn sent_count(cluster: &Cluster, server: Server, service: &'static str) -> u64 {
 }
 
 #[test]
-fn waiting_requests_share_their_messages_unless_the_leader_is_too_old() {
+fn pending_requests_are_batched_unless_the_leader_is_an_old_version() {
     for (is_old, expected) in [(false, 1), (true, 50)] {
         with_cluster(1, 3, async move |cluster, servers| {
             let leader = servers[0];
@@ -89,27 +89,27 @@ async fn put_at_fixed_rate(cluster: &Cluster, leader: Server) -> (Duration, u64)
         assert_eq!(put(cluster, leader).await, Ok(()));
         (cluster.sim.now() - start, appended)
     });
-    let (times, appended): (Vec<_>, Vec<_>) = join_all(writes).await.into_iter().unzip();
-    (times.into_iter().max().unwrap_or_default(), appended[199])
+    let (latencies, appended): (Vec<_>, Vec<_>) = join_all(writes).await.into_iter().unzip();
+    (latencies.into_iter().max().unwrap_or_default(), appended[199])
 }
 
 #[test]
-fn writes_that_arrive_during_a_commit_share_the_next_message() {
+fn writes_during_a_commit_are_batched() {
     for (seed, size) in [(1, 3), (2, 5)] {
         with_cluster(seed, size, async move |cluster, servers| {
             cluster.sim.links(&Link::reliable().with_fixed_delay(1));
             let before = sent_count(cluster, servers[0], "raft");
-            let (longest, _) = put_at_fixed_rate(cluster, servers[0]).await;
+            let (max_latency, _) = put_at_fixed_rate(cluster, servers[0]).await;
             // A commit takes 2.5 to 4 ms, so there are at most nine groups, the last commit index, and a heartbeat.
             let messages = (sent_count(cluster, servers[0], "raft") - before) / u64::from(size - 1);
             assert!(messages <= 11, "{messages} messages");
-            assert!(longest <= ms(10), "{longest:?}");
+            assert!(max_latency <= ms(10), "{max_latency:?}");
         });
     }
 }
 
 #[test]
-fn replication_continues_after_a_reply_to_a_message_that_was_given_up() {
+fn replication_continues_after_a_reply_to_an_abandoned_message() {
     for delay in 1..=10 {
         with_cluster(delay, 2, async move |cluster, servers| {
             cluster.sim.links(&Link::reliable().with_fixed_delay(1));
@@ -117,8 +117,8 @@ fn replication_continues_after_a_reply_to_a_message_that_was_given_up() {
                 cluster.sim.sleep(ms(delay)).await;
                 replica(cluster, servers[0]).raft().joined(servers[1]);
             };
-            let ((longest, _), ()) = join(put_at_fixed_rate(cluster, servers[0]), announce).await;
-            assert!(longest <= ms(20), "{longest:?}");
+            let ((max_latency, _), ()) = join(put_at_fixed_rate(cluster, servers[0]), announce).await;
+            assert!(max_latency <= ms(20), "{max_latency:?}");
         });
     }
 }
@@ -133,7 +133,7 @@ fn writes_do_not_wait_for_each_other_on_a_slow_network() {
 }
 
 #[test]
-fn writes_that_wait_for_a_commit_survive_a_change_of_leader() {
+fn pending_writes_survive_a_leader_change() {
     for is_planned in [false, true] {
         with_cluster(1, 3, async move |cluster, servers| {
             cluster.sim.links(&Link::reliable().with_fixed_delay(1));
@@ -158,13 +158,13 @@ fn writes_that_wait_for_a_commit_survive_a_change_of_leader() {
 }
 
 #[test]
-fn a_request_fails_at_its_deadline_and_is_refused_only_if_no_leader_took_it() {
+fn timed_out_request_is_refused_only_if_no_leader_accepted_it() {
     with_cluster(1, 3, async |cluster, servers| {
         cluster.sim.isolate(servers[0], servers);
-        for (wait, error) in [(4_000, RequestError::Unknown), (1_000, RequestError::NoLeader)] {
+        for (timeout_ms, error) in [(4_000, RequestError::Unknown), (1_000, RequestError::NoLeader)] {
             let start = cluster.sim.now();
             assert_eq!(put(cluster, servers[0]).await, Err(error));
-            assert_eq!(cluster.sim.now() - start, ms(wait));
+            assert_eq!(cluster.sim.now() - start, ms(timeout_ms));
         }
     });
 }

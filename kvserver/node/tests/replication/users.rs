@@ -10,12 +10,12 @@ fn change(log: &mut Log<StoreMachine>, change: AuthChange) {
     assert!(matches!(log.machine.execute_entry(1, entry), EntryResult::Store(Ok(_))));
 }
 
-fn enable(log: &mut Log<StoreMachine>) {
+fn enable_auth(log: &mut Log<StoreMachine>) {
     change(log, AuthChange::Enable { token_key: Secret("key".into()) });
 }
 
 /// Returns a store in which ann and bob may change the key of their own name. Authentication is not enabled yet.
-fn with_users() -> Log<StoreMachine> {
+fn log_with_users() -> Log<StoreMachine> {
     let mut log = Log::default();
     for name in [ROOT, "ann", "bob"] {
         let user = name.to_owned();
@@ -44,8 +44,8 @@ fn append(log: &mut Log<StoreMachine>, user: &str, key: &str, op_id: u64) -> KvO
 
 #[test]
 fn one_user_cannot_suppress_the_writes_of_another() {
-    let mut log = with_users();
-    enable(&mut log);
+    let mut log = log_with_users();
+    enable_auth(&mut log);
     for (bob_op, ann_op) in [(1, 1), (9, 2)] {
         append(&mut log, "bob", "bob", bob_op);
         append(&mut log, "", "bob", bob_op);
@@ -57,9 +57,9 @@ fn one_user_cannot_suppress_the_writes_of_another() {
 
 #[test]
 fn a_retry_is_executed_once_and_never_reported_as_failed() {
-    let mut log = with_users();
+    let mut log = log_with_users();
     append(&mut log, "", "ann", 1);
-    enable(&mut log);
+    enable_auth(&mut log);
     assert_eq!(append(&mut log, "", "ann", 1), KvOutcome::Unknown {});
     assert_eq!(append(&mut log, "ann", "ann", 1), KvOutcome::Done {});
     append(&mut log, "ann", "ann", 2);

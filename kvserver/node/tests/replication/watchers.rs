@@ -9,7 +9,7 @@ use std::cell::Cell;
 use std::pin::pin;
 use std::rc::Rc;
 
-async fn writer(cluster: Cluster) {
+async fn run_writer(cluster: Cluster) {
     let mut rng = fastrand::Rng::with_seed(cluster.sim.seed());
     for number in 0..250 {
         let server = cluster.servers[rng.usize(..3)];
@@ -38,9 +38,9 @@ async fn watch(cluster: Cluster, keys: Keys, id: u64, last: Rc<Cell<Revision>>) 
         };
         let mut watcher = Watcher::new(keys.clone(), next);
         for _ in 0..rng.u8(1..20) {
-            let time = ms(rng.u64(1..100));
+            let duration = ms(rng.u64(1..100));
             let events = cluster.sim.on(server.into(), watcher.events(&running.replica));
-            match select(pin!(events), pin!(cluster.sim.sleep(time))).await {
+            match select(pin!(events), pin!(cluster.sim.sleep(duration))).await {
                 Either::Left((events, _)) => {
                     received.extend(events.expect("the history has not been compacted"))
                 }
@@ -61,7 +61,7 @@ fn watchers_receive_every_event_once_and_in_order() {
             let watchers =
                 (0..).zip(&ranges).map(|(id, keys)| watch(cluster.clone(), keys.clone(), id, last.clone()));
             let writes = async {
-                join(writer(cluster.clone()), inject_faults(cluster.clone())).await;
+                join(run_writer(cluster.clone()), inject_faults(cluster.clone())).await;
                 cluster.sim.sleep(ms(2_000)).await;
                 last.set(cluster.running(cluster.servers[0]).with_store(Store::revision));
             };

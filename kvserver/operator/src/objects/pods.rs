@@ -25,8 +25,8 @@ impl Objects<'_> {
         members: &[Server],
         template: &Template,
     ) -> Pod {
-        let stored = join_template(template);
-        let list = |servers: &mut dyn Iterator<Item = Server>| {
+        let template_json = join_template(template);
+        let format_members = |servers: &mut dyn Iterator<Item = Server>| {
             servers.map(|server| format!("{server}={}", self.address(server))).collect::<Vec<_>>().join(",")
         };
         let mut settings = vec![
@@ -38,19 +38,18 @@ impl Objects<'_> {
             // For running `kv` in the pod.
             ("KV_SERVERS", self.address(server)),
         ];
-        let is_enrolled = self.enrolled.contains(&server);
+        let is_enrolled = self.enrolled_servers.contains(&server);
         let mounts_authority = uses_tokens(template) && !is_enrolled;
         settings.extend(self.security_settings(server, mounts_authority));
-        if stored["etcd"] == true {
+        if template_json["etcd"] == true {
             settings.push(("KVSERVER_ETCD_LISTEN", format!("0.0.0.0:{ETCD_PORT}")));
         }
         match start {
-            StartMode::Bootstrap(last_founder) => {
-                settings.push(("KVSERVER_CLUSTER_NODES", list(&mut (1..=last_founder.0).map(Server))))
-            }
+            StartMode::Bootstrap(last_founder) => settings
+                .push(("KVSERVER_CLUSTER_NODES", format_members(&mut (1..=last_founder.0).map(Server)))),
             StartMode::Join(replaces) => {
                 if !is_enrolled {
-                    settings.push(("KVSERVER_CLUSTER_NODES", list(&mut [server].into_iter())));
+                    settings.push(("KVSERVER_CLUSTER_NODES", format_members(&mut [server].into_iter())));
                 }
                 let others = members.iter().filter(|member| **member != server);
                 let others: Vec<_> = others.map(|member| self.address(*member)).collect();
@@ -60,7 +59,7 @@ impl Objects<'_> {
         }
         let mut pod =
             self.pod(self.server_name(server), Some(server), template, program(), json!(["run"]), settings);
-        pod["metadata"]["annotations"] = json!({ template_key(): stored.to_string() });
+        pod["metadata"]["annotations"] = json!({ template_key(): template_json.to_string() });
         pod["metadata"]["labels"][role_key()] = "server".into();
         let spec = &mut pod["spec"];
         spec["restartPolicy"] = "Always".into();
@@ -77,17 +76,17 @@ impl Objects<'_> {
         });
         spec["topologySpreadConstraints"] = json!(constraints);
         if mounts_authority {
-            let secret = json!({ "secretName": format!("{}-authority", self.name()), "defaultMode": 0o440 });
-            push(&mut spec["volumes"], json!({ "name": "authority", "secret": secret }));
+            let secret_name =
+                json!({ "secretName": format!("{}-authority", self.name()), "defaultMode": 0o440 });
+            push(&mut spec["volumes"], json!({ "name": "authority", "secret": secret_name }));
             let mount = json!({ "name": "authority", "mountPath": AUTHORITY_DIR });
             push(&mut spec["containers"][0]["volumeMounts"], mount);
         }
         let container = &mut spec["containers"][0];
         if is_enrolled {
             // Kubernetes reads the secret whenever the container starts. Once the server has joined, it needs no token.
-            let secret = format!("{}-certificates", self.name());
-            let source =
-                json!({ "secretKeyRef": { "name": secret, "key": token_key(server), "optional": true } });
+            let secret_name = format!("{}-certificates", self.name());
+            let source = json!({ "secretKeyRef": { "name": secret_name, "key": token_key(server), "optional": true } });
             push(&mut container["env"], json!({ "name": "KVSERVER_CLUSTER_TOKEN", "valueFrom": source }));
         }
         container["ports"] = json!([
@@ -105,7 +104,7 @@ impl Objects<'_> {
     /// Returns the settings that tell a server where its certificates come from.
     fn security_settings(&self, server: Server, mounts_authority: bool) -> Vec<(&'static str, String)> {
         let mut settings = Vec::new();
-        if self.enrolled.contains(&server) {
+        if self.enrolled_servers.contains(&server) {
             settings.extend([
                 ("KVSERVER_SECURITY_AUTO", "true".to_owned()),
                 ("KVSERVER_CLUSTER_ADDRESS", self.address(server)),
@@ -145,7 +144,7 @@ impl Objects<'_> {
 
     /// Returns the pod that checks the desired image by starting both programs.
     pub(crate) fn image_check_pod(&self) -> Pod {
-        let pod_running = |program| {
+        let pod_for = |program| {
             let mut pod = self.pod(
                 self.image_check_name(),
                 None,
@@ -157,9 +156,9 @@ impl Objects<'_> {
             pod["spec"]["containers"][0]["volumeMounts"] = json!([]);
             pod
         };
-        let mut pod = pod_running("kv");
+        let mut pod = pod_for("kv");
         // The resources of an init container do not add to the pod's.
-        pod["spec"]["initContainers"] = pod_running(program())["spec"]["containers"].take();
+        pod["spec"]["initContainers"] = pod_for(program())["spec"]["containers"].take();
         pod["spec"]["volumes"] = json!([]);
         pod["metadata"]["labels"][role_key()] = "task".into();
         from_json(pod)
@@ -207,7 +206,7 @@ impl Objects<'_> {
         // Each server mounts only its own key and the one with which `kv` acts as the user `root`.
         let files = [("ca.pem", "ca.pem"), ("root.pem", "kv.pem"), ("root-key.pem", "kv-key.pem")];
         let mut files = files.map(|(key, path)| json!({ "key": key, "path": path })).to_vec();
-        files.extend(server.into_iter().filter(|server| !self.enrolled.contains(server)).flat_map(
+        files.extend(server.into_iter().filter(|server| !self.enrolled_servers.contains(server)).flat_map(
             |server| {
                 [".pem", "-key.pem"].map(
                     |suffix| json!({ "key": format!("{server}{suffix}"), "path": format!("server{suffix}") }),

@@ -23,6 +23,7 @@ mod upgrade;
 
 pub use planner::plan;
 pub use state::{
-    Cluster, Desired, Failure, Newcomer, Observed, Pod, Record, Recovery, Stage, Task, Template, Volume,
+    Cluster, DesiredState, Failure, Newcomer, ObservedState, Pod, Record, Recovery, Stage, Task, Template,
+    Volume,
 };
 pub use step::{Problem, StartMode, Step, WaitReason};

@@ -2,14 +2,14 @@
 
 use super::situation::Situation;
 use crate::plan::{
-    Cluster, Desired, Failure, Newcomer, Observed, Problem, Record, Recovery, Stage, StartMode, Step, Volume,
-    WaitReason,
+    Cluster, DesiredState, Failure, Newcomer, ObservedState, Problem, Record, Recovery, Stage, StartMode,
+    Step, Volume, WaitReason,
 };
 use raftlab_types::Server;
 use std::collections::BTreeMap;
 
 /// Returns the next step from the `observed` state to the `desired` one.
-pub fn plan(observed: &Observed, desired: &Desired) -> Step {
+pub fn plan(observed: &ObservedState, desired: &DesiredState) -> Step {
     if desired.size == 0 {
         return Step::Stop(Problem::NoServers);
     }
@@ -28,9 +28,9 @@ pub fn plan(observed: &Observed, desired: &Desired) -> Step {
             Step::Stop(Problem::NoRecord)
         };
     };
-    let no_cluster = Cluster::default();
+    let empty_cluster = Cluster::default();
     let situation =
-        Situation { observed, desired, record, cluster: observed.cluster.as_ref().unwrap_or(&no_cluster) };
+        Situation { observed, desired, record, cluster: observed.cluster.as_ref().unwrap_or(&empty_cluster) };
     let steps = [
         Situation::adopt_templates,
         Situation::create_volumes,
@@ -138,7 +138,7 @@ impl Situation<'_> {
             is_in_cluster
                 && self.has_volume(*server)
                 && self.pod(*server).is_none()
-                && !self.observed.refused.contains(server)
+                && !self.observed.refused_pods.contains(server)
         })?;
         let start = if server <= self.record.founders {
             StartMode::Bootstrap(self.record.founders)

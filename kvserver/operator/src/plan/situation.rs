@@ -1,13 +1,15 @@
 //! Questions about the observed state that all parts of the plan ask.
 
-use crate::plan::{Cluster, Desired, Observed, Pod, Record, Stage, Step, Template, Volume, WaitReason};
+use crate::plan::{
+    Cluster, DesiredState, ObservedState, Pod, Record, Stage, Step, Template, Volume, WaitReason,
+};
 use raftlab_types::Server;
 use std::collections::BTreeSet;
 
 /// The state of a cluster that has a record.
 pub(super) struct Situation<'a> {
-    pub(super) observed: &'a Observed,
-    pub(super) desired: &'a Desired,
+    pub(super) observed: &'a ObservedState,
+    pub(super) desired: &'a DesiredState,
     pub(super) record: &'a Record,
     pub(super) cluster: &'a Cluster,
 }

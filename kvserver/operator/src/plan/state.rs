@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The desired state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Desired {
+pub struct DesiredState {
     /// The number of servers.
     pub size: u8,
     /// What every server should run.
@@ -78,7 +78,7 @@ pub struct Newcomer {
 
 /// The observed state. Its fields may have been read at different times.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Observed {
+pub struct ObservedState {
     /// The record; none for a new cluster.
     pub record: Option<Record>,
     /// The volumes.
@@ -88,7 +88,7 @@ pub struct Observed {
     /// The cluster as reported by its servers, if any responds.
     pub cluster: Option<Cluster>,
     /// The servers whose pods Kubernetes has just refused to create.
-    pub refused: BTreeSet<Server>,
+    pub refused_pods: BTreeSet<Server>,
     /// The check that the desired image can be pulled and contains the programs.
     pub image_check: Task,
     /// The backup taken before an image change.

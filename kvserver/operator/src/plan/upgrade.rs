@@ -16,7 +16,7 @@ impl Situation<'_> {
     pub(super) fn failure(&self, server: Server) -> Option<Failure> {
         match self.pod(server) {
             Some(pod) => pod.failure,
-            None => self.observed.refused.contains(&server).then_some(Failure::Placement),
+            None => self.observed.refused_pods.contains(&server).then_some(Failure::Placement),
         }
     }
 

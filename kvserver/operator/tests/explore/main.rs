@@ -5,7 +5,7 @@
 
 mod world;
 
-use operator::plan::{Observed, Step, plan};
+use operator::plan::{ObservedState, Step, plan};
 use std::collections::HashSet;
 use world::{CRASHING_IMAGE, Disruptions, MISSING_IMAGE, Spec, StepBasis, World};
 
@@ -13,7 +13,7 @@ use world::{CRASHING_IMAGE, Disruptions, MISSING_IMAGE, Spec, StepBasis, World};
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Operator {
     Idle,
-    Observed(Box<(World, Observed)>),
+    Observed(Box<(World, ObservedState)>),
     Decided(Box<(StepBasis, Step)>),
 }
 
@@ -44,9 +44,11 @@ fn successors((world, operators): &State, operator_count: usize) -> Vec<State> {
     next
 }
 
-fn decide(observed_world: &World, current_world: &World, observed: Observed) -> Operator {
-    let step =
-        plan(&Observed { cluster: current_world.query_servers(), ..observed }, &observed_world.desired());
+fn decide(observed_world: &World, current_world: &World, observed: ObservedState) -> Operator {
+    let step = plan(
+        &ObservedState { cluster: current_world.query_servers(), ..observed },
+        &observed_world.desired(),
+    );
     if matches!(step, Step::Wait(_) | Step::Done | Step::Stop(_)) {
         Operator::Idle
     } else {
@@ -99,7 +101,7 @@ fn image_changes_interrupt_only_small_clusters() {
 }
 
 #[test]
-fn recreated_pods_keep_their_image_until_their_turn() {
+fn recreated_pods_keep_their_image_until_upgraded() {
     explore(3, 1, Disruptions { evictions: 2, ..changes(&[Spec::new(3, CRASHING_IMAGE)]) });
     explore(3, 1, changes(&[Spec::new(3, CRASHING_IMAGE), Spec::new(3, 0)]));
 }

@@ -4,7 +4,8 @@ mod events;
 mod settle;
 
 use operator::plan::{
-    Cluster, Desired, Failure, Newcomer, Observed, Pod, Record, StartMode, Step, Task, Template, Volume,
+    Cluster, DesiredState, Failure, Newcomer, ObservedState, Pod, Record, StartMode, Step, Task, Template,
+    Volume,
 };
 use raftlab_types::Server;
 use std::collections::{BTreeMap, BTreeSet};
@@ -95,7 +96,7 @@ pub(crate) struct World {
     /// The object that Kubernetes currently refuses.
     refused_object: Option<Object>,
     /// The servers whose pods the operators remember as refused.
-    refused: BTreeSet<Server>,
+    refused_pods: BTreeSet<Server>,
     record: Option<Record>,
     volumes: BTreeMap<Server, ModelVolume>,
     pods: BTreeMap<Server, ModelPod>,
@@ -113,7 +114,7 @@ pub(crate) struct World {
     started_images: BTreeSet<u8>,
     /// The images that have been checked, and those before which a backup was taken.
     checked_images: BTreeSet<u8>,
-    backed_up: BTreeSet<u8>,
+    backed_up_images: BTreeSet<u8>,
     /// The server that a user has selected for recovery after a majority was lost, and whether the new cluster has been
     /// created.
     recover: Option<(Server, bool)>,
@@ -166,8 +167,8 @@ impl World {
         }
     }
 
-    pub(crate) fn new(spec: Spec, disruptions: Disruptions, operators: usize) -> World {
-        World { spec, disruptions, may_lack_volumes: operators > 1, ..World::default() }
+    pub(crate) fn new(spec: Spec, disruptions: Disruptions, operator_count: usize) -> World {
+        World { spec, disruptions, may_lack_volumes: operator_count > 1, ..World::default() }
     }
 
     /// Returns whether the counters are still low enough that exploring further can lead to new states.
@@ -187,7 +188,7 @@ impl World {
     }
 
     /// Returns what the operator reads from Kubernetes.
-    pub(crate) fn observe(&self) -> Observed {
+    pub(crate) fn observe(&self) -> ObservedState {
         let is_ready = |server: Server| {
             self.leader.is_some() && self.voters.contains(&server) && self.is_healthy(server)
         };
@@ -214,18 +215,22 @@ impl World {
                 },
             )
         };
-        Observed {
+        ObservedState {
             record: self.record.clone(),
             volumes: self.volumes.iter().map(volume).collect(),
             pods: self.pods.iter().map(pod).collect(),
             cluster: None,
-            refused: self.refused.clone(),
+            refused_pods: self.refused_pods.clone(),
             image_check: match self.spec.image {
                 image if !self.checked_images.contains(&image) => Task::None,
                 MISSING_IMAGE => Task::Failed,
                 _ => Task::Complete,
             },
-            backup: if self.backed_up.contains(&self.spec.image) { Task::Complete } else { Task::None },
+            backup: if self.backed_up_images.contains(&self.spec.image) {
+                Task::Complete
+            } else {
+                Task::None
+            },
             recovered: self.recover.is_some_and(|(_, done)| done),
         }
     }
@@ -241,9 +246,9 @@ impl World {
         })
     }
 
-    pub(crate) fn desired(&self) -> Desired {
+    pub(crate) fn desired(&self) -> DesiredState {
         let template = template(self.spec.image, self.spec.is_oversized);
-        Desired {
+        DesiredState {
             size: self.spec.size,
             template,
             backup: true,
@@ -269,7 +274,7 @@ impl World {
             Step::Backup | Step::CheckImage if self.refused_object == Some(Object::Task) => {}
             Step::Write(record) if self.record == basis.record => {
                 self.record = Some(record.clone());
-                self.refused.clear();
+                self.refused_pods.clear();
             }
             Step::CreateVolume(server)
                 if !self.volumes.contains_key(server) && self.record == basis.record =>
@@ -292,9 +297,10 @@ impl World {
                 self.create_pod(*server, *start);
             }
             Step::DeletePod(server) if self.is_unchanged(*server, basis) => {
-                let member =
+                let is_active_member =
                     self.voters.contains(server) && self.leader.is_some() && self.is_healthy(*server);
-                if (!member || self.learner.is_none() && self.is_majority(&self.voters, Some(*server)))
+                if (!is_active_member
+                    || self.learner.is_none() && self.is_majority(&self.voters, Some(*server)))
                     && let Some(pod) = self.pods.get_mut(server)
                 {
                     pod.terminating = true;
@@ -342,7 +348,7 @@ impl World {
                 (self.learner, self.recover) = (None, Some((*server, true)));
             }
             Step::CheckImage => drop(self.checked_images.insert(basis.spec.image)),
-            Step::Backup => drop(self.backed_up.insert(basis.spec.image)),
+            Step::Backup => drop(self.backed_up_images.insert(basis.spec.image)),
             _ => {}
         }
     }
@@ -356,13 +362,13 @@ impl World {
         }
         let template = &record.templates[&server];
         if !template.settings.is_empty() || self.refused_object == Some(Object::Pod(server)) {
-            self.refused.insert(server);
+            self.refused_pods.insert(server);
             return;
         }
         let image = template.image.parse().expect("images are numbers");
         if !self.voters.is_empty() && !self.started_images.contains(&image) {
             assert!(
-                image != MISSING_IMAGE && self.backed_up.contains(&image),
+                image != MISSING_IMAGE && self.backed_up_images.contains(&image),
                 "{server} got its image too early: {self:#?}"
             );
         }
@@ -372,19 +378,22 @@ impl World {
             server,
             ModelPod { image, start, disk: None, terminating: false, incarnation: *incarnation },
         );
-        self.refused.remove(&server);
-        let broken = self.pods.values().filter(|pod| failure(pod.image).is_some()).count();
-        assert!(self.voters.is_empty() || broken <= 1, "an unusable image stops several servers: {self:#?}");
+        self.refused_pods.remove(&server);
+        let broken_count = self.pods.values().filter(|pod| failure(pod.image).is_some()).count();
+        assert!(
+            self.voters.is_empty() || broken_count <= 1,
+            "an unusable image stops several servers: {self:#?}"
+        );
     }
 
     /// Creates the cluster from the available initial members, if all except `excluded` are running and form
     /// a majority.
     fn bootstrap(&mut self, excluded: &[Server]) {
-        let running_founder = |(server, pod): (&Server, &ModelPod)| match pod.start {
+        let as_running_founder = |(server, pod): (&Server, &ModelPod)| match pod.start {
             StartMode::Bootstrap(last_founder) => pod.disk.map(|disk| (*server, disk, last_founder)),
             StartMode::Join(_) => None,
         };
-        let running_founders: Vec<_> = self.pods.iter().filter_map(running_founder).collect();
+        let running_founders: Vec<_> = self.pods.iter().filter_map(as_running_founder).collect();
         let Some((_, _, last_founder)) = running_founders.first().copied() else { return };
         let founders: BTreeSet<Server> = (1..=last_founder.0).map(Server).collect();
         if self.voters.is_empty()

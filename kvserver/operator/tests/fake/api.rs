@@ -21,9 +21,9 @@ pub(crate) struct Store {
     objects: BTreeMap<(String, String), Value>,
     version: u64,
     /// Every status of a cluster, as `kubectl get --watch` would show it.
-    pub(crate) watched: Vec<Value>,
+    pub(crate) status_history: Vec<Value>,
     /// The objects that cannot be created, by kind and name, with the status code and the message.
-    pub(crate) refused: BTreeMap<(&'static str, &'static str), (StatusCode, &'static str)>,
+    pub(crate) refusals: BTreeMap<(&'static str, &'static str), (StatusCode, &'static str)>,
 }
 
 type ApiResult = Result<Value, (StatusCode, &'static str)>;
@@ -88,7 +88,7 @@ impl Store {
         let Some(name) = name else {
             return if method == Method::POST {
                 let name = body["metadata"]["name"].as_str().unwrap_or_default();
-                match self.refused.iter().find(|(object, _)| **object == (kind, name)) {
+                match self.refusals.iter().find(|(object, _)| **object == (kind, name)) {
                     Some((_, refusal)) => Err(*refusal),
                     None if query.contains("dryRun") => Ok(body.clone()),
                     None => self.create(kind, body.clone()),
@@ -108,7 +108,7 @@ impl Store {
             (&Method::PUT, _) => Ok(self.put(kind, body.clone())),
             (&Method::PATCH, Some("status")) => {
                 object["status"] = body["status"].clone();
-                self.watched.push(object["status"].clone());
+                self.status_history.push(object["status"].clone());
                 Ok(self.put(kind, object))
             }
             (&Method::PATCH, None) if differs(&body["metadata"], "uid") => CONFLICT,

@@ -67,20 +67,20 @@ impl Kubernetes {
         cluster["metadata"]["generation"] =
             (cluster["metadata"]["generation"].as_i64().unwrap_or_default() + 1).into();
         api.put("raftclusters", cluster);
-        api.watched.clear();
+        api.status_history.clear();
     }
 
     /// Waits until the resource reports the desired state. Returns the steps seen along the way.
     async fn wait_until_ready(&self) -> Vec<String> {
         let is_ready = || {
-            assert_no_repeated_messages(&self.api.lock().watched);
+            assert_no_repeated_messages(&self.api.lock().status_history);
             let cluster = self.cluster();
             let status = &cluster["status"];
             status["phase"] == "Ready" && status["observedGeneration"] == cluster["metadata"]["generation"]
         };
         self.wait_until("the cluster is ready", is_ready).await;
-        let step = |status: &Value| status["step"].as_str().unwrap_or_default().to_owned();
-        let mut steps: Vec<_> = self.api.lock().watched.iter().map(step).collect();
+        let step_of = |status: &Value| status["step"].as_str().unwrap_or_default().to_owned();
+        let mut steps: Vec<_> = self.api.lock().status_history.iter().map(step_of).collect();
         steps.dedup();
         steps
     }
@@ -111,10 +111,10 @@ impl Kubernetes {
     async fn wait_until(&self, description: &str, condition: impl Fn() -> bool) {
         let deadline = Instant::now() + TEST_TIMEOUT;
         while !condition() {
-            let logs = self.node.folder.display();
+            let log_dir = self.node.folder.display();
             assert!(
                 Instant::now() < deadline,
-                "timed out waiting for `{description}` ({logs}): {:#}",
+                "timed out waiting for `{description}` ({log_dir}): {:#}",
                 self.cluster()
             );
             sleep(Duration::from_millis(50)).await;
@@ -130,60 +130,63 @@ impl Kubernetes {
 
     /// Makes the certificates appear one year old, and checks that they are renewed with the same keys.
     async fn assert_certificates_renewed(&self) {
-        let secret = || self.object("secrets", "kv-certificates");
-        let before = secret();
+        let get_secret = || self.object("secrets", "kv-certificates");
+        let before = get_secret();
         let mut old = before.clone();
         old["metadata"]["annotations"]["raftlab.io/year"] = "2025".into();
         self.api.lock().put("secrets", old);
-        let is_renewed = || secret()["metadata"]["annotations"] == before["metadata"]["annotations"];
+        let is_renewed = || get_secret()["metadata"]["annotations"] == before["metadata"]["annotations"];
         self.wait_until("the certificates are renewed", is_renewed).await;
         for server in ["s1", "s2", "s3"] {
             let certificate = format!("{server}.pem");
             let key = format!("{server}-key.pem");
-            assert_ne!(secret()["data"][&certificate], before["data"][&certificate]);
-            assert_eq!(secret()["data"][&key], before["data"][&key]);
+            assert_ne!(get_secret()["data"][&certificate], before["data"][&certificate]);
+            assert_eq!(get_secret()["data"][&key], before["data"][&key]);
         }
     }
 
     /// Follows the manual's steps for a new CA as far as the secrets are concerned. The fake node does not update files.
     async fn assert_authority_replaced(&self) {
         let folder = tempfile::tempdir().expect("a directory");
-        let new = Authority::generate(current_year()).expect("there are random numbers");
-        let secret = |name| self.object("secrets", name);
+        let new_authority = Authority::generate(current_year()).expect("there are random numbers");
+        let get_secret = |name| self.object("secrets", name);
         let encode = |text: String| json!(ByteString(text.into_bytes()));
         let decode = |value: &Value| serde_json::from_value::<ByteString>(value.clone()).expect("base64").0;
-        let mut issued = secret("kv-certificates");
-        let mut authority = secret("kv-authority");
-        let old = String::from_utf8(decode(&issued["data"]["ca.pem"])).expect("PEM is text");
-        issued["data"]["ca.pem"] = encode(new.certificate_pem() + &old);
-        let key = new.shareable_key().expect("the CA was generated").0;
-        authority["data"] = json!({"ca.pem": encode(new.certificate_pem()), "ca-key.pem": encode(key)});
-        issued["metadata"]["annotations"]
+        let mut certificates = get_secret("kv-certificates");
+        let mut authority = get_secret("kv-authority");
+        let old_ca = String::from_utf8(decode(&certificates["data"]["ca.pem"])).expect("PEM is text");
+        certificates["data"]["ca.pem"] = encode(new_authority.certificate_pem() + &old_ca);
+        let key = new_authority.shareable_key().expect("the CA was generated").0;
+        authority["data"] =
+            json!({"ca.pem": encode(new_authority.certificate_pem()), "ca-key.pem": encode(key)});
+        certificates["metadata"]["annotations"]
             .as_object_mut()
             .map(|annotations| annotations.remove("raftlab.io/year"));
         self.api.lock().put("secrets", authority);
-        self.api.lock().put("secrets", issued.clone());
+        self.api.lock().put("secrets", certificates.clone());
         let is_new = |name: &&str| {
             let file = folder.path().join(name);
-            std::fs::write(&file, decode(&secret("kv-certificates")["data"][name])).expect("it is writable");
-            new.has_issued(&file)
+            std::fs::write(&file, decode(&get_secret("kv-certificates")["data"][name]))
+                .expect("it is writable");
+            new_authority.has_issued(&file)
         };
         self.wait_until("new certificates", || ["kv.pem", "root.pem", "s1.pem"].iter().all(is_new)).await;
-        assert_eq!(secret("kv-certificates")["data"]["ca.pem"], issued["data"]["ca.pem"]);
+        assert_eq!(get_secret("kv-certificates")["data"]["ca.pem"], certificates["data"]["ca.pem"]);
     }
 
     fn servers(&self) -> Vec<String> {
         let pods = self.api.lock().list("pods");
-        let server = |pod: &Value| Some(pod["metadata"]["labels"]["raftlab.io/server"].as_str()?.to_owned());
-        pods.iter().filter_map(server).collect()
+        let server_of =
+            |pod: &Value| Some(pod["metadata"]["labels"]["raftlab.io/server"].as_str()?.to_owned());
+        pods.iter().filter_map(server_of).collect()
     }
 }
 
 /// Checks that messages are not repeated in every round. With two operators and other changes, a message may still
 /// occur several times.
-fn assert_no_repeated_messages(watched: &[Value]) {
+fn assert_no_repeated_messages(statuses: &[Value]) {
     let mut counts = BTreeMap::new();
-    for status in watched {
+    for status in statuses {
         let message = status["message"].as_str().unwrap_or_default();
         let count = counts.entry(message).and_modify(|count| *count += 1).or_insert(1);
         assert!(*count < 10, "repeated message: {message}");
@@ -226,7 +229,7 @@ fn new_servers_join_with_tokens() {
     block_on_local(async {
         let spec = json!({ "image": IMAGE, "replicas": 1, "joinTokens": true });
         let kubernetes = Kubernetes::with_cluster(&spec);
-        let issued = || {
+        let list_issued_ids = || {
             let secret = kubernetes.object("secrets", "kv-certificates");
             (1..=5).filter(|id| secret["data"][format!("s{id}-key.pem")].is_string()).collect::<Vec<_>>()
         };
@@ -234,18 +237,18 @@ fn new_servers_join_with_tokens() {
         kubernetes.wait_until_ready().await;
         kubernetes.patch("replicas", 3.into());
         kubernetes.wait_until_ready().await;
-        assert_eq!(issued(), [1]);
+        assert_eq!(list_issued_ids(), [1]);
 
         // Servers that joined with a token admit the founder's replacement, and restart without a token.
         kubernetes.api.lock().delete("persistentvolumeclaims", "kv-s1").expect("the volume exists");
         kubernetes.patch("etcd", true.into());
         kubernetes.wait_until_ready().await;
         assert_eq!(kubernetes.servers(), ["s2", "s3", "s4"]);
-        assert_eq!(issued(), [1]);
+        assert_eq!(list_issued_ids(), [1]);
 
         kubernetes.patch("joinTokens", false.into());
         kubernetes.wait_until_ready().await;
-        assert_eq!(issued(), [1, 2, 3, 4]);
+        assert_eq!(list_issued_ids(), [1, 2, 3, 4]);
         assert!(!json!(kubernetes.pod_field("/spec")).to_string().contains("TOKEN"));
     });
 }
@@ -345,8 +348,8 @@ fn unsafe_modes_are_rejected() {
             Kubernetes::with_cluster(&json!({ "image": IMAGE, "replicas": 3, "mode": "unsafe-no-joint" }));
         kubernetes.start_operator();
         kubernetes.wait_for_message("create a RaftLesson").await;
-        let refused = &kubernetes.cluster()["status"]["conditions"][1];
-        assert_eq!((&refused["type"], &refused["status"]), (&"Refused".into(), &"True".into()));
+        let condition = &kubernetes.cluster()["status"]["conditions"][1];
+        assert_eq!((&condition["type"], &condition["status"]), (&"Refused".into(), &"True".into()));
         assert!(kubernetes.servers().is_empty());
     });
 }

@@ -13,19 +13,26 @@ use serde_json::Value;
 fn check<T: Serialize + DeserializeOwned>(document: &Value) {
     let typed: T = serde_json::from_value(document.clone()).expect("the document matches its kind");
     let parsed = serde_json::to_value(typed).expect("Kubernetes objects are serializable");
-    contains(&parsed, document, &document["kind"].to_string());
+    assert_contains(&parsed, document, &document["kind"].to_string());
 }
 
-fn contains(parsed: &Value, original: &Value, path: &str) {
+fn assert_contains(parsed: &Value, original: &Value, path: &str) {
     match (parsed, original) {
         (Value::Object(parsed), Value::Object(original)) => {
             for (key, value) in original {
                 let path = format!("{path}.{key}");
-                contains(parsed.get(key).unwrap_or_else(|| panic!("unknown field {path}")), value, &path);
+                assert_contains(
+                    parsed.get(key).unwrap_or_else(|| panic!("unknown field {path}")),
+                    value,
+                    &path,
+                );
             }
         }
         (Value::Array(parsed), Value::Array(original)) => {
-            parsed.iter().zip(original).for_each(|(parsed, original)| contains(parsed, original, path));
+            parsed
+                .iter()
+                .zip(original)
+                .for_each(|(parsed, original)| assert_contains(parsed, original, path));
         }
         // Kubernetes stores some integers as floating-point numbers.
         (Value::Number(parsed), Value::Number(original)) => {
@@ -43,11 +50,13 @@ fn documents(file: &str) -> Vec<Value> {
         .collect()
 }
 
-const LESSON: &str = "../../../labs/lesson/kubernetes/lesson.yaml";
+const LESSON_MANIFEST: &str = "../../../labs/lesson/kubernetes/lesson.yaml";
 
 #[test]
 fn manifests_contain_only_known_fields() {
-    for document in ["crd.yaml", "operator.yaml", "cluster.yaml", LESSON].into_iter().flat_map(documents) {
+    for document in
+        ["crd.yaml", "operator.yaml", "cluster.yaml", LESSON_MANIFEST].into_iter().flat_map(documents)
+    {
         match document["kind"].as_str().unwrap_or_default() {
             "CustomResourceDefinition" => check::<CustomResourceDefinition>(&document),
             "ServiceAccount" => check::<ServiceAccount>(&document),

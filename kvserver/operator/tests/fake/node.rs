@@ -41,7 +41,7 @@ struct Kubelet {
     folder: PathBuf,
     /// The ports for HTTP and health checks. Every pod uses the same ports at its own address.
     ports: [u16; 2],
-    running: BTreeMap<String, Process>,
+    processes: BTreeMap<String, Process>,
     /// The pods that have received SIGTERM. A second signal would skip the leadership transfer.
     signaled: BTreeSet<String>,
 }
@@ -54,7 +54,7 @@ impl FakeNode {
             api,
             folder: folder.clone(),
             ports: [addresses[0].port(), addresses[1].port()],
-            running: BTreeMap::new(),
+            processes: BTreeMap::new(),
             signaled: BTreeSet::new(),
         };
         let stop_requested = Arc::new(AtomicBool::new(false));
@@ -127,14 +127,14 @@ impl Kubelet {
         for pod in &pods {
             let name = pod["metadata"]["name"].as_str().expect("pods have names");
             if pod["spec"]["nodeName"] == FAILED_NODE {
-                self.running.remove(name);
+                self.processes.remove(name);
                 continue;
             }
             let is_terminating = pod["metadata"]["deletionTimestamp"].is_string();
-            let status = match self.running.get_mut(name) {
+            let status = match self.processes.get_mut(name) {
                 Some(process) => match process.exit_status() {
                     Some(_) if is_terminating => {
-                        self.running.remove(name);
+                        self.processes.remove(name);
                         self.signaled.remove(name);
                         self.api.lock().remove("pods", name);
                         continue;
@@ -158,7 +158,7 @@ impl Kubelet {
                 }
                 None => {
                     let Some(process) = self.run(name, pod) else { continue };
-                    self.running.insert(name.to_owned(), process);
+                    self.processes.insert(name.to_owned(), process);
                     continue;
                 }
             };

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 const CLAIMS: &str = "persistentvolumeclaims";
 
 #[test]
-fn each_refusal_is_reported_with_its_remedy_until_it_ends() {
+fn each_refusal_is_reported_with_a_hint_until_resolved() {
     // The messages are those of Kubernetes 1.34.
     let refusals = [
         (
@@ -39,7 +39,7 @@ fn each_refusal_is_reported_with_its_remedy_until_it_ends() {
     block_on_local(async {
         let kubernetes = Kubernetes::with_cluster(&json!({ "image": IMAGE, "replicas": 2 }));
         for (kind, name, code, text, ..) in refusals {
-            kubernetes.api.lock().refused.insert((kind, name), (code, text));
+            kubernetes.api.lock().refusals.insert((kind, name), (code, text));
         }
         kubernetes.start_operator();
         for (kind, name, _, _, reason, remedy) in refusals {
@@ -47,7 +47,7 @@ fn each_refusal_is_reported_with_its_remedy_until_it_ends() {
             if kind == "pods" {
                 kubernetes.wait_until("s2 starts without s1", || kubernetes.servers() == ["s2"]).await;
             }
-            kubernetes.api.lock().refused.remove(&(kind, name));
+            kubernetes.api.lock().refusals.remove(&(kind, name));
         }
         kubernetes.wait_until_ready().await;
         let status = kubernetes.cluster()["status"].take();
@@ -113,10 +113,10 @@ fn clusters_with_similar_names_have_separate_services() {
 }
 
 #[test]
-fn a_cluster_of_the_first_operator_is_taken_over_without_a_restart() {
+fn legacy_cluster_is_adopted_without_a_restart() {
     block_on_local(async {
         let kubernetes = Kubernetes::with_ready_cluster(&json!({ "image": IMAGE, "replicas": 1 })).await;
-        let pods = kubernetes.pod_field("/metadata/uid");
+        let pod_uids = kubernetes.pod_field("/metadata/uid");
         assert_eq!(
             kubernetes.object("pods", "kv-s1")["metadata"]["annotations"]["raftlab.io/template"],
             r#"{"image":"kvserver","resources":null}"#
@@ -139,9 +139,9 @@ fn a_cluster_of_the_first_operator_is_taken_over_without_a_restart() {
         assert!(
             kubernetes.object("configmaps", "kv-record")["data"]["record"].to_string().contains("templates")
         );
-        let renewed = kubernetes.object("secrets", "kv-certificates");
-        assert_ne!(renewed["data"]["s1.pem"], secret["data"]["s1.pem"]);
-        assert_eq!(renewed["data"]["s1-key.pem"], secret["data"]["s1-key.pem"]);
-        assert_eq!(kubernetes.pod_field("/metadata/uid"), pods);
+        let renewed_secret = kubernetes.object("secrets", "kv-certificates");
+        assert_ne!(renewed_secret["data"]["s1.pem"], secret["data"]["s1.pem"]);
+        assert_eq!(renewed_secret["data"]["s1-key.pem"], secret["data"]["s1-key.pem"]);
+        assert_eq!(kubernetes.pod_field("/metadata/uid"), pod_uids);
     });
 }

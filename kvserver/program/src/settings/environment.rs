@@ -14,7 +14,7 @@ use std::ffi::OsString;
 const PREFIX: &str = "KVSERVER_";
 
 /// The variable that holds the path of the settings file.
-pub(crate) const CONFIG: &str = "KVSERVER_CONFIG";
+pub(crate) const CONFIG_VARIABLE: &str = "KVSERVER_CONFIG";
 
 /// The values of the variables that correspond to settings.
 pub(crate) type Variables = BTreeMap<String, String>;
@@ -37,7 +37,7 @@ pub(crate) fn read(
     for (name, text) in &variables {
         // On Windows, variable names are case-insensitive.
         let normalized = if cfg!(windows) { name.to_ascii_uppercase() } else { name.clone() };
-        if normalized == CONFIG || is_service_variable(name, &text.to_string_lossy()) {
+        if normalized == CONFIG_VARIABLE || is_service_variable(name, &text.to_string_lossy()) {
             continue;
         }
         if !SETTINGS.iter().any(|setting| setting.variable() == normalized) {
@@ -78,8 +78,11 @@ fn is_link(name: &str, text: &str) -> bool {
 fn suggestion(name: &str) -> String {
     let variables: Vec<String> = SETTINGS.iter().map(|setting| setting.variable()).collect();
     let strip_prefix = |name: &str| name[PREFIX.len()..].to_owned();
-    let known: Vec<String> =
-        variables.iter().map(|variable| strip_prefix(variable)).chain([strip_prefix(CONFIG)]).collect();
+    let known: Vec<String> = variables
+        .iter()
+        .map(|variable| strip_prefix(variable))
+        .chain([strip_prefix(CONFIG_VARIABLE)])
+        .collect();
     // The user may have omitted the section.
     let matches_without_section = |known: &&String| {
         known.split_once('_').is_some_and(|(_, last)| normalize(last) == normalize(&name[PREFIX.len()..]))

@@ -31,7 +31,7 @@ pub(crate) fn read(text: &str) -> Result<FileSettings, Vec<LineError>> {
         }
         YamlNode { value: YamlValue::Map(sections), .. } => {
             for (line, name, yaml) in sections {
-                reader.section(line, &name, yaml);
+                reader.parse_section(line, &name, yaml);
             }
         }
         YamlNode { line, .. } => {
@@ -48,10 +48,10 @@ struct Reader {
 }
 
 impl Reader {
-    fn section(&mut self, line: usize, name: &str, yaml: YamlNode) {
+    fn parse_section(&mut self, line: usize, name: &str, yaml: YamlNode) {
         // `id` and `service` have no section.
         if let Some(setting) = SETTINGS.iter().find(|setting| normalize(setting.name) == normalize(name)) {
-            return self.value(setting, yaml);
+            return self.parse_value(setting, yaml);
         }
         let sections = || SETTINGS.iter().filter_map(|setting| Some(setting.name.split_once('.')?.0));
         let Some(section) = sections().find(|section| normalize(section) == normalize(name)) else {
@@ -60,13 +60,15 @@ impl Reader {
         match yaml.value {
             YamlValue::Null => {}
             YamlValue::Map(settings) => {
-                let known =
+                let section_settings =
                     || SETTINGS.iter().filter(|setting| setting.name.starts_with(&format!("{section}.")));
                 let short_name = |setting: &Setting| &setting.name[section.len() + 1..];
                 for (line, name, yaml) in settings {
-                    match known().find(|setting| normalize(short_name(setting)) == normalize(&name)) {
-                        Some(setting) => self.value(setting, yaml),
-                        None => self.report_unknown(line, &name, section, known().map(short_name)),
+                    match section_settings()
+                        .find(|setting| normalize(short_name(setting)) == normalize(&name))
+                    {
+                        Some(setting) => self.parse_value(setting, yaml),
+                        None => self.report_unknown(line, &name, section, section_settings().map(short_name)),
                     }
                 }
             }
@@ -79,27 +81,27 @@ impl Reader {
         line: usize,
         name: &str,
         section: &str,
-        known: impl Iterator<Item = &'a str> + Clone,
+        known_names: impl Iterator<Item = &'a str> + Clone,
     ) {
         let misplaced_setting = SETTINGS.iter().find(|setting| {
             setting.name.split_once('.').is_some_and(|(other, short_name)| {
                 other != section && normalize(short_name) == normalize(name)
             })
         });
-        let advice = match (closest_match(name, known.clone()), misplaced_setting) {
+        let hint = match (closest_match(name, known_names.clone()), misplaced_setting) {
             (Some(suggestion), _) => format!("did you mean {suggestion}?"),
             (None, Some(setting)) => format!("use {}", setting.name),
             (None, None) => {
-                let mut known: Vec<&str> = known.collect();
-                known.dedup();
-                format!("expected one of {}", known.join(", "))
+                let mut known_names: Vec<&str> = known_names.collect();
+                known_names.dedup();
+                format!("expected one of {}", known_names.join(", "))
             }
         };
         let location = if section.is_empty() { String::new() } else { format!(" in {section}") };
-        self.errors.push((line, format!("unknown setting {}{location}; {advice}", name.escape_debug())));
+        self.errors.push((line, format!("unknown setting {}{location}; {hint}", name.escape_debug())));
     }
 
-    fn value(&mut self, setting: &'static Setting, yaml: YamlNode) {
+    fn parse_value(&mut self, setting: &'static Setting, yaml: YamlNode) {
         let line = yaml.line;
         let is_list = matches!(setting.kind, Kind::Nodes | Kind::Addresses | Kind::Hosts);
         let error_count = self.errors.len();
@@ -112,7 +114,7 @@ impl Reader {
             }
             // A map from names to addresses: `s1: 10.0.0.1:7001`.
             YamlValue::Map(servers) if setting.kind == Kind::Nodes => {
-                let parse_server = |(line, id, yaml)| self.named_server(line, id, yaml);
+                let parse_server = |(line, id, yaml)| self.parse_named_server(line, id, yaml);
                 servers.into_iter().filter_map(parse_server).collect::<Vec<_>>().join(",")
             }
             YamlValue::List(_) | YamlValue::Map(_) => {
@@ -131,7 +133,7 @@ impl Reader {
     }
 
     /// Parses a server whose ID is the key of a map.
-    fn named_server(&mut self, line: usize, id: String, yaml: YamlNode) -> Option<String> {
+    fn parse_named_server(&mut self, line: usize, id: String, yaml: YamlNode) -> Option<String> {
         let mut fields = match yaml.value {
             YamlValue::Text(address) => return Some(format!("{id}={address}")),
             YamlValue::Map(fields) => fields,
@@ -158,7 +160,7 @@ impl Reader {
             && values::trailing_number(id).is_some()
         {
             let (line, id, yaml) = fields.remove(0);
-            return self.named_server(line, id, yaml);
+            return self.parse_named_server(line, id, yaml);
         }
         let mut values = [None, None, None];
         let error_count = self.errors.len();

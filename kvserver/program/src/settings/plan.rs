@@ -132,13 +132,13 @@ impl Settings {
             });
             None
         });
-        let socket =
+        let make_socket =
             |name, address: &str| self.socket(name, address, server.tls.is_some() || self.needs_identity());
         let sockets = Sockets {
-            cluster: socket("cluster.listen", &server.listen),
-            http: http.map(|address| socket("api.listen", &address)),
-            health: health.map(|address| socket(HEALTH_LISTEN, &address)),
-            etcd: etcd.map(|address| socket(ETCD_LISTEN, &address)),
+            cluster: make_socket("cluster.listen", &server.listen),
+            http: http.map(|address| make_socket("api.listen", &address)),
+            health: health.map(|address| make_socket(HEALTH_LISTEN, &address)),
+            etcd: etcd.map(|address| make_socket(ETCD_LISTEN, &address)),
         };
         sockets.check(&mut errors, &mut warnings);
         if !server.fsync {
@@ -233,8 +233,9 @@ impl Settings {
         match NAMES.map(|name| self.text(name)) {
             ["", "", ""] => Ok(None),
             files if files.contains(&"") => {
-                let missing = NAMES.into_iter().find(|name| self.text(name).is_empty()).unwrap_or_default();
-                bail!("{missing} is missing; TLS requires {}", NAMES.join(", "))
+                let missing_setting =
+                    NAMES.into_iter().find(|name| self.text(name).is_empty()).unwrap_or_default();
+                bail!("{missing_setting} is missing; TLS requires {}", NAMES.join(", "))
             }
             [authority, certificate, key] => Ok(Some(Files {
                 authority: authority.into(),

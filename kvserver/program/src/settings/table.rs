@@ -289,13 +289,16 @@ pub(crate) fn find(name: &str) -> &'static Setting {
 }
 
 /// Returns the most similar known name, if any is similar enough.
-pub(crate) fn closest_match<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+pub(crate) fn closest_match<'a>(
+    name: &str,
+    candidates: impl IntoIterator<Item = &'a str>,
+) -> Option<&'a str> {
     /// The minimum similarity for a suggestion.
     const MIN_SIMILARITY: f64 = 0.6;
     let score = |candidate: &'a str| {
         (strsim::normalized_damerau_levenshtein(&normalize(name), &normalize(candidate)), candidate)
     };
-    let best = known.into_iter().map(score).max_by(|candidate, other| candidate.0.total_cmp(&other.0));
+    let best = candidates.into_iter().map(score).max_by(|candidate, other| candidate.0.total_cmp(&other.0));
     best.filter(|(similarity, _)| *similarity >= MIN_SIMILARITY).map(|(_, name)| name)
 }
 

@@ -81,8 +81,9 @@ pub(crate) fn expand_path(text: &str) -> Result<String> {
 /// Returns the number at the end of a server name.
 pub(crate) fn trailing_number(name: &str) -> Option<u8> {
     let is_allowed = |character: char| character.is_ascii_alphanumeric() || matches!(character, '-' | '_');
-    let digits = name.len() - name.trim_end_matches(|character: char| character.is_ascii_digit()).len();
-    (name.len() < 64 && name.chars().all(is_allowed)).then(|| name[name.len() - digits..].parse().ok())?
+    let digit_count = name.len() - name.trim_end_matches(|character: char| character.is_ascii_digit()).len();
+    (name.len() < 64 && name.chars().all(is_allowed))
+        .then(|| name[name.len() - digit_count..].parse().ok())?
 }
 
 /// Returns whether names are zero-based, like StatefulSet pods. If so, `kv-0` is s1.
@@ -90,7 +91,7 @@ fn are_zero_based<'a>(mut names: impl Iterator<Item = &'a str>) -> bool {
     names.any(|name| trailing_number(name) == Some(0))
 }
 
-fn server(name: &str, is_zero_based: bool) -> Option<Server> {
+fn server_from_name(name: &str, is_zero_based: bool) -> Option<Server> {
     trailing_number(name)?.checked_add(is_zero_based.into()).filter(|id| *id > 0).map(Server)
 }
 
@@ -98,8 +99,8 @@ fn server(name: &str, is_zero_based: bool) -> Option<Server> {
 pub(crate) fn find(name: &str, nodes: &BTreeMap<Server, NodeEntry>) -> Option<Server> {
     let by_name = nodes.iter().find(|(_, node)| node.name.eq_ignore_ascii_case(name)).map(|(id, _)| *id);
     // Messages and suggested options use the names s1, s2 and so on.
-    let by_id = || name.strip_prefix('s')?.parse().ok().filter(|id| *id > 0).map(Server);
-    by_name.or_else(by_id).or_else(|| server(name, has_zero_based_names(nodes)))
+    let parse_id = || name.strip_prefix('s')?.parse().ok().filter(|id| *id > 0).map(Server);
+    by_name.or_else(parse_id).or_else(|| server_from_name(name, has_zero_based_names(nodes)))
 }
 
 /// Returns whether the names in this list are zero-based.
@@ -139,7 +140,7 @@ pub(crate) fn parse_nodes(text: &str) -> Result<BTreeMap<Server, NodeEntry>> {
             || format!("invalid server `{}`; expected {}", node.escape_debug(), Kind::Nodes.expected());
         let (name, addresses) = node.split_once('=').with_context(expected)?;
         let name = name.trim();
-        let server = server(name, is_zero_based).with_context(|| {
+        let server = server_from_name(name, is_zero_based).with_context(|| {
             format!("invalid ID `{}`; expected {}", name.escape_debug(), Kind::Id.expected())
         })?;
         let (address, http) =
@@ -211,7 +212,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn server_names_resolve_as_in_the_list() {
+    fn server_names_resolve_against_the_node_list() {
         let resolve = |list: &str, name: &str| {
             let nodes = parse_nodes(list).expect("a list");
             find_replaced_server(name, &nodes).map(|server| server.map(|server| server.0)).map_err(drop)

@@ -32,7 +32,7 @@ pub(crate) fn parse(text: &str) -> Result<YamlNode, LineError> {
                 return Ok(YamlNode { line: span.start.line(), value: YamlValue::Null });
             }
             (event, span) => {
-                let node = reader.node(event, span)?;
+                let node = reader.parse_node(event, span)?;
                 return match (reader.next()?, reader.next()?) {
                     ((Event::DocumentEnd, _), (Event::StreamEnd, _)) => Ok(node),
                     (_, (_, span)) => Err((
@@ -64,8 +64,8 @@ impl<'a> Reader<'a> {
     fn explain_error(&self, line: usize, message: &str) -> LineError {
         let begins_with_tab = |text: &str| text[..text.len() - text.trim_start().len()].contains('\t');
         let lines = || self.text.lines().take(line);
-        if let Some(tab) = lines().position(begins_with_tab) {
-            return (tab + 1, "the line is indented with a tab. Use spaces".to_owned());
+        if let Some(line_index) = lines().position(begins_with_tab) {
+            return (line_index + 1, "the line is indented with a tab. Use spaces".to_owned());
         }
         if let Some(line_number) = lines().position(|line| line.contains('\u{a0}')) {
             return (
@@ -78,7 +78,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Parses the rest of the node that starts with this event.
-    fn node(&mut self, start: Event<'a>, span: Span) -> Result<YamlNode, LineError> {
+    fn parse_node(&mut self, start: Event<'a>, span: Span) -> Result<YamlNode, LineError> {
         let line = span.start.line();
         let value = match start {
             Event::Scalar(text, ScalarStyle::Plain, ..) if matches!(&*text, "" | "~" | "null") => {
@@ -90,7 +90,7 @@ impl<'a> Reader<'a> {
                 loop {
                     match self.next()? {
                         (Event::SequenceEnd, _) => break YamlValue::List(list),
-                        (event, span) => list.push(self.node(event, span)?),
+                        (event, span) => list.push(self.parse_node(event, span)?),
                     }
                 }
             }
@@ -102,7 +102,7 @@ impl<'a> Reader<'a> {
                         break YamlValue::Map(map);
                     }
                     let line_number = span.start.line();
-                    let YamlNode { value: YamlValue::Text(key), .. } = self.node(event, span)? else {
+                    let YamlNode { value: YamlValue::Text(key), .. } = self.parse_node(event, span)? else {
                         return Err((line_number, "expected a name".to_owned()));
                     };
                     if let Some((first_line, ..)) = map.iter().find(|(_, other, _)| *other == key) {
@@ -112,7 +112,7 @@ impl<'a> Reader<'a> {
                         ));
                     }
                     let (event, span) = self.next()?;
-                    map.push((line_number, key, self.node(event, span)?));
+                    map.push((line_number, key, self.parse_node(event, span)?));
                 }
             }
             _ => return Err((line, "YAML aliases (*name) are not supported".to_owned())),

@@ -32,7 +32,7 @@ use Permission::{Key, Login, Nothing, Root};
 
 /// Lease 7 holds the key `web/a`. Requests that change the users come last.
 #[rustfmt::skip]
-const HTTP: &[(Permission, &str, &str)] = &[
+const HTTP_REQUESTS: &[(Permission, &str, &str)] = &[
     (Nothing, "GET /", ""), (Nothing, "GET /openapi.json", ""), (Nothing, "GET /metrics", ""), (Nothing, "GET /health", ""),
     (Nothing, "GET /livez", ""), (Nothing, "GET /readyz", ""), (Nothing, "GET /cluster/status", ""),
     (Nothing, "GET /admin/status", ""), (Nothing, "GET /cluster/leader", ""), (Nothing, "GET /cluster/peers", ""),
@@ -56,7 +56,7 @@ const HTTP: &[(Permission, &str, &str)] = &[
 ];
 
 #[rustfmt::skip]
-const ETCD: &[(Permission, &str, &str)] = &[
+const ETCD_REQUESTS: &[(Permission, &str, &str)] = &[
     (Key, "kv/range", r#"{"key":"KEY64"}"#), (Key, "kv/range", r#"{"key":"KEY64","serializable":true,"count_only":true}"#),
     (Key, "kv/put", r#"{"key":"KEY64","ignore_value":true}"#), (Key, "kv/deleterange", r#"{"key":"KEY64"}"#),
     (Key, "kv/txn", r#"{"compare":[{"key":"KEY64"}]}"#), (Key, "kv/txn", r#"{"failure":[{"request_put":{"key":"KEY64"}}]}"#),
@@ -81,7 +81,7 @@ const ETCD: &[(Permission, &str, &str)] = &[
 ];
 
 #[rustfmt::skip]
-const NATIVE: &[(Permission, &str)] = &[
+const NATIVE_CALLS: &[(Permission, &str)] = &[
     (Nothing, "status"), (Nothing, "checks"), (Nothing, "etcd_address"), (Nothing, "known_commands"), (Nothing, "lease"), (Nothing, "give_back"),
     (Key, "operate"), (Key, "read"), (Key, "list"), (Key, "pairs"), (Key, "pairs_at"), (Key, "find"), (Key, "execute"), (Key, "events"),
     (Key, "renew"), (Key, "leases"), (Login, "remaining"), (Key, "client get"), (Key, "client cas"), (Root, "auth"), (Root, "backup"),
@@ -91,10 +91,10 @@ const NATIVE: &[(Permission, &str)] = &[
 
 /// Sends an HTTP request as a user, or anonymously if the name is empty. Of a stream, returns the first line.
 fn send(address: SocketAddr, user: &str, request: &str, body: &str) -> String {
-    send_with_login(address, (!user.is_empty()).then(|| basic_login(user)).as_deref(), request, body)
+    send_with_login(address, (!user.is_empty()).then(|| basic_auth(user)).as_deref(), request, body)
 }
 
-fn basic_login(user: &str) -> String {
+fn basic_auth(user: &str) -> String {
     format!("Basic {}", STANDARD.encode(format!("{user}:{user}-secret")))
 }
 
@@ -126,7 +126,7 @@ async fn call(address: SocketAddr, user: &str, name: &str, key: &str) -> String 
     let keys = Keys::One(key.into());
     let text = key.to_owned();
     let ctx = context();
-    let client = async || cluster.client(Patience::default()).await.expect("the server responds");
+    let connect = async || cluster.client(Patience::default()).await.expect("the server responds");
     macro_rules! calls {
         ($($name:literal => $call:expr,)*) => { match name { $($name => format!("{:?}", $call.await),)* _ => panic!("{name}") } };
     }
@@ -148,8 +148,8 @@ async fn call(address: SocketAddr, user: &str, name: &str, key: &str) -> String 
         "renew" => node.renew(ctx, vec![7]),
         "leases" => node.leases(ctx),
         "remaining" => node.remaining(ctx, 7),
-        "client get" => async { client().await.get(key).await.map_err(|error| error.to_string().replace(key, "KEY")) },
-        "client cas" => async { client().await.cas(key, "1", "2").await.map_err(|error| error.to_string().replace(key, "KEY")) },
+        "client get" => async { connect().await.get(key).await.map_err(|error| error.to_string().replace(key, "KEY")) },
+        "client cas" => async { connect().await.cas(key, "1", "2").await.map_err(|error| error.to_string().replace(key, "KEY")) },
         "operate_reserved" => async {
             let swap = KvCall::Cas { key: text, from: "1".to_owned(), to: "2".to_owned() };
             match cluster.write_once(&swap, Patience::default()).await.expect("the server is ready") {
@@ -172,17 +172,16 @@ async fn call(address: SocketAddr, user: &str, name: &str, key: &str) -> String 
 }
 
 /// A server on which ann may use `web/` and the services, and eve only the key `own`.
-struct GuardedServer {
+struct AuthServer {
     cluster: Cluster,
     http: SocketAddr,
     etcd: SocketAddr,
 }
 
-impl GuardedServer {
-    fn start() -> GuardedServer {
+impl AuthServer {
+    fn start() -> AuthServer {
         let cluster = Cluster::new(1);
-        let mut server =
-            GuardedServer { http: cluster.http_address(1), etcd: cluster.etcd_address(1), cluster };
+        let mut server = AuthServer { http: cluster.http_address(1), etcd: cluster.etcd_address(1), cluster };
         server.restart();
         for user in ["root", "ann", "eve"] {
             server.as_root(&format!("PUT /auth/users/{user}"), &format!(r#"{{"password":"{user}-secret"}}"#));
@@ -250,28 +249,28 @@ fn fill_template(text: &str, key: &str) -> String {
 
 #[test]
 fn access_is_checked_on_every_interface() {
-    let mut server = GuardedServer::start();
+    let mut server = AuthServer::start();
     every_call_reports_an_invalid_token_as_etcd_does(&server);
-    an_open_watch_ends_with_its_permission_or_its_password(&server);
+    watch_ends_when_permission_or_password_changes(&server);
     every_request_needs_its_permission(&server);
     server.restart();
-    retries_of_old_passwords_do_not_lock_out_the_right_one(&server);
+    old_password_retries_do_not_block_a_valid_login(&server);
     server.restart();
-    guessing_is_slowed_down_for_one_user_only(&server);
+    failed_logins_are_throttled_per_user(&server);
 }
 
-fn every_request_needs_its_permission(server: &GuardedServer) {
-    for (required, request, body) in HTTP {
+fn every_request_needs_its_permission(server: &AuthServer) {
+    for (required, request, body) in HTTP_REQUESTS {
         server.check(*required, request, |user, key| {
             send(server.http, user, &fill_template(request, key), &fill_template(body, key))
         });
     }
-    for (required, path, body) in ETCD {
+    for (required, path, body) in ETCD_REQUESTS {
         server.check(*required, path, |user, key| {
             send(server.etcd, user, &format!("POST /v3/{path}"), &fill_template(body, key))
         });
     }
-    for (required, name) in NATIVE {
+    for (required, name) in NATIVE_CALLS {
         server.check(*required, name, |user, key| block_on(call(server.cluster.address(1), user, name, key)));
     }
     server.cluster.program(1).wait_for_line(r#"user="ann" from="127.0.0.1:"#);
@@ -294,34 +293,39 @@ fn the_access_tables_cover_every_route_and_call() {
             .into_iter()
             .filter(|method| handlers.contains(&format!("{method}(")))
         {
-            let start = format!("{} {static_prefix}", method.to_uppercase());
+            let route_prefix = format!("{} {static_prefix}", method.to_uppercase());
             let last = path.rsplit('/').next().filter(|last| !last.starts_with('{')).unwrap_or_default();
             assert!(
-                HTTP.iter().any(|(_, request, _)| request.starts_with(&start) && request.contains(last)),
+                HTTP_REQUESTS
+                    .iter()
+                    .any(|(_, request, _)| request.starts_with(&route_prefix) && request.contains(last)),
                 "{method} {path}"
             );
         }
     }
     let (_, routes) =
         include_str!("../../../node/src/etcd/methods.rs").split_once("const ROUTES").expect("the routes");
-    assert!(find_between(routes, "    (\"", "\"").all(|path| ETCD.iter().any(|(_, name, _)| *name == path)));
+    assert!(
+        find_between(routes, "    (\"", "\"")
+            .all(|path| ETCD_REQUESTS.iter().any(|(_, name, _)| *name == path))
+    );
     let calls: Vec<_> =
         find_between(include_str!("../../../../kvclient/cluster/src/protocol.rs"), "async fn ", "(")
             .collect();
     assert!(
-        calls.len() > 20 && calls.iter().all(|call| NATIVE.iter().any(|(_, name)| name == call)),
+        calls.len() > 20 && calls.iter().all(|call| NATIVE_CALLS.iter().any(|(_, name)| name == call)),
         "{calls:?}"
     );
 }
 
-fn an_open_watch_ends_with_its_permission_or_its_password(server: &GuardedServer) {
-    let password = |password| ("POST /auth/users/ann", format!(r#"{{"password":"{password}"}}"#));
-    let role = |request| (request, String::new());
+fn watch_ends_when_permission_or_password_changes(server: &AuthServer) {
+    let set_password = |set_password| ("POST /auth/users/ann", format!(r#"{{"password":"{set_password}"}}"#));
+    let role_request = |request| (request, String::new());
     for (change, undo) in [
-        (role("DELETE /auth/users/ann/roles/ann"), role("PUT /auth/users/ann/roles/ann")),
-        (password("new"), password("ann-secret")),
+        (role_request("DELETE /auth/users/ann/roles/ann"), role_request("PUT /auth/users/ann/roles/ann")),
+        (set_password("new"), set_password("ann-secret")),
     ] {
-        let login = basic_login("ann");
+        let login = basic_auth("ann");
         let create = fill_template(r#"{"create_request":{"key":"KEY64"}}"#, "web/a");
         let requests = [(server.http, "GET /watch?key=web/a", ""), (server.etcd, "POST /v3/watch", &create)];
         let watches = requests.map(|(address, request, body)| open(address, Some(&login), request, body).1);
@@ -342,7 +346,7 @@ fn an_open_watch_ends_with_its_permission_or_its_password(server: &GuardedServer
     }
 }
 
-fn log_in(server: &GuardedServer, user: &str, password: &str) -> String {
+fn log_in(server: &AuthServer, user: &str, password: &str) -> String {
     send(
         server.etcd,
         "",
@@ -351,8 +355,8 @@ fn log_in(server: &GuardedServer, user: &str, password: &str) -> String {
     )
 }
 
-fn every_call_reports_an_invalid_token_as_etcd_does(server: &GuardedServer) {
-    for (_, path, body) in ETCD.iter().filter(|(required, ..)| *required != Nothing) {
+fn every_call_reports_an_invalid_token_as_etcd_does(server: &AuthServer) {
+    for (_, path, body) in ETCD_REQUESTS.iter().filter(|(required, ..)| *required != Nothing) {
         let response = send_with_login(
             server.etcd,
             Some("stale"),
@@ -364,7 +368,7 @@ fn every_call_reports_an_invalid_token_as_etcd_does(server: &GuardedServer) {
     }
 }
 
-fn retries_of_old_passwords_do_not_lock_out_the_right_one(server: &GuardedServer) {
+fn old_password_retries_do_not_block_a_valid_login(server: &AuthServer) {
     let passwords = ["last month's", "last year's"];
     passwords.iter().for_each(|password| drop(log_in(server, "ann", password)));
     std::thread::scope(|scope| {
@@ -376,7 +380,7 @@ fn retries_of_old_passwords_do_not_lock_out_the_right_one(server: &GuardedServer
     });
 }
 
-fn guessing_is_slowed_down_for_one_user_only(server: &GuardedServer) {
+fn failed_logins_are_throttled_per_user(server: &AuthServer) {
     let start = std::time::Instant::now();
     for guess in 0..6 {
         let response = log_in(server, "ann", &format!("guess {guess}"));

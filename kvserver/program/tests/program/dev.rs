@@ -1,6 +1,6 @@
 //! The three servers that `kvserver dev` starts.
 
-use crate::{http_ok, kvserver, number_after, output, port};
+use crate::{http_ok, kvserver, number_after, output, parse_port};
 use kv_cluster::{Cluster, Options};
 use kv_testing::{Program, block_on, wait_for};
 use kvclient::Patience;
@@ -12,11 +12,12 @@ use std::path::Path;
 use std::time::Duration;
 
 #[test]
-fn dev_runs_three_servers_and_leaves_none_behind() {
+fn dev_runs_three_servers_and_leaves_no_orphans() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     // `dev` searches for nine free ports, starting at `first`. These 20 ports are reserved for this test.
-    let first = free_addresses(20).expect("ports")[0].port().to_string();
-    let mut command = kvserver(&["dev", "--http", &first, "--peers", &first, "--etcd", &first]);
+    let first_port = free_addresses(20).expect("ports")[0].port().to_string();
+    let mut command =
+        kvserver(&["dev", "--http", &first_port, "--peers", &first_port, "--etcd", &first_port]);
     command.current_dir(&folder);
     writes_are_applied_once_while_the_leader_is_killed(Program::start(&mut command), folder.path());
     no_server_outlives_the_terminal(Program::start(&mut command), folder.path());
@@ -25,7 +26,7 @@ fn dev_runs_three_servers_and_leaves_none_behind() {
 fn writes_are_applied_once_while_the_leader_is_killed(mut dev: Program, folder: &Path) {
     dev.wait_for_line("Ready. Try:");
     let banner_lines: Vec<String> = (1..=3).map(|n| dev.wait_for_line(&format!("  s{n}  http://"))).collect();
-    let ports: Vec<u16> = banner_lines.iter().map(|line| port(line)).collect();
+    let ports: Vec<u16> = banner_lines.iter().map(|line| parse_port(line)).collect();
     let leader = wait_for("there is a leader", || http_ok(ports[0], "GET", "/cluster/leader", ""));
     let leader = number_after(&leader, "\"leader\":\"s") as usize;
     let victim = Pid::from_raw(number_after(&banner_lines[leader - 1], "process ").cast_signed());
@@ -51,8 +52,8 @@ fn writes_are_applied_once_while_the_leader_is_killed(mut dev: Program, folder: 
     let options = message.split_once("kvserver run ").expect("the message contains a command").1;
     let arguments: Vec<&str> = std::iter::once("run").chain(options.split(' ')).collect();
     let mut restarted_dev = Program::start(kvserver(&arguments).current_dir(folder));
-    let ready = || http_ok(ports[leader - 1], "GET", "/readyz", "");
-    wait_for("the killed server is back", ready);
+    let check_ready = || http_ok(ports[leader - 1], "GET", "/readyz", "");
+    wait_for("the killed server is back", check_ready);
     restarted_dev.stop();
 
     dev.signal(Signal::SIGINT);
@@ -61,7 +62,8 @@ fn writes_are_applied_once_while_the_leader_is_killed(mut dev: Program, folder: 
 }
 
 fn no_server_outlives_the_terminal(mut dev: Program, folder: &Path) {
-    let ports: Vec<u16> = (1..=3).map(|n| port(&dev.wait_for_line(&format!("  s{n}  http://")))).collect();
+    let ports: Vec<u16> =
+        (1..=3).map(|n| parse_port(&dev.wait_for_line(&format!("  s{n}  http://")))).collect();
     dev.wait_for_line("Ready. Try:");
     // A second instance must not change the files that the first one wrote for `kv`.
     let (code, stdout, error) = output(kvserver(&["dev"]).current_dir(folder));

@@ -89,7 +89,7 @@ fn a_token_admits_one_machine() {
     let _other = foreign_machine.start(&["--security-auto"]);
     let grant = AuthChange::GrantRole { user: "root".to_owned(), role: "root".to_owned() };
     let password = || Secret("secret".to_owned());
-    let login = |password| Some(Credentials::Password("root".to_owned(), password));
+    let login_with = |password| Some(Credentials::Password("root".to_owned(), password));
     let is_served =
         |credentials| block_on(async { first.connect(false, credentials).members().await }).is_ok();
     for request in [
@@ -97,11 +97,11 @@ fn a_token_admits_one_machine() {
         AuthRequest::Change(grant),
         AuthRequest::Enable,
     ] {
-        assert!(!is_served(login(password())), "without authentication, a certificate is required");
+        assert!(!is_served(login_with(password())), "without authentication, a certificate is required");
         first.request(async |node| node.auth(context(), request.clone()).await);
     }
     assert_eq!(
-        [None, login(Secret("wrong".to_owned())), login(password())].map(is_served),
+        [None, login_with(Secret("wrong".to_owned())), login_with(password())].map(is_served),
         [false, false, true]
     );
 
@@ -146,7 +146,7 @@ fn contradictory_settings_are_refused_before_anything_is_stored() {
 }
 
 #[test]
-fn a_rotation_under_load_survives_a_crash_and_fails_no_write() {
+fn rotation_under_load_survives_a_crash_without_write_failures() {
     let machines = [(); 3].map(|()| Machine::new());
     let [first, second, third] = &machines;
     let first_server = first.start(&["--security-auto"]);

@@ -22,8 +22,8 @@ fn kvserver(options: &[&str]) -> Command {
 
 fn output(command: &mut Command) -> (Option<i32>, String, String) {
     let Output { status, stdout, stderr } = command.output().expect("the program starts");
-    let text = |bytes| String::from_utf8(bytes).expect("the output is text");
-    (status.code(), text(stdout), text(stderr))
+    let to_text = |bytes| String::from_utf8(bytes).expect("the output is text");
+    (status.code(), to_text(stdout), to_text(stderr))
 }
 
 /// Returns the number after `marker` in a line.
@@ -33,7 +33,7 @@ fn number_after(line: &str, marker: &str) -> u32 {
     digits.parse().unwrap_or_else(|_| panic!("no number after `{marker}` in {line}"))
 }
 
-fn port(line: &str) -> u16 {
+fn parse_port(line: &str) -> u16 {
     u16::try_from(number_after(line, "http://127.0.0.1:")).expect("a port")
 }
 

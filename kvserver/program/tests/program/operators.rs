@@ -6,8 +6,8 @@ use std::fs;
 use std::path::Path;
 
 fn create_certificates(folder: &Path, servers: &[&str]) {
-    let holder = |name: &&str| Holder { name: (*name).to_owned(), server: true, hosts: Vec::new() };
-    make(folder, &servers.iter().map(holder).collect::<Vec<_>>(), 2026)
+    let holder_for = |name: &&str| Holder { name: (*name).to_owned(), server: true, hosts: Vec::new() };
+    make(folder, &servers.iter().map(holder_for).collect::<Vec<_>>(), 2026)
         .expect("the certificates are created");
 }
 
@@ -32,9 +32,9 @@ fn environment(text: &str) -> impl Iterator<Item = (&str, &str)> {
 
 /// Returns the output of `kvserver check` for a server with this environment.
 fn check<'a>(environment: impl Iterator<Item = (&'a str, &'a str)>, replacements: &[(&str, &str)]) -> String {
-    let value =
+    let substitute =
         |text: &str| replacements.iter().fold(text.to_owned(), |text, (old, new)| text.replace(old, new));
-    let environment = environment.map(|(name, text)| (name, value(text)));
+    let environment = environment.map(|(name, text)| (name, substitute(text)));
     let (code, stdout, stderr) = output(kvserver(&["check"]).envs(environment));
     assert_eq!(code, Some(0), "{stderr}");
     stdout

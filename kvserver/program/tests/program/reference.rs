@@ -18,7 +18,7 @@ or `64MiB`, and addresses have a port.
 ";
 
 #[test]
-fn the_settings_page_is_current() {
+fn settings_page_is_up_to_date() {
     let rows = table::SETTINGS.map(|table::Setting { name, default, help, .. }| {
         let default = if default.is_empty() { String::new() } else { format!("`{default}`") };
         format!("| `{name}` | {default} | {help} |\n")

@@ -16,7 +16,7 @@ use std::process::Stdio;
 
 const SNAPSHOT: &[u8] = include_bytes!("etcd-3.5.30.db");
 /// What `etcdctl endpoint hashkv` printed.
-const HASH: u32 = 1_040_528_067;
+const EXPECTED_HASH: u32 = 1_040_528_067;
 
 /// Pipes a file into `kvserver restore`. Returns the exit code and the output.
 fn restore(folder: &Path, options: &[&str], file: &[u8]) -> (Option<i32>, String) {
@@ -57,7 +57,7 @@ fn an_etcd_snapshot_keeps_its_revisions_and_leases() {
             ("kv/range", r#"{"key":"YQ==","revision":3}"#, r#""value":"Mg==""#),
             ("kv/range", r#"{"key":"YQ==","revision":2}"#, "has been compacted"),
             ("lease/timetolive", r#"{"ID":26,"keys":true}"#, r#""keys":["bGVhc2Vk"]"#),
-            ("maintenance/hash", r#"{"revision":8}"#, &format!(r#""hash":{HASH}"#)),
+            ("maintenance/hash", r#"{"revision":8}"#, &format!(r#""hash":{EXPECTED_HASH}"#)),
         ] {
             let response = call(path, body);
             assert!(response.contains(expected), "{path} {body}: {response}");
@@ -65,11 +65,12 @@ fn an_etcd_snapshot_keeps_its_revisions_and_leases() {
         assert_eq!(call("kv/put", r#"{"key":"Yg=="}"#).contains(r#""revision":"9""#), !bump_revision);
 
         // etcd cannot skip revisions, so in a snapshot for it, they are compacted.
-        let part = |line: &str| {
+        let decode_part = |line: &str| {
             let blob = line.split_once(r#""blob":""#)?.1.split_once('"')?.0;
             Some(STANDARD.decode(blob).expect("the part is base64"))
         };
-        let file: Vec<u8> = call("maintenance/snapshot", "{}").lines().filter_map(part).flatten().collect();
+        let file: Vec<u8> =
+            call("maintenance/snapshot", "{}").lines().filter_map(decode_part).flatten().collect();
         let backup = kv_node::etcd::EtcdSnapshot::read(&file, false).expect("the snapshot is valid").backup;
         let store = kv_node::replication::load(&*backup).expect("the backup is valid").machine.store;
         let read = |revision| store.read(&Read { revision: Some(revision), ..Read::of(Keys::all()) });
@@ -79,11 +80,11 @@ fn an_etcd_snapshot_keeps_its_revisions_and_leases() {
 }
 
 #[test]
-fn unusable_input_is_explained_and_leaves_nothing_behind() {
-    let mut modified = SNAPSHOT.to_vec();
-    modified[20_000] ^= 1;
+fn invalid_input_is_rejected_without_leaving_files() {
+    let mut corrupted_snapshot = SNAPSHOT.to_vec();
+    corrupted_snapshot[20_000] ^= 1;
     for (file, expected) in [
-        (&modified[..], "truncated or corrupted"),
+        (&corrupted_snapshot[..], "truncated or corrupted"),
         (&SNAPSHOT[..SNAPSHOT.len() - 1], "truncated or corrupted"),
         (&SNAPSHOT[..8_192], "truncated or corrupted"),
         (b"", "it is empty"),

@@ -59,10 +59,10 @@ fn options_override_environment_and_file() {
 #[test]
 fn settings_file_may_use_a_bom_crlf_or_utf16() {
     let folder = temp_dir();
-    let windows = THREE_SERVERS.replace('\n', "\r\n");
-    let utf16: Vec<u8> = format!("\u{feff}{windows}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let crlf_config = THREE_SERVERS.replace('\n', "\r\n");
+    let utf16: Vec<u8> = format!("\u{feff}{crlf_config}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     for (n, bytes) in
-        [format!("\u{feff}{THREE_SERVERS}").into_bytes(), windows.into_bytes(), utf16].iter().enumerate()
+        [format!("\u{feff}{THREE_SERVERS}").into_bytes(), crlf_config.into_bytes(), utf16].iter().enumerate()
     {
         write_config(&folder, bytes);
         let (code, stdout, _) =
@@ -132,28 +132,25 @@ fn server_lists_are_accepted_in_every_notation() {
     ] {
         write_config(&folder, format!("cluster:\n  nodes: {nodes}\n"));
         let check = ["check", "--config", "node.yaml", "--id", "s2"];
-        let (code, printed, stderr) = output(kvserver(&check).current_dir(&folder));
+        let (code, text, stderr) = output(kvserver(&check).current_dir(&folder));
         assert_eq!((code, stderr.as_str()), (Some(0), ""), "{nodes}");
-        assert!(printed.contains("\ns2 listens on 127.0.0.2:7001;"), "{printed}");
+        assert!(text.contains("\ns2 listens on 127.0.0.2:7001;"), "{text}");
     }
     write_config(&folder, "cluster: {nodes: {s1: {adress: x}}}\n");
-    let (code, _, printed) = output(kvserver(&["check", "--config", "node.yaml"]).current_dir(&folder));
+    let (code, _, text) = output(kvserver(&["check", "--config", "node.yaml"]).current_dir(&folder));
     assert_eq!(code, Some(2));
-    assert_eq!(
-        printed,
-        "error: node.yaml:1: unknown setting adress in cluster.nodes; did you mean address?\n"
-    );
+    assert_eq!(text, "error: node.yaml:1: unknown setting adress in cluster.nodes; did you mean address?\n");
 }
 
 #[test]
-fn names_counting_from_0_resolve_as_in_the_list() {
+fn zero_based_names_resolve_against_the_node_list() {
     let run = |command: &mut Command| {
-        let (code, printed, stderr) = output(command);
-        (code, printed.lines().last().unwrap_or_default().to_owned() + &stderr)
+        let (code, text, stderr) = output(command);
+        (code, text.lines().last().unwrap_or_default().to_owned() + &stderr)
     };
     let three_nodes = |prefix: &str, digits: usize| -> String {
-        let node = |n| format!("{prefix}{n:0digits$}=127.0.0.{}:7001", n + 1);
-        (0..3).map(node).collect::<Vec<_>>().join(",")
+        let format_node = |n| format!("{prefix}{n:0digits$}=127.0.0.{}:7001", n + 1);
+        (0..3).map(format_node).collect::<Vec<_>>().join(",")
     };
     for (prefix, digits, id, server) in [
         ("kv-", 1, "kv-0", "s1"),
@@ -165,16 +162,16 @@ fn names_counting_from_0_resolve_as_in_the_list() {
         ("kv2-", 1, "kv2-1", "s2"),
     ] {
         let nodes = three_nodes(prefix, digits);
-        let (code, printed) = run(&mut kvserver(&["check", "--cluster-nodes", &nodes, "--id", id]));
-        assert_eq!(code, Some(0), "{printed}");
-        assert!(printed.starts_with(&format!("{server} listens on ")), "{id} of {nodes}: {printed}");
+        let (code, text) = run(&mut kvserver(&["check", "--cluster-nodes", &nodes, "--id", id]));
+        assert_eq!(code, Some(0), "{text}");
+        assert!(text.starts_with(&format!("{server} listens on ")), "{id} of {nodes}: {text}");
     }
     let nodes = three_nodes("kv-", 1);
-    let (code, printed) = run(&mut kvserver(&["check", "--cluster-nodes", &nodes, "--id", "kv-3"]));
+    let (code, text) = run(&mut kvserver(&["check", "--cluster-nodes", &nodes, "--id", "kv-3"]));
     assert_eq!(code, Some(2));
     assert!(
-        printed.ends_with("unknown server kv-3; servers in the cluster: kv-0 (s1), kv-1 (s2), kv-2 (s3)\n"),
-        "{printed}"
+        text.ends_with("unknown server kv-3; servers in the cluster: kv-0 (s1), kv-1 (s2), kv-2 (s3)\n"),
+        "{text}"
     );
 }
 
@@ -189,23 +186,23 @@ fn home_directories_in_paths_are_expanded_or_rejected() {
         command.args(options).current_dir(&folder).env_remove("HOME").envs(home.map(|home| ("HOME", home)));
         output(&mut command)
     };
-    let (code, printed, _) = check(Some(home), &["--storage-trace=~/trace"]);
+    let (code, text, _) = check(Some(home), &["--storage-trace=~/trace"]);
     assert_eq!(code, Some(0));
-    assert_eq!(reported_setting(&printed, "storage.data")[0], format!("{home}/kv"));
-    assert_eq!(reported_setting(&printed, "log.folder")[0], home);
-    assert_eq!(reported_setting(&printed, "storage.trace")[0], format!("{home}/trace"));
+    assert_eq!(reported_setting(&text, "storage.data")[0], format!("{home}/kv"));
+    assert_eq!(reported_setting(&text, "log.folder")[0], home);
+    assert_eq!(reported_setting(&text, "storage.trace")[0], format!("{home}/trace"));
     for (home, options, expected) in [
         (None, &[][..], "HOME is not an absolute path"),
         (Some("relative"), &[], "HOME is not an absolute path"),
         (Some(home), &["--storage-data=~other/kv"], "other users' home directories are not expanded"),
         (Some(home), &["--storage-data=$HOME/kv"], "variables are not expanded"),
     ] {
-        let (code, _, printed) = check(home, options);
-        assert!(code == Some(2) && printed.contains(expected), "{printed}");
+        let (code, _, text) = check(home, options);
+        assert!(code == Some(2) && text.contains(expected), "{text}");
     }
     let mut dev = kvserver(&["dev", "--data=~/kv"]);
-    let (code, _, printed) = output(dev.current_dir(&folder).env_remove("HOME"));
-    assert!(code == Some(2) && printed.contains("HOME is not an absolute path"), "{printed}");
+    let (code, _, text) = output(dev.current_dir(&folder).env_remove("HOME"));
+    assert!(code == Some(2) && text.contains("HOME is not an absolute path"), "{text}");
     assert!(!folder.path().join("~").exists());
     // Data that an earlier version wrote there is still used.
     fs::create_dir_all(folder.path().join("~/kv")).expect("a temporary directory");
@@ -238,7 +235,7 @@ error: unknown variable KVSERVER_XYZ; `kvserver run --help` lists all settings (
 }
 
 #[test]
-fn check_refuses_what_run_refuses() {
+fn check_rejects_the_same_settings_as_run() {
     let folder = temp_dir();
     let run = |command: &[&str], options: &[&str]| {
         let (code, _, stderr) = output(kvserver(command).args(options).current_dir(&folder));
@@ -248,16 +245,16 @@ fn check_refuses_what_run_refuses() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let used_address = listener.local_addr().expect("the socket is bound");
     let node = format!("--cluster-nodes=s1={used_address}");
-    let http = format!("--api-listen={used_address}");
-    let free = ["--cluster-nodes=s1=127.0.0.1:0", "--api-listen=127.0.0.1:0"];
+    let http_option = format!("--api-listen={used_address}");
+    let free_port_options = ["--cluster-nodes=s1=127.0.0.1:0", "--api-listen=127.0.0.1:0"];
     let files = ["--security-authority=ca.pem", "--security-certificate=s1.pem", "--security-key=s1-key.pem"];
     for (options, expected) in [
         (
-            [&free[..], &["--raft-heartbeat=150ms"]],
+            [&free_port_options[..], &["--raft-heartbeat=150ms"]],
             "raft.election-timeout (300ms, default) must be more than twice",
         ),
-        ([&free, &files], "cannot read ca.pem: "),
-        ([&[&node], &[&http]], "cluster.listen and api.listen have the same address, 127.0.0.1:"),
+        ([&free_port_options, &files], "cannot read ca.pem: "),
+        ([&[&node], &[&http_option]], "cluster.listen and api.listen have the same address, 127.0.0.1:"),
     ] {
         let options = options.concat();
         let check_result = run(&["check"], &options);

@@ -1,6 +1,6 @@
 //! A single server that is started again and again: its signals, data directory and logs.
 
-use crate::{http_ok, kvserver, port};
+use crate::{http_ok, kvserver, parse_port};
 use kv_testing::{Cluster, Program, wait_for};
 use labrpc::process::http;
 use nix::sys::signal::Signal;
@@ -24,14 +24,14 @@ fn a_single_server_starts_logs_and_stops() {
     json_log_lines_are_valid(&cluster);
     log_directory_keeps_a_limited_number_of_days(&cluster);
     warns_if_http_is_unreachable_from_outside_a_container(&cluster);
-    a_planned_stop_answers_every_http_write_that_takes_effect(&cluster);
+    graceful_shutdown_acknowledges_every_applied_http_write(&cluster);
 }
 
 /// Starts the server and waits until it is ready. Returns it with its HTTP port.
 fn start(cluster: &Cluster) -> (Program, u16) {
     let mut command = kvserver(&["run", "--cluster-nodes", "s1=127.0.0.1:0", "--api-listen", "127.0.0.1:0"]);
     let server = Program::start(command.current_dir(cluster.folder()));
-    let http_port = port(&server.wait_for_line("s1 is listening on"));
+    let http_port = parse_port(&server.wait_for_line("s1 is listening on"));
     wait_for("there is a leader", || http_ok(http_port, "GET", "/readyz", ""));
     (server, http_port)
 }
@@ -79,13 +79,13 @@ fn journal_lines_start_with_their_priority(cluster: &Cluster) {
         status.expect("the program starts");
         fs::read_to_string(path).expect("text")
     };
-    let warning = ["--storage-fsync=false"];
-    let invalid = ["--raft-heartbeat=1h"];
-    assert!(capture_stderr(true, &warning).starts_with("<4>2"));
-    assert!(capture_stderr(true, &invalid).starts_with("<3>error: "));
+    let warning_options = ["--storage-fsync=false"];
+    let invalid_options = ["--raft-heartbeat=1h"];
+    assert!(capture_stderr(true, &warning_options).starts_with("<4>2"));
+    assert!(capture_stderr(true, &invalid_options).starts_with("<3>error: "));
     assert!(
-        capture_stderr(false, &warning).starts_with('2')
-            && capture_stderr(false, &invalid).starts_with("error: ")
+        capture_stderr(false, &warning_options).starts_with('2')
+            && capture_stderr(false, &invalid_options).starts_with("error: ")
     );
 }
 
@@ -138,7 +138,7 @@ fn log_directory_keeps_a_limited_number_of_days(cluster: &Cluster) {
 
     // If the directory is deleted, the next log line recreates it.
     fs::remove_dir_all(cluster.folder().join("log")).expect("the directory exists");
-    let http_port = port(&server.wait_for_line("s1 is listening on"));
+    let http_port = parse_port(&server.wait_for_line("s1 is listening on"));
     wait_for("a write succeeds", || http_ok(http_port, "PUT", "/kv/greeting", "hello"));
     assert_eq!(http(http_port, "POST", "/cluster/snapshot", "").expect("the server responds").0, 200);
     wait_for("there is a new file", || {
@@ -164,7 +164,7 @@ fn warns_if_http_is_unreachable_from_outside_a_container(cluster: &Cluster) {
     assert!(message.contains("KVSERVER_API_LISTEN=0.0.0.0:"), "{message}");
 }
 
-fn a_planned_stop_answers_every_http_write_that_takes_effect(cluster: &Cluster) {
+fn graceful_shutdown_acknowledges_every_applied_http_write(cluster: &Cluster) {
     let (mut server, http_port) = start(cluster);
     let ack_count = AtomicUsize::new(0);
     thread::scope(|scope| {

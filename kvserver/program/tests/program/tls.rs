@@ -1,7 +1,7 @@
 //! A single server with certificates.
 
 use crate::single::SINGLE_SERVER;
-use crate::{kvserver, output, port};
+use crate::{kvserver, output, parse_port};
 use kv_cluster::certificates::{Holder, make};
 use kv_cluster::{Files, Options, Tls};
 use kv_testing::{Cluster, block_on, wait_for};
@@ -15,8 +15,8 @@ const FILES: [&str; 3] =
 #[test]
 fn a_server_with_certificates_serves_clients_and_health_checks() {
     let mut cluster = Cluster::new(1);
-    let holder = |name: &str, server| Holder { name: name.to_owned(), server, hosts: Vec::new() };
-    make(cluster.folder(), &[holder("s1", true), holder("kv", false)], 2026).expect("certificates");
+    let make_holder = |name: &str, server| Holder { name: name.to_owned(), server, hosts: Vec::new() };
+    make(cluster.folder(), &[make_holder("s1", true), make_holder("kv", false)], 2026).expect("certificates");
     for check in [
         servers_require_a_client_certificate,
         health_checks_need_no_certificate,
@@ -47,14 +47,15 @@ fn servers_require_a_client_certificate(cluster: &mut Cluster) {
         .expect("a server with TLS explains the error to plain HTTP clients");
     assert!(plain_response.0 == 400 && plain_response.1.contains("https://"), "{plain_response:?}");
 
-    let file = |name: &str| cluster.folder().join(name);
-    let files = Files { authority: file("ca.pem"), certificate: file("kv.pem"), key: file("kv-key.pem") };
-    let status = |tls| {
+    let path_of = |name: &str| cluster.folder().join(name);
+    let files =
+        Files { authority: path_of("ca.pem"), certificate: path_of("kv.pem"), key: path_of("kv-key.pem") };
+    let status_with = |tls| {
         let cluster = kv_cluster::Cluster::new(vec![address.clone()], Options { tls, ..Options::default() });
         block_on(cluster.members()).is_ok()
     };
-    assert!(status(Some(Tls::open(files).expect("the certificate files match"))));
-    assert!(!status(None));
+    assert!(status_with(Some(Tls::open(files).expect("the certificate files match"))));
+    assert!(!status_with(None));
 }
 
 fn health_checks_need_no_certificate(cluster: &mut Cluster) {
@@ -62,7 +63,7 @@ fn health_checks_need_no_certificate(cluster: &mut Cluster) {
     command.args(FILES).current_dir(cluster.folder());
     let server = cluster.start_program(1, &mut command);
     let line = server.wait_for_line("s1 is listening on");
-    let health_port = port(&line);
+    let health_port = parse_port(&line);
     let status = |path: &str| http(health_port, "GET", path, "").map(|(status, _)| status);
     wait_for("the server is ready", || status("/readyz").filter(|status| *status == 200));
     assert_eq!((status("/livez"), status("/health")), (Some(200), Some(200)));

@@ -118,7 +118,7 @@ impl TestDisk {
     /// Lets another program use all but so many bytes. `None` frees the space again.
     pub(crate) fn set_free_space(&self, bytes: Option<u64>) {
         self.state().capacity = u64::MAX;
-        let used = u64::MAX - self.free_bytes().expect("memory does not fail");
-        self.state().capacity = bytes.map_or(u64::MAX, |bytes| used + bytes);
+        let used_bytes = u64::MAX - self.free_bytes().expect("memory does not fail");
+        self.state().capacity = bytes.map_or(u64::MAX, |bytes| used_bytes + bytes);
     }
 }

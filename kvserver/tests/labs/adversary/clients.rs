@@ -118,12 +118,12 @@ impl Clients {
         self.count.set(self.count.get() + 1);
         // Real IDs are large, and some differ only in their high bits.
         let id = if self.sim.seed() % 5 == 4 { self.count.get() << 16 } else { self.count.get() };
-        let attempt = if servers.len() == 1 {
+        let attempt_timeout = if servers.len() == 1 {
             Duration::from_millis(self.dice.pick(&[300, 4_000]))
         } else {
             Patience::default().attempt
         };
-        let patience = Patience { operation: timeout, attempt, ..Patience::default() };
+        let patience = Patience { operation: timeout, attempt: attempt_timeout, ..Patience::default() };
         Client::start(&self.sim, self.sim.start(Node::Client(id)), servers, patience)
     }
 
@@ -158,13 +158,13 @@ impl Clients {
         &self,
         mut client: Client,
         timeout: Duration,
-        servers: u64,
+        server_count: u64,
         workload: &Workload,
         operations: &Operations,
     ) -> ScenarioResult {
         let host = client.host.clone();
         let node = host.recorder().node();
-        let requests = || self.adversary.requests(&|sender| sender == node);
+        let count_requests = || self.adversary.requests(&|sender| sender == node);
         // A client that leaves early may be watching a server.
         let mut remaining = self.dice.pick(&[5, u32::MAX, u32::MAX, u32::MAX]);
         let mut count = 0;
@@ -172,13 +172,13 @@ impl Clients {
             count += 1;
             let call = operations.next(&self.dice, format!("{node}.{count} "));
             let start = host.now();
-            let before = requests();
+            let before = count_requests();
             // Before its first operation, a client waits for a server that is ready.
             let result =
                 until(&*host, start + 2 * timeout + Duration::from_secs(1), client.operate(call.clone()))
                     .await;
-            let ms = (host.now() - start).as_millis() as u64;
-            let sent = requests() - before;
+            let elapsed_ms = (host.now() - start).as_millis() as u64;
+            let sent_count = count_requests() - before;
             let fail = |actual: String, expected: &str| -> Expectation {
                 let note = format!("the last event of {node}");
                 let witness = host.recorder().last().map(|at| Witness { at, note });
@@ -193,16 +193,16 @@ impl Clients {
             match result {
                 None => {
                     let expected = "It should return an error when its timeout expires.";
-                    return Err(fail(format!("has waited {ms} ms"), expected));
+                    return Err(fail(format!("has waited {elapsed_ms} ms"), expected));
                 }
-                Some(Err(_)) if u128::from(ms) < timeout.as_millis() / 2 => {
+                Some(Err(_)) if u128::from(elapsed_ms) < timeout.as_millis() / 2 => {
                     let expected = "It should retry until its timeout expires.";
-                    return Err(fail(format!("tried only {ms} ms"), expected));
+                    return Err(fail(format!("tried only {elapsed_ms} ms"), expected));
                 }
                 // One request to each server every 10 ms is the most that the other tests allow.
-                _ if sent > 20 + ms * servers.max(2) / 10 => {
+                _ if sent_count > 20 + elapsed_ms * server_count.max(2) / 10 => {
                     let expected = "It should wait at least `patience.pause` between attempts, and between checks of a server.";
-                    return Err(fail(format!("sent {sent} requests in {ms} ms"), expected));
+                    return Err(fail(format!("sent {sent_count} requests in {elapsed_ms} ms"), expected));
                 }
                 Some(Ok(outcome)) => operations.observe(&outcome),
                 // If it went on with a get, the judge could not always tell whether the abandoned write takes effect.

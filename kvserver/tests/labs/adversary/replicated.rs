@@ -20,7 +20,7 @@ use std::time::Duration;
 use tracecheck::Witness;
 
 /// The size of the cluster for each seed.
-const SIZES: [u8; 10] = [3, 5, 3, 3, 4, 3, 3, 5, 3, 3];
+const CLUSTER_SIZES: [u8; 10] = [3, 5, 3, 3, 4, 3, 3, 5, 3, 3];
 const MAX_OPERATION_MS: u128 = 40;
 /// The reference needs three: the request, its forward, and nothing else from the service.
 const MAX_CALLS_PER_OPERATION: u64 = 10;
@@ -47,7 +47,7 @@ pub(crate) fn run(seed: u64, name: &'static str, has_snapshots: bool) -> Run {
     let setup = Setup {
         limits,
         max_chunk: dice.pick(&[200, 65_536]),
-        ..Setup::new(name, SIZES[(seed % 10) as usize])
+        ..Setup::new(name, CLUSTER_SIZES[(seed % 10) as usize])
     };
     simulate(seed, setup, async move |cluster| {
         let mut milestones =
@@ -118,22 +118,22 @@ impl Attack {
             .map(|server| Node::Server(*server))
             .chain([client.host.recorder().node()])
             .collect();
-        let calls = || nodes.iter().map(|node| cluster.sim.sent_by(*node, SERVICE).rpcs).sum::<u64>();
+        let count_calls = || nodes.iter().map(|node| cluster.sim.sent_by(*node, SERVICE).rpcs).sum::<u64>();
         let start = cluster.sim.now();
-        let before = calls();
+        let before = count_calls();
         for count in 0..OPERATIONS / 2 {
             ok("put a", client.put("a", &count.to_string()).await)?;
             ok("get a", client.get("a").await)?;
         }
-        let ms = (cluster.sim.now() - start).as_millis() / u128::from(OPERATIONS);
+        let average_ms = (cluster.sim.now() - start).as_millis() / u128::from(OPERATIONS);
         self.adversary.wait_ms(500).await;
-        let calls = calls() - before;
+        let count_calls = count_calls() - before;
         client.stop();
-        if ms > MAX_OPERATION_MS || calls > MAX_CALLS_PER_OPERATION * OPERATIONS / 2 {
+        if average_ms > MAX_OPERATION_MS || count_calls > MAX_CALLS_PER_OPERATION * OPERATIONS / 2 {
             return Err(unmet(
                 DESIGN,
                 format!(
-                    "Without faults, {OPERATIONS} operations took {ms} ms each, and {calls} calls to the service."
+                    "Without faults, {OPERATIONS} operations took {average_ms} ms each, and {count_calls} calls to the service."
                 ),
                 format!(
                     "Each should take at most {MAX_OPERATION_MS} ms, one request and one forward. Idle servers should not call each other."
@@ -225,12 +225,12 @@ impl Attack {
         let Some(limit) = self.limits.log_bytes else { return Ok(()) };
         for (id, server) in servers.iter().filter_map(|id| Some((*id, cluster.server(*id)?))) {
             let bytes = server.raft().live_bytes();
-            let allowed = 8 * limit + 2 * server.raft().snapshot_bytes();
-            if bytes > allowed {
+            let max_bytes = 8 * limit + 2 * server.raft().snapshot_bytes();
+            if bytes > max_bytes {
                 let history =
                     cluster.counts.snapshot_history.borrow().describe(id, server.raft().state().commit_index);
                 let expected = format!(
-                    "It should be at most {allowed} bytes, because a snapshot is due at {limit} bytes."
+                    "It should be at most {max_bytes} bytes, because a snapshot is due at {limit} bytes."
                 );
                 return Err(unmet(
                     "§7",
@@ -247,15 +247,17 @@ impl Attack {
     async fn check_answers(&self, servers: &[Server]) -> ScenarioResult {
         let coordinator = self.cluster.await_coordinator(servers).await?;
         let agreed_ns = self.cluster.sim.now().as_nanos() as u64;
-        let term = || self.cluster.server(coordinator).map(|server| server.raft().get_state());
-        let before = term();
-        let oldest = || {
+        let get_state = || self.cluster.server(coordinator).map(|server| server.raft().get_state());
+        let before = get_state();
+        let find_oldest = || {
             servers
                 .iter()
                 .find_map(|server| Some((*server, self.conduct.borrow().waiting_since(*server, agreed_ns)?)))
         };
-        self.adversary.wait_until(2 * MAX_LATE_MS + 300, &|| oldest().is_none()).await;
-        let Some((server, (op, witness))) = oldest().filter(|_| term() == before) else { return Ok(()) };
+        self.adversary.wait_until(2 * MAX_LATE_MS + 300, &|| find_oldest().is_none()).await;
+        let Some((server, (op, witness))) = find_oldest().filter(|_| get_state() == before) else {
+            return Ok(());
+        };
         Err(unmet(
             DESIGN,
             format!(
@@ -309,27 +311,27 @@ impl Attack {
             if unavailable_count > 0 && marked_available.is_empty() {
                 return Ok(());
             }
-            let recorded = if marked_available.is_empty() {
+            let summary = if marked_available.is_empty() {
                 "no server as unavailable".to_owned()
             } else {
                 format!("{} as available again", marked_available[0])
             };
             Err(unmet(
                 DESIGN,
-                format!("While no server had a quorum, {node} recorded {recorded}."),
+                format!("While no server had a quorum, {node} recorded {summary}."),
                 "It should record `Unavailable` when a server has no quorum, and `Available` only when that server is ready.",
                 cluster.witnesses(&servers),
             ))
         };
         let (result, ()) = try_join(async { Ok(client.put("a", "outage").await) }, outage).await?;
         ok("put a outage", result)?;
-        let still_unavailable = || {
+        let list_unavailable = || {
             let conduct = self.conduct.borrow();
             conduct.unavailable.iter().map(|((_, server), at)| (*server, *at)).collect::<Vec<_>>()
         };
-        self.adversary.wait_until(10_000, &|| still_unavailable().is_empty()).await;
-        if let [(_, at), ..] = still_unavailable()[..] {
-            let servers: Vec<_> = still_unavailable().into_iter().map(|(server, _)| server).collect();
+        self.adversary.wait_until(10_000, &|| list_unavailable().is_empty()).await;
+        if let [(_, at), ..] = list_unavailable()[..] {
+            let servers: Vec<_> = list_unavailable().into_iter().map(|(server, _)| server).collect();
             return Err(unmet(
                 DESIGN,
                 format!(

@@ -84,11 +84,11 @@ async fn check_long_total_outage(cluster: &Cluster) -> ScenarioResult {
 /// Checks that servers exchange only Raft messages when there are no client requests.
 async fn check_idle_traffic(cluster: &Cluster) -> ScenarioResult {
     let servers = cluster.all();
-    let sent =
+    let count_sent =
         || servers.iter().map(|server| cluster.sim.sent_by(Node::Server(*server), SERVICE).rpcs).sum::<u64>();
-    let before = sent();
+    let before = count_sent();
     cluster.sleep_ms(1_000).await;
-    let announcements = sent() - before;
+    let announcements = count_sent() - before;
     if announcements <= MAX_ANNOUNCEMENTS {
         return Ok(());
     }

@@ -81,10 +81,10 @@ pub(super) fn server_starts_first(seed: u64) -> Run {
         // Calls to a server that is down fail at once, as they do when its machine refuses connections.
         cluster.sim.links(&Link { failure_ns: 0..=200_000, ..Link::reliable() });
         cluster.start_server(first);
-        let sent = || cluster.sim.sent_by(Node::Server(first), SERVICE).rpcs;
-        let before = sent();
+        let count_sent = || cluster.sim.sent_by(Node::Server(first), SERVICE).rpcs;
+        let before = count_sent();
         cluster.sleep_ms(5_000).await;
-        let announcements = sent() - before;
+        let announcements = count_sent() - before;
         if announcements > MAX_ANNOUNCEMENTS_WHILE_WAITING {
             return Err(unmet(
                 "the course's design, server_join",
@@ -99,9 +99,9 @@ pub(super) fn server_starts_first(seed: u64) -> Run {
         // Two servers are a quorum, so there is no need to keep calling the one that is still down.
         cluster.start_server(servers[1]);
         cluster.await_coordinator(&servers[..2]).await?;
-        let before = sent();
+        let before = count_sent();
         cluster.sleep_ms(1_000).await;
-        let announcements = sent() - before;
+        let announcements = count_sent() - before;
         if announcements > MAX_ANNOUNCEMENTS_WITH_COORDINATOR {
             return Err(unmet(
                 "the course's design, server_join",

@@ -30,8 +30,8 @@ pub(super) fn timeout_is_not_failure(seed: u64) -> Run {
         cluster.await_ready().await?;
         let servers = cluster.all();
         for (prefix, is_paused) in [("a", false), ("b", true)] {
-            let old = cluster.await_coordinator(&servers).await?;
-            stall_coordinator(&cluster, old, prefix, is_paused).await;
+            let old_leader = cluster.await_coordinator(&servers).await?;
+            stall_coordinator(&cluster, old_leader, prefix, is_paused).await;
             cluster.heal_all();
         }
         // The next coordinator commits the entries that the old one proposed.
@@ -43,14 +43,14 @@ pub(super) fn timeout_is_not_failure(seed: u64) -> Run {
 
 /// The coordinator can reach all three other servers, but only one of them can reply. Two out of four is not a quorum,
 /// so the coordinator commits nothing until it steps down or is paused. Requests arrive throughout.
-async fn stall_coordinator(cluster: &Cluster, old: Server, prefix: &str, is_paused: bool) {
-    let others = cluster.others(&[old]);
+async fn stall_coordinator(cluster: &Cluster, old_leader: Server, prefix: &str, is_paused: bool) {
+    let others = cluster.others(&[old_leader]);
     for other in &others[1..] {
-        cluster.sim.cut(*other, old);
+        cluster.sim.cut(*other, old_leader);
     }
     let requests = (0..REQUESTS).map(async |n| {
         cluster.sleep_ms(n * INTERVAL_MS).await;
-        let to = if n % 2 == 0 { old } else { others[0] };
+        let to = if n % 2 == 0 { old_leader } else { others[0] };
         let key = format!("{prefix}{n}");
         let call = if n % 5 == 0 { KvCall::Get { key } } else { KvCall::Put { key, value: "x".to_owned() } };
         if n % 7 > 0 {
@@ -67,10 +67,10 @@ async fn stall_coordinator(cluster: &Cluster, old: Server, prefix: &str, is_paus
     let pause = async {
         cluster.sleep_ms(300).await;
         if is_paused {
-            cluster.sim.pause(old);
+            cluster.sim.pause(old_leader);
         }
         cluster.sleep_ms(1_500).await;
-        cluster.sim.resume(old);
+        cluster.sim.resume(old_leader);
     };
     join(join_all(requests), pause).await;
 }
@@ -79,18 +79,18 @@ pub(super) fn overwritten_entries(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_26_overwritten_entries", 3), async |cluster| {
         cluster.await_ready().await?;
         let servers = cluster.all();
-        let old = cluster.await_coordinator(&servers).await?;
-        let others = cluster.others(&[old]);
-        cluster.isolate(old);
+        let old_leader = cluster.await_coordinator(&servers).await?;
+        let others = cluster.others(&[old_leader]);
+        cluster.isolate(old_leader);
         let requests = join_all((0..3).map(|n| {
             let swap = KvCall::Cas { key: format!("lost{n}"), from: String::new(), to: "x".to_owned() };
-            cluster.send_once(old, swap, 5_000)
+            cluster.send_once(old_leader, swap, 5_000)
         }));
         let replace = async {
             cluster.sleep_ms(10).await;
             // The coordinator is paused before it notices that it has no quorum. Its successor writes different
             // operations at the same log indexes.
-            cluster.sim.pause(old);
+            cluster.sim.pause(old_leader);
             cluster.await_coordinator(&others).await?;
             let mut client = cluster.client(others[0]);
             for n in 0..4 {
@@ -99,7 +99,7 @@ pub(super) fn overwritten_entries(seed: u64) -> Run {
             client.stop();
             cluster.sim.heal_all(&servers);
             cluster.sleep_ms(200).await;
-            cluster.sim.resume(old);
+            cluster.sim.resume(old_leader);
             Ok(())
         };
         let (_, result) = join(requests, replace).await;

@@ -93,10 +93,10 @@ pub(super) fn minority(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_06_minority", 5), async |cluster| {
         cluster.await_ready().await?;
         let servers = cluster.all();
-        let old = cluster.await_coordinator(&servers).await?;
-        let mut client = cluster.client(cluster.others(&[old])[1]);
+        let old_leader = cluster.await_coordinator(&servers).await?;
+        let mut client = cluster.client(cluster.others(&[old_leader])[1]);
         ok("put a 1", client.put("a", "1").await)?;
-        let minority = [old, cluster.others(&[old])[0]];
+        let minority = [old_leader, cluster.others(&[old_leader])[0]];
         let majority = cluster.others(&minority);
         cluster.sim.partition(&servers, &[&minority, &majority]);
         // Both servers in the minority receive writes and a read, while the majority carries on.
@@ -149,13 +149,13 @@ pub(super) fn request_waits_for_election(seed: u64) -> Run {
         let expected = "Four of five servers are running. They should elect a coordinator, and the request \
             should wait for it.";
         for round in 0..3 {
-            let old = cluster.await_coordinator(&cluster.all()).await?;
-            cluster.crash(old);
-            let follower = cluster.others(&[old])[round];
+            let old_leader = cluster.await_coordinator(&cluster.all()).await?;
+            cluster.crash(old_leader);
+            let follower = cluster.others(&[old_leader])[round];
             // The others have missed a few heartbeats, but have not elected another coordinator yet.
             cluster.sleep_ms(150).await;
             expect_success(&cluster, follower, put("a", &round.to_string()), 3_500, expected).await?;
-            cluster.start_server(old);
+            cluster.start_server(old_leader);
         }
         Ok(())
     })
@@ -193,9 +193,9 @@ pub(super) fn no_quorum(seed: u64) -> Run {
             }
         }
         // A client that starts now must also give up in time.
-        let mut late = cluster.client_with(coordinator, patience);
-        let _ = late.get("lost").await;
-        late.stop();
+        let mut late_client = cluster.client_with(coordinator, patience);
+        let _ = late_client.get("lost").await;
+        late_client.stop();
         cluster.heal_all();
         let expected = "All servers are running again.";
         expect_success(&cluster, coordinator, put("a", "2"), 3_500, expected).await?;
@@ -268,19 +268,19 @@ pub(super) fn coordinator_changes(seed: u64) -> Run {
         let mut client = cluster.client(servers[0]);
         ok("get a", client.get("a").await)?;
         for round in 0..3 {
-            let old = cluster.await_coordinator(&servers).await?;
-            let others = cluster.others(&[old]);
+            let old_leader = cluster.await_coordinator(&servers).await?;
+            let others = cluster.others(&[old_leader]);
             // The old coordinator receives requests from the others, but its messages do not reach them, so it cannot
             // commit.
             for other in &others {
-                cluster.sim.cut(old, *other);
+                cluster.sim.cut(old_leader, *other);
             }
             let reason = "A new coordinator is elected within 2 s, and the server holding the request should forward \
                 it to that coordinator.";
             let append = KvCall::Append { key: "a".to_owned(), value: format!("{round},") };
             let forwarded = expect_success(&cluster, others[round], append, 3_500, reason);
             // A get waits at the old coordinator, which cannot confirm that it is still the leader.
-            let waiting = expect_success(&cluster, old, get("b"), 3_500, reason);
+            let waiting = expect_success(&cluster, old_leader, get("b"), 3_500, reason);
             let heal = heal_after_election(&cluster, &others);
             let (forwarded, waiting, elected) = join3(forwarded, waiting, heal).await;
             elected?;
@@ -299,18 +299,18 @@ pub(super) fn pending_requests_taken_over(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_21_pending_requests_taken_over", 5), async |cluster| {
         cluster.await_ready().await?;
         let servers = cluster.all();
-        let old = cluster.await_coordinator(&servers).await?;
-        let others = cluster.others(&[old]);
+        let old_leader = cluster.await_coordinator(&servers).await?;
+        let others = cluster.others(&[old_leader]);
         // The coordinator receives requests from the others, but its messages do not reach them, so it cannot commit.
         for other in &others {
-            cluster.sim.cut(old, *other);
+            cluster.sim.cut(old_leader, *other);
         }
         let expected = "The server should learn of the new coordinator, and forward the requests that it could not \
              complete itself.";
         let requests = join3(
-            expect_success(&cluster, old, put("a", "1"), 3_500, expected),
-            expect_success(&cluster, old, get("b"), 3_500, expected),
-            expect_success(&cluster, old, get("c"), 3_500, expected),
+            expect_success(&cluster, old_leader, put("a", "1"), 3_500, expected),
+            expect_success(&cluster, old_leader, get("b"), 3_500, expected),
+            expect_success(&cluster, old_leader, get("c"), 3_500, expected),
         );
         let heal = heal_after_election(&cluster, &others);
         let ((write, read, second_read), elected) = join(requests, heal).await;
@@ -318,13 +318,13 @@ pub(super) fn pending_requests_taken_over(seed: u64) -> Run {
         write?;
         read?;
         second_read?;
-        let old = cluster.await_coordinator(&servers).await?;
-        let follower = cluster.others(&[old])[0];
-        cluster.sim.pause(old);
+        let old_leader = cluster.await_coordinator(&servers).await?;
+        let follower = cluster.others(&[old_leader])[0];
+        cluster.sim.pause(old_leader);
         let expected = "The coordinator is paused without warning. A new one is elected within 2 s, and servers that \
             forwarded requests to the old coordinator should forward them to the new one.";
         expect_success(&cluster, follower, put("a", "2"), 3_500, expected).await?;
-        cluster.sim.resume(old);
+        cluster.sim.resume(old_leader);
         cluster.sleep_ms(500).await;
         Ok(())
     })
@@ -350,7 +350,8 @@ pub(super) fn lost_forward_reply(seed: u64) -> Run {
 
 pub(super) fn no_forwarding_loops(seed: u64) -> Run {
     let scripted_server = Server(4);
-    let setup = Setup { scripted: Some(scripted_server), ..Setup::new("lab3a_12_no_forwarding_loops", 3) };
+    let setup =
+        Setup { scripted_server: Some(scripted_server), ..Setup::new("lab3a_12_no_forwarding_loops", 3) };
     simulate(seed, setup, async move |cluster| {
         cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;

@@ -13,10 +13,11 @@ const MAX_PASSES: u64 = 20;
 
 /// Recovers one long segment, and then many short ones.
 pub(super) async fn check_linear_cost(disk: &Disk) -> ScenarioResult {
-    for (count, per_segment, layout_description) in [(1, 400, "in one segment"), (200, 2, "in 200 segments")]
+    for (segment_count, per_segment, layout_description) in
+        [(1, 400, "in one segment"), (200, 2, "in 200 segments")]
     {
-        let segments = long_log(count, per_segment);
-        let batches = count * per_segment;
+        let segments = long_log(segment_count, per_segment);
+        let batches = segment_count * per_segment;
         let bytes = segments.iter().map(|segment| segment.bytes.len() as u64).sum::<u64>();
         let mut accept = |_: &Segment, _: &Batch<'_>| Ok(());
         let mut log = Recovery::new(&mut accept);

@@ -71,12 +71,16 @@ impl Disk {
         ))
     }
 
-    /// Runs the student's recovery. The records in batch number `invalid` are rejected.
-    async fn recover_with_invalid_batch(&self, image: &CrashImage, invalid: Option<u64>) -> RecoveryResult {
+    /// Runs the student's recovery. The records in batch number `invalid_batch` are rejected.
+    async fn recover_with_invalid_batch(
+        &self,
+        image: &CrashImage,
+        invalid_batch: Option<u64>,
+    ) -> RecoveryResult {
         let segments = image.segments.clone().into_iter();
         let mut accepted = Vec::new();
         let mut accept = |_: &Segment, batch: &Batch<'_>| {
-            if invalid == Some(batch.number) {
+            if invalid_batch == Some(batch.number) {
                 return Err("the batch contains an unknown kind of record".into());
             }
             accepted.push((batch.number, batch.records.to_vec()));
@@ -183,7 +187,7 @@ impl RecoveryResult {
         for (number, records) in &self.accepted_batches {
             let batch = expected.next();
             if !batch.is_some_and(|batch| batch.number == *number && batch.bytes.ends_with(records)) {
-                let next = match batch {
+                let detail = match batch {
                     None => "the log ends there".to_owned(),
                     Some(batch) if intact_batch(image, batch).is_none() => {
                         format!("the next batch is {}, which is not intact", batch.number)
@@ -192,7 +196,9 @@ impl RecoveryResult {
                 };
                 return Err(wrong_data_failure(
                     image,
-                    format!("{event}. Recovery accepts batch {number}, which does not belong there: {next}."),
+                    format!(
+                        "{event}. Recovery accepts batch {number}, which does not belong there: {detail}."
+                    ),
                     "It should accept each batch of the log exactly once, in numerical order, and nothing else.",
                 ));
             }
@@ -248,18 +254,18 @@ impl RecoveryResult {
     }
 
     /// Checks the recovery of a log in which this segment and all later ones are missing.
-    pub(super) fn check_missing_segment(&self, image: &CrashImage, missing: u64) -> ScenarioResult {
-        let event = format!("Segment {missing} is missing");
+    pub(super) fn check_missing_segment(&self, image: &CrashImage, missing_number: u64) -> ScenarioResult {
+        let event = format!("Segment {missing_number} is missing");
         self.check_accepted_batches(image, &event)?;
         if self.result.is_err() {
             return Ok(());
         }
-        let last = image.written.iter().rfind(|batch| batch.segment < missing);
+        let last = image.written.iter().rfind(|batch| batch.segment < missing_number);
         Err(wrong_data_failure(
             image,
             format!("{event}. Recovery ends the log {} without reporting damage.", self.describe_end()),
             format!(
-                "{} says that the log continues in segment {missing}.",
+                "{} says that the log continues in segment {missing_number}.",
                 last.map_or_else(String::new, describe_batch)
             ),
         ))
@@ -293,9 +299,9 @@ impl RecoveryResult {
                  of the log.",
             ));
         }
-        let new = after.written.iter().filter(|batch| batch.number > first.last_accepted());
-        let new = new.map(|batch| (batch.number, batch.bytes[BATCH_HEADER_BYTES..].to_vec()));
-        let expected: Vec<_> = first.accepted_batches.iter().cloned().chain(new).collect();
+        let new_batches = after.written.iter().filter(|batch| batch.number > first.last_accepted());
+        let new_batches = new_batches.map(|batch| (batch.number, batch.bytes[BATCH_HEADER_BYTES..].to_vec()));
+        let expected: Vec<_> = first.accepted_batches.iter().cloned().chain(new_batches).collect();
         if self.accepted_batches == expected {
             return Ok(());
         }
@@ -365,9 +371,9 @@ fn describe_batch(WrittenBatch { number, segment, begin: start, .. }: &WrittenBa
 fn describe_disk(image: &CrashImage) -> String {
     let mut groups: Vec<[Vec<u64>; 3]> = Vec::new();
     for segment in &image.segments {
-        let written = || image.written.iter().filter(|batch| batch.segment == segment.number);
-        let batches: Vec<u64> = written().map(|batch| batch.number).collect();
-        let torn_batches = written().filter(|batch| intact_batch(image, batch).is_none());
+        let written_batches = || image.written.iter().filter(|batch| batch.segment == segment.number);
+        let batches: Vec<u64> = written_batches().map(|batch| batch.number).collect();
+        let torn_batches = written_batches().filter(|batch| intact_batch(image, batch).is_none());
         let torn_batches: Vec<u64> = torn_batches.map(|batch| batch.number).collect();
         match groups.last_mut() {
             _ if batches.is_empty() => {}

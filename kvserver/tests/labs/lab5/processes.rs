@@ -13,13 +13,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Adds these tests to the others.
-pub(crate) fn with_processes(mut others: Vec<ExtraTest>) -> Vec<ExtraTest> {
+pub(crate) fn with_process_tests(mut tests: Vec<ExtraTest>) -> Vec<ExtraTest> {
     let mut add = |name: &'static str, test: fn(&mut Cluster) -> TestResult| {
-        others.push((name.to_owned(), Box::new(move || run(name, test)) as _));
+        tests.push((name.to_owned(), Box::new(move || run(name, test)) as _));
     };
     add("lab5_servers_survive_kill_9", killed_leader);
     add("lab5_servers_survive_a_torn_log", torn_log);
-    others
+    tests
 }
 
 fn run(name: &str, test: fn(&mut Cluster) -> TestResult) -> anyhow::Result<()> {
@@ -29,12 +29,12 @@ fn run(name: &str, test: fn(&mut Cluster) -> TestResult) -> anyhow::Result<()> {
             test(&mut cluster).and_then(|()| cluster.judge()).map_err(|stop| match stop {
                 TestError::Failed(message) => TestError::Failed(format!(
                     "{message}\n  traces, logs and data are in {}",
-                    cluster.folder.display()
+                    cluster.dir.display()
                 )),
                 other => other,
             })?;
             // Failing to delete the directory is not the servers' fault.
-            let _ = fs::remove_dir_all(&cluster.folder);
+            let _ = fs::remove_dir_all(&cluster.dir);
             Ok(())
         });
     match result {
@@ -73,8 +73,8 @@ fn killed_leader(cluster: &mut Cluster) -> TestResult {
     (41..=80).try_for_each(|key| cluster.put(key))?;
     cluster.run(leader)?;
     // Now the quorum requires the restarted server.
-    let next = cluster.leader()?;
-    cluster.kill(if next == leader { (leader + 1) % 3 } else { next });
+    let new_leader = cluster.leader()?;
+    cluster.kill(if new_leader == leader { (leader + 1) % 3 } else { new_leader });
     cluster.check_all_keys(80)
 }
 
@@ -83,8 +83,8 @@ fn killed_leader(cluster: &mut Cluster) -> TestResult {
 fn torn_log(cluster: &mut Cluster) -> TestResult {
     (1..=20).try_for_each(|key| cluster.put(key))?;
     let victim = (cluster.leader()? + 1) % 3;
-    let (path, at) = kill_when_idle(cluster, victim)?;
-    modify_file(&path, at + BATCH_HEADER_BYTES / 2, |half| half[..BATCH_HEADER_BYTES / 2].fill(0))?;
+    let (path, offset) = kill_when_idle(cluster, victim)?;
+    modify_file(&path, offset + BATCH_HEADER_BYTES / 2, |half| half[..BATCH_HEADER_BYTES / 2].fill(0))?;
     cluster.run(victim)?;
     // The other servers form a quorum without this one, so wait until it has read its log. Otherwise the test would
     // prove nothing.
@@ -115,31 +115,31 @@ fn torn_log(cluster: &mut Cluster) -> TestResult {
 /// Kills an idle server. Returns the position of its last batch, which is empty and was never acknowledged. A server
 /// writes such a batch after being idle for a moment.
 fn kill_when_idle(cluster: &mut Cluster, server: usize) -> TestResult<(PathBuf, usize)> {
-    let folder = cluster.log_dir(server);
-    let last_is_empty = || {
-        let (path, segment) = last_segment(&folder)?;
+    let log_dir = cluster.log_dir(server);
+    let find_empty_tail = || {
+        let (path, segment) = last_segment(&log_dir)?;
         let last = segment.batches_after(HEAD).last();
         Ok(last.filter(|batch| batch.records.is_empty()).map(|batch| (path, batch.begin)))
     };
     cluster.wait_until_ready(server)?;
     wait(&format!("{} was idle", name(server)), || {
-        if last_is_empty()?.is_none() {
+        if find_empty_tail()?.is_none() {
             return Ok(None);
         }
         cluster.kill(server);
         // The server may have written more since.
-        let found = last_is_empty()?;
-        if found.is_none() {
+        let tail = find_empty_tail()?;
+        if tail.is_none() {
             cluster.run(server)?;
             cluster.wait_until_ready(server)?;
         }
-        Ok(found)
+        Ok(tail)
     })
 }
 
 /// Returns the last segment of a log.
-fn last_segment(folder: &Path) -> TestResult<(PathBuf, Segment)> {
-    let entries = fs::read_dir(folder).map_err(error_context("read a log directory"))?;
+fn last_segment(dir: &Path) -> TestResult<(PathBuf, Segment)> {
+    let entries = fs::read_dir(dir).map_err(error_context("read a log directory"))?;
     let mut paths: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
     paths.sort();
     for path in paths.into_iter().rev() {
@@ -157,9 +157,9 @@ fn last_segment(folder: &Path) -> TestResult<(PathBuf, Segment)> {
     Err(TestError::NotJudged("a server was killed before it had a log".to_owned()))
 }
 
-/// Modifies the bytes of a file, starting at offset `at`.
-fn modify_file(path: &Path, at: usize, change: impl Fn(&mut [u8])) -> TestResult {
+/// Modifies the bytes of a file, starting at offset `offset`.
+fn modify_file(path: &Path, offset: usize, change: impl Fn(&mut [u8])) -> TestResult {
     let mut bytes = fs::read(path).map_err(error_context("read a log"))?;
-    change(&mut bytes[at..]);
+    change(&mut bytes[offset..]);
     fs::write(path, bytes).map_err(error_context("write a log"))
 }

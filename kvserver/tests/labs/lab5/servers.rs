@@ -35,7 +35,7 @@ pub(super) fn error_context<E: std::fmt::Display>(description: &str) -> impl FnO
 
 /// The directory that holds the server binaries, which are built on first use.
 pub(super) struct Binaries {
-    folder: PathBuf,
+    dir: PathBuf,
 }
 
 impl Binaries {
@@ -64,31 +64,31 @@ impl Binaries {
         let build = build.map_err(error_context("start cargo"))?;
         let output = String::from_utf8_lossy(&build.stderr).into_owned();
         if build.status.success() {
-            Ok(Binaries { folder: profile_dir.to_owned() })
+            Ok(Binaries { dir: profile_dir.to_owned() })
         } else {
             Err(error_context("build the servers")(output))
         }
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.folder.join(name).with_extension(std::env::consts::EXE_EXTENSION)
+        self.dir.join(name).with_extension(std::env::consts::EXE_EXTENSION)
     }
 }
 
 /// The servers s1, s2 and s3.
 pub(super) struct Cluster {
-    programs: Binaries,
+    binaries: Binaries,
     /// The directory containing data, traces and output. It is preserved if a test fails.
-    pub(super) folder: PathBuf,
+    pub(super) dir: PathBuf,
     /// The HTTP port of each server.
-    http: Vec<u16>,
+    http_ports: Vec<u16>,
     nodes: String,
     processes: Vec<Option<Process>>,
 }
 
 impl Cluster {
-    pub(super) fn start(programs: Binaries, name: &str) -> TestResult<Cluster> {
-        let folder = programs.folder.with_file_name("tmp").join(format!("{name}-{}", std::process::id()));
+    pub(super) fn start(binaries: Binaries, name: &str) -> TestResult<Cluster> {
+        let folder = binaries.dir.with_file_name("tmp").join(format!("{name}-{}", std::process::id()));
         fs::create_dir_all(&folder).map_err(error_context("create a directory"))?;
         let free = free_addresses(2 * SERVERS).map_err(error_context("find free ports"))?;
         let (http, nodes) = free.split_at(SERVERS);
@@ -96,7 +96,8 @@ impl Cluster {
         let nodes: Vec<String> =
             (1..).zip(nodes).map(|(number, address)| format!("s{number}={address}")).collect();
         let processes = (0..SERVERS).map(|_| None).collect();
-        let mut cluster = Cluster { programs, folder, http, nodes: nodes.join(","), processes };
+        let mut cluster =
+            Cluster { binaries, dir: folder, http_ports: http, nodes: nodes.join(","), processes };
         (0..SERVERS).try_for_each(|server| cluster.run(server))?;
         Ok(cluster)
     }
@@ -104,15 +105,15 @@ impl Cluster {
     /// Starts a server with its existing data.
     pub(super) fn run(&mut self, server: usize) -> TestResult {
         let name = name(server);
-        let messages = File::create(self.output_file(server)).map_err(error_context("create a file"))?;
-        let mut command = labrpc::process::command(self.programs.path("kvserver"));
+        let log_file = File::create(self.output_file(server)).map_err(error_context("create a file"))?;
+        let mut command = labrpc::process::command(self.binaries.path("kvserver"));
         command.args(["run", "--until-stdin-closes", "--id", &name, "--cluster-nodes", &self.nodes]);
         // The store would not use the student's lab 3 code.
         command.args(["--service", "lab"]);
-        command.args(["--api-listen", &format!("127.0.0.1:{}", self.http[server])]);
-        command.arg("--storage-data").arg(self.folder.join("data"));
-        command.arg("--storage-trace").arg(self.folder.join(&name));
-        let process = Process::start(&mut command, messages);
+        command.args(["--api-listen", &format!("127.0.0.1:{}", self.http_ports[server])]);
+        command.arg("--storage-data").arg(self.dir.join("data"));
+        command.arg("--storage-trace").arg(self.dir.join(&name));
+        let process = Process::start(&mut command, log_file);
         self.processes[server] = Some(process.map_err(error_context("start a server"))?);
         Ok(())
     }
@@ -124,11 +125,11 @@ impl Cluster {
 
     /// Returns the directory of a server's log.
     pub(super) fn log_dir(&self, server: usize) -> PathBuf {
-        self.folder.join("data").join(name(server))
+        self.dir.join("data").join(name(server))
     }
 
     fn output_file(&self, server: usize) -> PathBuf {
-        self.folder.join(format!("{}.log", name(server)))
+        self.dir.join(format!("{}.log", name(server)))
     }
 
     /// Returns what a server has printed since its last start.
@@ -140,7 +141,7 @@ impl Cluster {
     pub(super) fn wait_until_ready(&mut self, server: usize) -> TestResult {
         wait(&format!("{} was ready", name(server)), || {
             self.check_running()?;
-            let response = http(self.http[server], "GET", "/readyz", "");
+            let response = http(self.http_ports[server], "GET", "/readyz", "");
             Ok(response.filter(|(code, _)| *code == 200).map(drop))
         })
     }
@@ -199,7 +200,7 @@ impl Cluster {
     fn request(&mut self, method: &str, path: &str, body: &str, codes: &[u16]) -> TestResult<(u16, String)> {
         wait(&format!("a server answered {method} {path}"), || {
             self.check_running()?;
-            let ports = self.http.iter().zip(&self.processes).filter(|(_, process)| process.is_some());
+            let ports = self.http_ports.iter().zip(&self.processes).filter(|(_, process)| process.is_some());
             let mut responses = ports.filter_map(|(port, _)| http(*port, method, path, body));
             Ok(responses.find(|(code, _)| codes.contains(code)))
         })
@@ -241,13 +242,13 @@ impl Cluster {
                 self.wait_for_exit(server)?;
             }
         }
-        let entries = fs::read_dir(&self.folder).map_err(error_context("read a directory"))?;
+        let entries = fs::read_dir(&self.dir).map_err(error_context("read a directory"))?;
         let traces = entries
             .flatten()
             .map(|entry| entry.path())
             .filter(|path| path.extension().is_some_and(|extension| extension == "jsonl"));
         let output =
-            Command::new(self.programs.path("tracecheck")).args(["check", "--merge"]).args(traces).output();
+            Command::new(self.binaries.path("tracecheck")).args(["check", "--merge"]).args(traces).output();
         let output = output.map_err(error_context("start the judge"))?;
         match output.status.code() {
             Some(0) => Ok(()),

@@ -118,9 +118,12 @@ impl Attack {
         for _ in 0..3 {
             // The first configuration may name a group that has left.
             let owner = if self.mode == Controllers::None { GroupId(world.groups().len() as u8) } else { G1 };
-            let first = config(1, &[owner]);
-            let layout =
-                dice.pick(&[Layout::stable(&first), Layout::stable(&world.layout().current), world.layout()]);
+            let initial_config = config(1, &[owner]);
+            let layout = dice.pick(&[
+                Layout::stable(&initial_config),
+                Layout::stable(&world.layout().current),
+                world.layout(),
+            ]);
             let timeout = Duration::from_millis(dice.pick(&[300, 90_000, 90_000, 90_000]));
             let this = self.clone();
             let handle = workload.clone();
@@ -154,14 +157,14 @@ impl Attack {
                     Err(_) => break,
                 }
             }
-            let ms = (self.world.sim.now() - start).as_millis();
+            let elapsed_ms = (self.world.sim.now() - start).as_millis();
             let refusals = self.world.observer.borrow().attempts(node).refusals;
-            if u128::from(refusals) > 20 + ms / 10 {
+            if u128::from(refusals) > 20 + elapsed_ms / 10 {
                 let (operation, witnesses) = self.world.observer.borrow().operation(node);
                 let expected = "The client should sleep until `patience.pause` from now between attempts.";
                 return Err(unmet(
                     DESIGN,
-                    format!("{operation} was refused {refusals} times in {ms} ms."),
+                    format!("{operation} was refused {refusals} times in {elapsed_ms} ms."),
                     expected,
                     witnesses,
                 ));
@@ -175,9 +178,9 @@ impl Attack {
     fn draw_change(&self) -> Change {
         let members = Vec::from_iter(self.world.layout().latest().groups.iter().copied());
         // With several controllers, nobody knows which groups will be left.
-        let remaining = if self.mode == Controllers::Many { G1 } else { self.dice.pick(&members) };
+        let retained_group = if self.mode == Controllers::Many { G1 } else { self.dice.pick(&members) };
         let others: Vec<GroupId> =
-            self.world.groups().into_iter().filter(|group| *group != remaining).collect();
+            self.world.groups().into_iter().filter(|group| *group != retained_group).collect();
         let groups = self.dice.sample(&others, 1..=2);
         if members.contains(&groups[0]) == self.dice.percent(90) {
             return Change::Leave(groups);

@@ -69,36 +69,36 @@ impl World {
         };
         let result = running.result.clone();
         network.host.clone().spawn(Box::pin(async move {
-            let pending = world.layout().latest().number;
+            let start_number = world.layout().latest().number;
             let mut controller = Controller::start(&network, task.change());
-            let mut returned = None;
+            let mut returned_config = None;
             match &task {
                 Task::Alone(change) => controller.reconfigure_alone(change).await,
                 Task::Reconfigure(change) => controller.reconfigure(change).await,
-                Task::TakeOver => returned = Some(controller.take_over().await),
+                Task::TakeOver => returned_config = Some(controller.take_over().await),
             }
             controller.stop();
-            let outcome = world.check_return(network.host.recorder(), &task, pending, returned);
+            let outcome = world.check_return(network.host.recorder(), &task, start_number, returned_config);
             result.get_or_init(|| outcome);
         }));
         running
     }
 
-    /// Checks the layout when a controller returns. `pending` is the latest configuration at its start.
+    /// Checks the layout when a controller returns. `start_number` is the latest configuration at its start.
     fn check_return(
         &self,
         controller: &Recorder,
         task: &Task,
-        pending: u64,
-        returned: Option<ShardConfig>,
+        start_number: u64,
+        returned_config: Option<ShardConfig>,
     ) -> ScenarioResult {
         let controller = controller.node();
         let layout = self.layout();
         let is_done = |config: &ShardConfig| {
             task.change().is_none_or(|change| change.apply(&config.groups) == config.groups)
         };
-        let was_done =
-            is_done(&layout.current) || task.change().is_some_and(|change| self.was_undone(change, pending));
+        let was_done = is_done(&layout.current)
+            || task.change().is_some_and(|change| self.was_undone(change, start_number));
         let initial_layouts = self.observer.borrow().begun.get(&controller).cloned().unwrap_or_default();
         let apply =
             |groups| task.change().map_or_else(|| BTreeSet::clone(groups), |change| change.apply(groups));
@@ -118,7 +118,7 @@ impl World {
             ));
         }
         let (message, expected) = match (&layout.next, task.change()) {
-            (Some(next), _) if next.number <= pending || (is_done(next) && !was_done) => (
+            (Some(next), _) if next.number <= start_number || (is_done(next) && !was_done) => (
                 format!(
                     "Controller {controller} returned before the change to configuration {} was complete: {}.",
                     next.number,
@@ -132,9 +132,9 @@ impl World {
                 ),
                 "If another controller changes the layout first, it should start over from the new layout.",
             ),
-            _ if returned.as_ref().is_some_and(|config| config.number < pending) => (
+            _ if returned_config.as_ref().is_some_and(|config| config.number < start_number) => (
                 format!(
-                    "Controller {controller} took over and returned a configuration older than {pending}."
+                    "Controller {controller} took over and returned a configuration older than {start_number}."
                 ),
                 "It should return the configuration that is current once the change is complete.",
             ),
@@ -161,7 +161,7 @@ impl World {
 
     /// Delivers a late duplicate of every command so far, in random order.
     pub(super) async fn repeat_commands(&self) {
-        let mut sent: Vec<_> = self.sent.borrow().iter().cloned().collect();
+        let mut sent: Vec<_> = self.sent_commands.borrow().iter().cloned().collect();
         self.sim.stream(&format!("duplicates of {}", sent.len())).shuffle(&mut sent);
         let network = self.new_client(None);
         let task = "repeat earlier commands".to_owned();

@@ -67,8 +67,9 @@ impl Gate {
 
     /// Describes the first message that exceeds a lane's quota.
     pub(super) fn describe_blocked(&self, lane: Lane) -> String {
-        let passed = self.quota.borrow().as_ref().and_then(|quota| quota.get(&lane).copied()).unwrap_or(0);
-        let (group, bytes) = &self.lanes.borrow()[&lane][passed];
+        let passed_count =
+            self.quota.borrow().as_ref().and_then(|quota| quota.get(&lane).copied()).unwrap_or(0);
+        let (group, bytes) = &self.lanes.borrow()[&lane][passed_count];
         match (lane, decode(bytes)) {
             (Lane::Shard(shard), Ok(GroupRpcRequest::Command { command })) => {
                 format!(

@@ -63,9 +63,9 @@ fn check_assignments(seed: u64, name: &'static str, check: Check) -> Run {
             for step in 0..200 {
                 let mut groups = old.groups.clone();
                 // Begin with few groups, so that the first failure is easy to read.
-                let largest = [3, 5, 13][usize::min(step / 20, 2)];
+                let max_group_id = [3, 5, 13][usize::min(step / 20, 2)];
                 for _ in 0..rng.draw(1..=3) {
-                    let group = GroupId(rng.draw(1..=largest) as u8);
+                    let group = GroupId(rng.draw(1..=max_group_id) as u8);
                     if !groups.insert(group) && groups.len() > 1 {
                         groups.remove(&group);
                     }
@@ -107,9 +107,9 @@ fn check_balance(
     groups: &BTreeSet<GroupId>,
     new: &ShardConfig,
 ) -> Option<(String, String)> {
-    let counts = || groups.iter().map(|group| (shard_count(new, *group), group));
-    let (min_owned, smallest) = counts().min()?;
-    let (max_owned, largest) = counts().max()?;
+    let shard_counts = || groups.iter().map(|group| (shard_count(new, *group), group));
+    let (min_owned, smallest) = shard_counts().min()?;
+    let (max_owned, largest) = shard_counts().max()?;
     Some(if let Some(owner) = new.owners.iter().find(|owner| !groups.contains(owner)) {
         (format!("{owner} still owns a shard"), "Only the given groups should own shards.".to_owned())
     } else if max_owned > min_owned + 1 {
@@ -147,14 +147,14 @@ pub(super) fn check_moves(
     let counts = || groups.iter().map(|group| shard_count(old, *group));
     let max_unmoved = counts().map(|n| n.min(per_group)).sum::<usize>()
         + counts().filter(|n| *n > per_group).count().min(remainder);
-    let moved = (0..SHARDS).filter(|n| old.owners[*n] != new.owners[*n]).count();
-    let needed = SHARDS - max_unmoved;
+    let moved_count = (0..SHARDS).filter(|n| old.owners[*n] != new.owners[*n]).count();
+    let min_moves = SHARDS - max_unmoved;
     let expected = format!(
-        "Only {needed} should move. A group keeps as many of its shards as it can, and those with the most keep \
+        "Only {min_moves} should move. A group keeps as many of its shards as it can, and those with the most keep \
              the extra ones."
     );
     check_balance(old, groups, new)
-        .or_else(|| (moved > needed).then(|| (format!("{moved} of them move"), expected)))
+        .or_else(|| (moved_count > min_moves).then(|| (format!("{moved_count} of them move"), expected)))
 }
 
 fn deterministic(seed: u64) -> Run {
@@ -206,16 +206,20 @@ fn one_group(seed: u64) -> Run {
 }
 
 /// Returns a setup whose groups serve configuration 2, and the layout of configuration 1.
-fn after_a_change(name: &'static str, old: &[GroupId]) -> (Setup, Layout) {
-    let first = config(2, &[G1, G2]);
+fn setup_after_change(name: &'static str, old: &[GroupId]) -> (Setup, Layout) {
+    let current_config = config(2, &[G1, G2]);
     (
-        Setup { layout: Layout::stable(&first), initial_config: first, ..Setup::new(name, 3, old) },
+        Setup {
+            layout: Layout::stable(&current_config),
+            initial_config: current_config,
+            ..Setup::new(name, 3, old)
+        },
         Layout::stable(&config(1, old)),
     )
 }
 
 fn outdated_layout(seed: u64) -> Run {
-    let (setup, old) = after_a_change("lab6a_06_outdated_layout", &[G3, G1]);
+    let (setup, old) = setup_after_change("lab6a_06_outdated_layout", &[G3, G1]);
     simulate(seed, setup, async move |world| {
         for call in [append(0, "a "), get(0), append(9, "b "), get(9)] {
             let mut client = world.client_with(old.clone(), Duration::from_secs(5));
@@ -227,7 +231,7 @@ fn outdated_layout(seed: u64) -> Run {
 }
 
 fn group_is_gone(seed: u64) -> Run {
-    let (setup, old) = after_a_change("lab6a_07_group_is_gone", &[G3]);
+    let (setup, old) = setup_after_change("lab6a_07_group_is_gone", &[G3]);
     simulate(seed, setup, async move |world| {
         world.crash_group(G3);
         let mut client = world.client_with(old, Duration::from_secs(10));
@@ -237,16 +241,16 @@ fn group_is_gone(seed: u64) -> Run {
 }
 
 /// Returns a setup in which shards 5 to 9 are moving from g1 to g2. Shard 5 is in transit, and 6 and 7 have arrived.
-fn halfway(name: &'static str) -> Setup {
+fn setup_mid_change(name: &'static str) -> Setup {
     let old = config(1, &[G1]);
     let new = config(2, &[G1, G2]);
-    let mut first = old.clone();
-    first.owners[5..8].copy_from_slice(&[G3, G2, G2]);
-    Setup { layout: Layout::changing(&old, &new), initial_config: first, ..Setup::new(name, 2, &[G1]) }
+    let mut initial_config = old.clone();
+    initial_config.owners[5..8].copy_from_slice(&[G3, G2, G2]);
+    Setup { layout: Layout::changing(&old, &new), initial_config, ..Setup::new(name, 2, &[G1]) }
 }
 
 fn during_a_change(seed: u64) -> Run {
-    simulate(seed, halfway("lab6a_08_during_a_change"), async |world| {
+    simulate(seed, setup_mid_change("lab6a_08_during_a_change"), async |world| {
         for layout in [Layout::stable(&world.layout().current), world.layout()] {
             let mut client = world.client_with(layout, Duration::from_secs(5));
             for shard in [6, 8, 0, 7, 9] {
@@ -262,7 +266,7 @@ fn during_a_change(seed: u64) -> Run {
 fn client_times_out(seed: u64) -> Run {
     const TIMEOUT: Duration = Duration::from_secs(2);
     const MAX_REFUSALS: u32 = 120;
-    simulate(seed, halfway("lab6a_09_client_times_out"), async |world| {
+    simulate(seed, setup_mid_change("lab6a_09_client_times_out"), async |world| {
         // No group serves shard 5. Shard 0 is served, but the responses are lost.
         for shard in [5, 0] {
             let mut client = world.client_with(world.layout(), TIMEOUT);

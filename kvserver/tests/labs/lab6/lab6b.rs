@@ -99,15 +99,16 @@ fn old_copy_deleted(seed: u64) -> Run {
     simulate(seed, Setup::new("lab6b_02_old_copy_deleted", 2, &[G1]), async |world| {
         let mut client = world.client();
         client.write_all(&"x".repeat(1_000)).await?;
-        let size = || world.running(G1).iter().map(|(_, server)| server.snapshot_bytes()).max().unwrap_or(0);
-        let before = size();
+        let measure_size =
+            || world.running(G1).iter().map(|(_, server)| server.snapshot_bytes()).max().unwrap_or(0);
+        let before = measure_size();
         world.join(&[G2]).await?;
         world.settle().await;
-        if !world.wait_until(2_000, || size() <= before * 3 / 4).await {
+        if !world.wait_until(2_000, || measure_size() <= before * 3 / 4).await {
             return Err(design_violation(
                 format!(
                     "g1 gave away half of its data, but its snapshot takes {} bytes; it took {before} before.",
-                    size()
+                    measure_size()
                 ),
                 "It should contain no data of the shards that were given away.",
             ));

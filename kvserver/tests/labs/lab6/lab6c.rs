@@ -128,13 +128,13 @@ fn partitions(seed: u64, name: &'static str, clients: u32, is_lossy: bool) -> Ru
         let workload = Workload::random(&world, clients);
         let mut rng = world.sim.stream("partitions");
         // About the duration of a change.
-        let longest_ms = if is_lossy { 700 } else { 50 };
+        let max_ms = if is_lossy { 700 } else { 50 };
         for _ in 0..if is_lossy { 2 } else { 4 } {
             let first = world.start_controller(Task::Reconfigure(world.toggle(G2)), None);
-            world.sleep_ms(rng.draw(0..=longest_ms)).await;
+            world.sleep_ms(rng.draw(0..=max_ms)).await;
             first.disconnect();
             let second = world.start_controller(Task::Reconfigure(world.toggle(G3)), None);
-            world.sleep_ms(rng.draw(0..=3 * longest_ms)).await;
+            world.sleep_ms(rng.draw(0..=3 * max_ms)).await;
             first.reconnect();
             second.finish().await?;
             first.finish().await?;

@@ -33,10 +33,10 @@ enum Step {
 }
 
 fn parse(line: &str) -> Option<Step> {
-    let group = |name: &str| {
+    let parse_group = |name: &str| {
         ["g1", "g2", "g3"].iter().position(|candidate| *candidate == name).map(|n| GroupId(n as u8 + 1))
     };
-    let controller = |name: &str| name.parse().ok().filter(|node| matches!(node, Node::Client(_)));
+    let parse_controller = |name: &str| name.parse().ok().filter(|node| matches!(node, Node::Client(_)));
     let lowercase = line.to_lowercase();
     let mut words = line.split_whitespace().skip(1);
     let key = words.next().unwrap_or_default().to_owned();
@@ -46,21 +46,21 @@ fn parse(line: &str) -> Option<Step> {
         ["put", _, _, ..] => Step::Operation(KvCall::Put { key, value }),
         ["append", _, _, ..] => Step::Operation(KvCall::Append { key, value }),
         [verb @ ("join" | "leave"), name, ref mode @ ..] if matches!(mode, [] | ["alone"]) => {
-            let groups = vec![group(name)?];
+            let groups = vec![parse_group(name)?];
             let change = if verb == "join" { Change::Join(groups) } else { Change::Leave(groups) };
             Step::Start(if mode.is_empty() { Task::Reconfigure(change) } else { Task::Alone(change) })
         }
         ["take", "over"] => Step::Start(Task::TakeOver),
-        ["send", name, "layout"] => Step::Send(controller(name)?, Lane::Layout),
+        ["send", name, "layout"] => Step::Send(parse_controller(name)?, Lane::Layout),
         ["send", name, shard] => {
-            Step::Send(controller(name)?, Lane::Shard(shard.parse().ok().filter(|n| *n < SHARDS)?))
+            Step::Send(parse_controller(name)?, Lane::Shard(shard.parse().ok().filter(|n| *n < SHARDS)?))
         }
-        ["finish", name] => Step::Finish(controller(name)?),
-        ["crash", name] => {
-            group(name).map(Step::CrashGroup).or_else(|| controller(name).map(Step::CrashController))?
-        }
-        ["restart", name] => Step::Restart(group(name)?),
-        ["snapshot", name] => Step::Snapshot(group(name)?),
+        ["finish", name] => Step::Finish(parse_controller(name)?),
+        ["crash", name] => parse_group(name)
+            .map(Step::CrashGroup)
+            .or_else(|| parse_controller(name).map(Step::CrashController))?,
+        ["restart", name] => Step::Restart(parse_group(name)?),
+        ["snapshot", name] => Step::Snapshot(parse_group(name)?),
         ["repeat"] => Step::Repeat,
         _ => return None,
     })
@@ -73,13 +73,13 @@ fn parse(line: &str) -> Option<Step> {
 pub(crate) fn play(text: &str) -> anyhow::Result<Run> {
     let lines =
         text.lines().map(str::trim).zip(1..).filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
-    let step = |(line, number): (&str, u32)| {
+    let parse_step = |(line, number): (&str, u32)| {
         Ok((
             line.to_owned(),
             parse(line).ok_or_else(|| anyhow::anyhow!("line {number}: invalid step {line:?}. {HELP}"))?,
         ))
     };
-    let steps = lines.skip(1).map(step).collect::<anyhow::Result<Vec<_>>>()?;
+    let steps = lines.skip(1).map(parse_step).collect::<anyhow::Result<Vec<_>>>()?;
     // A script may end while controllers are running.
     let setup = Setup {
         servers_per_group: 1,
@@ -87,15 +87,15 @@ pub(crate) fn play(text: &str) -> anyhow::Result<Run> {
         exemptions: &["K2"],
         ..Setup::new("script", 3, &[G1])
     };
-    let snapshots = steps.iter().any(|(_, step)| matches!(step, Step::Snapshot(_)));
-    Ok(simulate(0, Setup { snapshots, ..setup }, async move |world| {
+    let has_snapshots = steps.iter().any(|(_, parse_step)| matches!(parse_step, Step::Snapshot(_)));
+    Ok(simulate(0, Setup { snapshots: has_snapshots, ..setup }, async move |world| {
         let mut client = world.client_with(world.layout(), Duration::from_secs(2));
         let mut controllers = Vec::new();
-        for (line, step) in steps {
+        for (line, parse_step) in steps {
             print(&world, format!("> {line}"));
-            if let Step::Operation(call) = step {
+            if let Step::Operation(call) = parse_step {
                 client.try_run(call).await;
-            } else if !run_step(&world, &mut controllers, step).await? {
+            } else if !run_step(&world, &mut controllers, parse_step).await? {
                 let expected = "A step should name a controller that is running, and one of its waiting messages. At \
                     least one group must remain.";
                 return Err(unmet(

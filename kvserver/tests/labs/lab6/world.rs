@@ -76,8 +76,8 @@ impl Setup {
     }
 
     fn directory(&self) -> Directory {
-        let servers = |group: u8| (1..=self.servers_per_group).map(|n| Server(10 * group + n)).collect();
-        Directory { store: STORE, groups: (1..=self.groups).map(|n| (GroupId(n), servers(n))).collect() }
+        let servers_of = |group: u8| (1..=self.servers_per_group).map(|n| Server(10 * group + n)).collect();
+        Directory { store: STORE, groups: (1..=self.groups).map(|n| (GroupId(n), servers_of(n))).collect() }
     }
 
     pub(super) fn setting(&self, seed: u64) -> Setting {
@@ -101,10 +101,10 @@ pub(super) fn simulate(
     main: impl AsyncFnOnce(World) -> ScenarioResult + 'static,
 ) -> Run {
     let observer = Rc::new(RefCell::new(Observer::default()));
-    let recorder = observer.clone();
+    let shared_observer = observer.clone();
     scenario::judged(
         setup.setting(seed),
-        move |record| recorder.borrow_mut().observe(record),
+        move |record| shared_observer.borrow_mut().observe(record),
         move |sim| async move { main(World::start(sim, setup, observer).await?).await },
     )
 }
@@ -115,12 +115,12 @@ pub(super) struct World {
     pub(super) sim: Sim,
     pub(super) observer: Rc<RefCell<Observer>>,
     /// Every command that a controller or a group has sent.
-    pub(super) sent: SentCommands,
+    pub(super) sent_commands: SentCommands,
     setup: Rc<Setup>,
     directory: Rc<Directory>,
     store: ConfigServer,
     running: Rc<RefCell<BTreeMap<Server, GroupServer>>>,
-    clients: Rc<Cell<u32>>,
+    client_count: Rc<Cell<u32>>,
 }
 
 impl World {
@@ -134,12 +134,12 @@ impl World {
         let world = World {
             sim,
             observer,
-            sent: SentCommands::default(),
+            sent_commands: SentCommands::default(),
             setup: Rc::new(setup),
             directory,
             store,
             running: Rc::default(),
-            clients: Rc::default(),
+            client_count: Rc::default(),
         };
         world.sim.serve(STORE.into(), SERVICE, handlers::config(&host, world.store.clone()));
         world.sim.serve(STORE.into(), LAYOUT_SERVICE, handlers::layout(&host, world.store.clone()));
@@ -158,7 +158,7 @@ impl World {
     /// Starts a node and connects it to the servers, through a gate if there is one.
     fn start_node(&self, node: Node, gate: Option<Rc<Gate>>) -> Network {
         let sim = self.sim.clone();
-        let sent = self.sent.clone();
+        let sent = self.sent_commands.clone();
         let dial = move |to: Server, service| -> Rc<dyn Wire> {
             let wire = sim.wire(
                 node,
@@ -182,8 +182,8 @@ impl World {
 
     /// Starts the node of the next client or controller.
     pub(super) fn new_client(&self, gate: Option<Rc<Gate>>) -> Network {
-        self.clients.set(self.clients.get() + 1);
-        self.start_node(Node::Client(self.clients.get()), gate)
+        self.client_count.set(self.client_count.get() + 1);
+        self.start_node(Node::Client(self.client_count.get()), gate)
     }
 
     /// Starts the servers of a group that are down.
@@ -197,9 +197,9 @@ impl World {
     pub(super) fn start_server(&self, me: Server) {
         let group = GroupId(me.0 / 10);
         let network = self.start_node(me.into(), None);
-        let peer =
+        let connect_peer =
             |to| PeerEnds { server: to, raft: network.connect(to, RAFT), kv: network.connect(to, SERVICE) };
-        let peers = self.servers(group).into_iter().filter(|to| *to != me).map(peer).collect();
+        let peers = self.servers(group).into_iter().filter(|to| *to != me).map(connect_peer).collect();
         let config = Config::new(self.servers(group), Durability::Real);
         let limits = Limits { log_bytes: self.setup.snapshots.then_some(1_000), ..Limits::default() };
         let start = || {
@@ -286,8 +286,9 @@ impl World {
         for group in groups.iter().copied() {
             self.await_leader(group).await?;
             let kv_servers = || self.running(group).into_iter().map(|(_, server)| server.kv().clone());
-            let committed = kv_servers().map(|server| server.raft().state().commit_index).max().unwrap_or(0);
-            let is_saved = || kv_servers().all(|server| server.raft().snapshot_index() >= committed);
+            let commit_index =
+                kv_servers().map(|server| server.raft().state().commit_index).max().unwrap_or(0);
+            let is_saved = || kv_servers().all(|server| server.raft().snapshot_index() >= commit_index);
             let mut client = self.raw_client();
             // Deleting a long key that does not exist makes the log grow, but not the data.
             let filler = kvclient::protocol::KvCall::Delete { key: "0".repeat(500) };

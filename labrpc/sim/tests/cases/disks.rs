@@ -7,16 +7,16 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
-fn content(sim: &Sim) -> Vec<Vec<u8>> {
+fn read_records(sim: &Sim) -> Vec<Vec<u8>> {
     let host = sim.start(s(1).into());
     host.disk().read().unwrap().into_iter().map(|(_, record)| record).collect()
 }
 
 #[test]
 fn synced_records_and_a_prefix_of_the_rest_survive() {
-    let kept: Rc<RefCell<BTreeSet<usize>>> = Rc::default();
+    let surviving_counts: Rc<RefCell<BTreeSet<usize>>> = Rc::default();
     for seed in 0..100 {
-        let kept = kept.clone();
+        let surviving_counts = surviving_counts.clone();
         run(seed, Options::default(), async move |sim| {
             let disk = sim.start(s(1).into()).disk();
             disk.write(b"1");
@@ -26,16 +26,16 @@ fn synced_records_and_a_prefix_of_the_rest_survive() {
             disk.write(b"4");
             disk.write(b"5");
             sim.crash(s(1).into());
-            let content = content(&sim);
+            let content = read_records(&sim);
             assert!(
                 [&b"1"[..], b"2", b"3", b"4", b"5"]
                     .starts_with(&content.iter().map(|record| &record[..]).collect::<Vec<_>>())
             );
             assert!(content.len() >= 2);
-            kept.borrow_mut().insert(content.len());
+            surviving_counts.borrow_mut().insert(content.len());
         });
     }
-    assert_eq!(kept.take(), BTreeSet::from([2, 3, 4, 5]), "every prefix occurs");
+    assert_eq!(surviving_counts.take(), BTreeSet::from([2, 3, 4, 5]), "every prefix occurs");
 }
 
 #[test]
@@ -49,7 +49,7 @@ fn a_sync_covers_earlier_writes() {
             sync.await.unwrap();
             assert!(sim.now() >= Duration::from_micros(500) && sim.now() <= Duration::from_millis(2));
             sim.crash(s(1).into());
-            assert_eq!(content(&sim)[0], b"before");
+            assert_eq!(read_records(&sim)[0], b"before");
         });
     }
 }
@@ -67,7 +67,7 @@ fn an_interrupted_sync_guarantees_nothing() {
                 host.spawn(Box::pin(async move { disk.sync().await.unwrap() }));
                 sim.sleep(Duration::from_micros(400)).await;
                 sim.crash(s(1).into());
-                observed.set(content(&sim).is_empty());
+                observed.set(read_records(&sim).is_empty());
             });
             lost.get()
         })
@@ -98,8 +98,8 @@ fn every_crash_point_can_be_hit() {
             let host = sim.start(s(1).into());
             sim.crash_at_point(s(1).into(), point);
             let disk = host.disk();
-            let reached = Rc::new(std::cell::Cell::new(0));
-            let progress = reached.clone();
+            let sync_count = Rc::new(std::cell::Cell::new(0));
+            let progress = sync_count.clone();
             host.spawn(Box::pin(async move {
                 for record in [b"1", b"2"] {
                     disk.write(record);
@@ -111,7 +111,7 @@ fn every_crash_point_can_be_hit() {
             sim.sleep(Duration::from_millis(20)).await;
             assert!(!sim.is_up(s(1).into()), "crash point {point} was not hit");
             assert_eq!(sim.crash_points(s(1).into()), point);
-            let count = content(&sim).len() as u64;
+            let count = read_records(&sim).len() as u64;
             assert!(
                 count >= point / 2 && count <= point.div_ceil(2),
                 "after point {point}, {count} records exist"

@@ -36,7 +36,7 @@ pub(crate) fn s(number: u8) -> Server {
 }
 
 /// Sets up servers s1 and s2, with the service on s2. Returns a counter of the calls that s2 has handled.
-pub(crate) fn echo_world(sim: &Sim) -> Rc<Cell<u64>> {
+pub(crate) fn start_echo_cluster(sim: &Sim) -> Rc<Cell<u64>> {
     sim.start(s(1).into());
     serve(sim, s(2))
 }

@@ -1,6 +1,6 @@
 //! Tests runs that end abnormally.
 
-use super::{call, echo_world, run, run_with_outcome, s};
+use super::{call, run, run_with_outcome, s, start_echo_cluster};
 use labrpc::schema::{Event, Node};
 use labrpc_sim::{Abort, Options, Outcome};
 use std::time::Duration;
@@ -11,8 +11,8 @@ fn a_deadlock_is_reported_immediately() {
         let host = sim.start(s(1).into());
         host.spawn(Box::pin(std::future::pending()));
         sim.sleep(Duration::from_millis(5)).await;
-        let (_keep, never) = tokio::sync::oneshot::channel::<()>();
-        never.await.unwrap();
+        let (_sender, receiver) = tokio::sync::oneshot::channel::<()>();
+        receiver.await.unwrap();
     });
     let expected = "At 0.005 s the run is deadlocked: no timer is set, no message is in transit and no task \
         can run. Still waiting: the test, s1 (1 task).";
@@ -31,7 +31,7 @@ fn an_abandoned_timer_does_not_hide_a_deadlock() {
 }
 
 #[test]
-fn endless_wake_ups_are_a_livelock() {
+fn endless_wake_ups_are_reported_as_livelock() {
     let (outcome, _) = run_with_outcome(1, Options::default(), async |sim| {
         sim.start(s(1).into()).spawn(Box::pin(std::future::poll_fn(|cx| {
             cx.waker().wake_by_ref();
@@ -55,7 +55,7 @@ fn virtual_time_is_limited() {
 }
 
 #[test]
-fn a_panic_reports_node_time_and_place() {
+fn panic_reports_node_time_and_location() {
     let (outcome, records) = run_with_outcome(1, Options::default(), async |sim| {
         let host = sim.start(s(2).into());
         host.clone().spawn(Box::pin(async move {
@@ -131,7 +131,7 @@ fn a_watcher_stops_the_run_immediately() {
 #[test]
 fn invalid_bytes_fail_only_their_call() {
     run(1, Options::default(), async |sim| {
-        let handled_count = echo_world(&sim);
+        let handled_count = start_echo_cluster(&sim);
         let wire = sim.wire(s(1).into(), s(2).into(), "echo", |_, _| None);
         let packet = labrpc::Packet { from: s(1).into(), stamp: None, body: vec![0xff; 9] };
         assert!(wire.call(packet).await.is_err());

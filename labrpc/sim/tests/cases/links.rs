@@ -1,11 +1,11 @@
 //! Tests how links affect messages.
 
-use super::{call, echo_world, run, s};
+use super::{call, run, s, start_echo_cluster};
 use labrpc::schema::{Event, Node};
 use labrpc_sim::{Handling, Latch, Link, Options, Plan};
 use std::time::Duration;
 
-fn events<F, T>(seed: u64, main: F) -> Vec<Event>
+fn collect_events<F, T>(seed: u64, main: F) -> Vec<Event>
 where
     F: FnOnce(labrpc_sim::Sim) -> T + 'static,
     T: Future<Output = ()>,
@@ -14,9 +14,9 @@ where
 }
 
 #[test]
-fn calls_take_the_delay_in_both_directions() {
-    events(1, async |sim| {
-        echo_world(&sim);
+fn delay_applies_in_both_directions() {
+    collect_events(1, async |sim| {
+        start_echo_cluster(&sim);
         sim.links(&Link::reliable().with_fixed_delay(7));
         assert_eq!(call(&sim, "hello", 5).await.as_deref(), Some("hello"));
         assert_eq!(sim.now(), Duration::from_millis(7 + 5 + 7));
@@ -26,8 +26,8 @@ fn calls_take_the_delay_in_both_directions() {
 /// A message arrives only after all earlier messages and its own bytes have been transmitted.
 #[test]
 fn a_slow_link_queues_messages() {
-    events(1, async |sim| {
-        echo_world(&sim);
+    collect_events(1, async |sim| {
+        start_echo_cluster(&sim);
         // 1,000 bytes per millisecond.
         sim.links(&Link::reliable().with_fixed_delay(2).megabits(8));
         let text = "x".repeat(10_000);
@@ -42,8 +42,8 @@ fn a_slow_link_queues_messages() {
 #[test]
 fn reliable_links_take_one_to_two_milliseconds() {
     for seed in 0..200 {
-        events(seed, async |sim| {
-            echo_world(&sim);
+        collect_events(seed, async |sim| {
+            start_echo_cluster(&sim);
             call(&sim, "x", 0).await;
             let elapsed = sim.now();
             assert!(
@@ -59,15 +59,15 @@ fn requests_and_replies_are_lost_separately() {
     let mut lost_requests = 0;
     let mut lost_replies = 0;
     for seed in 0..300 {
-        let handled_count = std::rc::Rc::new(std::cell::Cell::new((0, false)));
-        let observed = handled_count.clone();
-        events(seed, async move |sim| {
-            let count = echo_world(&sim);
+        let outcome = std::rc::Rc::new(std::cell::Cell::new((0, false)));
+        let observed = outcome.clone();
+        collect_events(seed, async move |sim| {
+            let count = start_echo_cluster(&sim);
             sim.links(&Link { lose_requests: 300, lose_replies: 300, ..Link::reliable() });
             let answered = call(&sim, "x", 0).await.is_some();
             observed.set((count.get(), answered));
         });
-        match handled_count.get() {
+        match outcome.get() {
             (0, false) => lost_requests += 1,
             (1, false) => lost_replies += 1,
             (1, true) => {}
@@ -82,8 +82,8 @@ fn requests_and_replies_are_lost_separately() {
 
 #[test]
 fn a_duplicate_is_handled_twice_and_answered_once() {
-    events(1, async |sim| {
-        let handled_count = echo_world(&sim);
+    collect_events(1, async |sim| {
+        let handled_count = start_echo_cluster(&sim);
         sim.links(&Link::reliable().duplicating(1000));
         assert_eq!(call(&sim, "x", 0).await.as_deref(), Some("x"));
         sim.sleep(Duration::from_millis(10)).await;
@@ -98,8 +98,8 @@ fn late_replies_overtake_each_other() {
         .filter(|seed| {
             let order = std::rc::Rc::new(std::cell::RefCell::new(Vec::new()));
             let observed = order.clone();
-            events(*seed, async move |sim| {
-                echo_world(&sim);
+            collect_events(*seed, async move |sim| {
+                start_echo_cluster(&sim);
                 sim.links(&Link::reordering());
                 let host = sim.start(Node::Client(1));
                 for n in 0..10 {
@@ -122,8 +122,8 @@ fn late_replies_overtake_each_other() {
 
 #[test]
 fn one_direction_can_be_cut() {
-    let events = events(3, async |sim| {
-        let handled_count = echo_world(&sim);
+    let events = collect_events(3, async |sim| {
+        let handled_count = start_echo_cluster(&sim);
         sim.cut(s(2), s(1));
         let before = sim.now();
         assert_eq!(call(&sim, "x", 0).await, None, "the reply cannot pass");
@@ -141,18 +141,18 @@ fn one_direction_can_be_cut() {
     });
     assert!(events.contains(&Event::Cut { from: s(2), to: s(1) }));
     assert!(events.contains(&Event::Heal { from: s(2), to: s(1) }));
-    let lost = |from, to| {
+    let was_lost = |from, to| {
         events
             .iter()
             .any(|event| matches!(event, Event::Lost { from: f, to: t, .. } if (*f, *t) == (from, to)))
     };
-    assert!(lost(s(2), s(1)) && lost(s(1), s(2)));
+    assert!(was_lost(s(2), s(1)) && was_lost(s(1), s(2)));
 }
 
 #[test]
 fn a_cut_loses_messages_in_transit() {
-    events(1, async |sim| {
-        let handled_count = echo_world(&sim);
+    collect_events(1, async |sim| {
+        let handled_count = start_echo_cluster(&sim);
         sim.links(&Link::reliable().with_fixed_delay(50));
         let host = sim.start(Node::Client(1));
         let caller = sim.clone();
@@ -172,8 +172,8 @@ fn failures_can_be_reported_after_seven_seconds() {
         .filter(|seed| {
             let slow = std::rc::Rc::new(std::cell::Cell::new(false));
             let observed = slow.clone();
-            events(*seed, async move |sim| {
-                echo_world(&sim);
+            collect_events(*seed, async move |sim| {
+                start_echo_cluster(&sim);
                 sim.links(&Link::reliable().long_delays());
                 sim.cut(s(1), s(2));
                 assert_eq!(call(&sim, "x", 0).await, None);
@@ -188,8 +188,8 @@ fn failures_can_be_reported_after_seven_seconds() {
 
 #[test]
 fn partitions_separate_groups_and_heal() {
-    events(1, async |sim| {
-        echo_world(&sim);
+    collect_events(1, async |sim| {
+        start_echo_cluster(&sim);
         let servers = [s(1), s(2)];
         sim.partition(&servers, &[&[s(1)], &[s(2)]]);
         assert_eq!(call(&sim, "x", 0).await, None);
@@ -202,8 +202,8 @@ fn partitions_separate_groups_and_heal() {
 
 #[test]
 fn rpcs_and_bytes_are_counted_without_stamps() {
-    events(1, async |sim| {
-        echo_world(&sim);
+    collect_events(1, async |sim| {
+        start_echo_cluster(&sim);
         call(&sim, &"a".repeat(100), 0).await;
         let counters = sim.counters();
         assert_eq!(counters.rpcs, 1);
@@ -215,14 +215,14 @@ fn rpcs_and_bytes_are_counted_without_stamps() {
 }
 
 #[test]
-fn a_held_message_arrives_when_it_is_released_even_over_a_cut_link() {
+fn released_message_arrives_despite_cut_link() {
     for is_reply in [false, true] {
-        events(1, async move |sim| {
-            let handled_count = echo_world(&sim);
+        collect_events(1, async move |sim| {
+            let handled_count = start_echo_cluster(&sim);
             let latch = Latch::default();
-            let held = latch.clone();
+            let shared_latch = latch.clone();
             sim.intercept(move |message| {
-                (message.kind.is_reply == is_reply).then(|| Handling::Hold(held.clone()))
+                (message.kind.is_reply == is_reply).then(|| Handling::Hold(shared_latch.clone()))
             });
             let release = async {
                 sim.sleep(Duration::from_secs(5)).await;
@@ -241,14 +241,14 @@ fn a_held_message_arrives_when_it_is_released_even_over_a_cut_link() {
 }
 
 #[test]
-fn a_plan_can_leave_out_a_repeated_request() {
+fn plan_can_skip_duplicate_request() {
     for (losses, expected) in [(None, 2), (Some([].into()), 1)] {
         let options = Options { plan: Plan { losses, ..Plan::default() }, ..Options::default() };
         run(1, options, async move |sim| {
-            let handled_count = echo_world(&sim);
+            let handled_count = start_echo_cluster(&sim);
             let latch = Latch::default();
-            let held = latch.clone();
-            sim.intercept(move |_| Some(Handling::Repeat(held.clone())));
+            let shared_latch = latch.clone();
+            sim.intercept(move |_| Some(Handling::Repeat(shared_latch.clone())));
             assert!(call(&sim, "twice", 0).await.is_some());
             latch.release();
             sim.sleep(Duration::from_millis(10)).await;

@@ -1,7 +1,7 @@
 //! Tests node crashes, restarts and pauses.
 
 use super::echo::serve;
-use super::{call, echo_world, run, s};
+use super::{call, run, s, start_echo_cluster};
 use labrpc::schema::{Event, Stamp};
 use labrpc_sim::Options;
 use std::cell::Cell;
@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 #[test]
-fn a_crash_kills_every_task_of_the_node_and_no_other() {
+fn crash_kills_only_tasks_of_crashed_node() {
     run(1, Options::default(), async |sim| {
         let first = sim.start(s(1).into());
         let second = sim.start(s(2).into());
@@ -17,11 +17,11 @@ fn a_crash_kills_every_task_of_the_node_and_no_other() {
         for (index, host) in [first.clone(), second].into_iter().enumerate() {
             let ticks = ticks.clone();
             host.clone().spawn(Box::pin(async move {
-                let inner = host.clone();
+                let task_host = host.clone();
                 // Spawned by one of the node's tasks rather than by the test, but the crash still ends it.
                 host.spawn(Box::pin(async move {
                     loop {
-                        inner.sleep_until(inner.now() + Duration::from_millis(1)).await;
+                        task_host.sleep_until(task_host.now() + Duration::from_millis(1)).await;
                         ticks[index].set(ticks[index].get() + 1);
                     }
                 }));
@@ -42,7 +42,7 @@ fn a_crash_kills_every_task_of_the_node_and_no_other() {
 #[test]
 fn a_crash_fails_calls_in_flight() {
     run(1, Options::default(), async |sim| {
-        let handled_count = echo_world(&sim);
+        let handled_count = start_echo_cluster(&sim);
         let crasher = sim.clone();
         sim.start(labrpc::schema::Node::Client(1)).spawn(Box::pin(async move {
             crasher.sleep(Duration::from_millis(50)).await;
@@ -63,7 +63,7 @@ fn a_crash_fails_calls_in_flight() {
 #[test]
 fn a_handler_that_crashes_in_its_last_turn_sends_no_reply() {
     run(1, Options::default(), async |sim| {
-        echo_world(&sim);
+        start_echo_cluster(&sim);
         assert!(call(&sim, "write", 0).await.is_some());
         sim.crash_at_point(s(2).into(), sim.crash_points(s(2).into()) + 1);
         assert_eq!(call(&sim, "write", 0).await, None);
@@ -106,14 +106,14 @@ fn a_deleted_node_has_an_empty_disk() {
 #[test]
 fn a_paused_server_resumes_with_late_timers() {
     let records = run(1, Options::default(), async |sim| {
-        let handled_count = echo_world(&sim);
+        let handled_count = start_echo_cluster(&sim);
         let host = sim.start(s(3).into());
         let ticks = Rc::new(Cell::new(0));
         let counter = ticks.clone();
-        let inner = host.clone();
+        let task_host = host.clone();
         host.spawn(Box::pin(async move {
             loop {
-                inner.sleep_until(inner.now() + Duration::from_millis(10)).await;
+                task_host.sleep_until(task_host.now() + Duration::from_millis(10)).await;
                 counter.set(counter.get() + 1);
             }
         }));
@@ -121,7 +121,7 @@ fn a_paused_server_resumes_with_late_timers() {
         sim.pause(s(3));
         sim.pause(s(3));
         sim.pause(s(2));
-        let waiting = call(&sim, "x", 5);
+        let pending_call = call(&sim, "x", 5);
         let resume = async {
             sim.sleep(Duration::from_millis(100)).await;
             assert_eq!((handled_count.get(), ticks.get()), (0, 2), "messages arrive and wait");
@@ -134,8 +134,8 @@ fn a_paused_server_resumes_with_late_timers() {
                 "an overdue timer fires once, and the next one is set relative to now"
             );
         };
-        let (answer, ()) = futures::future::join(waiting, resume).await;
-        assert_eq!((answer.as_deref(), handled_count.get()), (Some("x"), 1));
+        let (reply, ()) = futures::future::join(pending_call, resume).await;
+        assert_eq!((reply.as_deref(), handled_count.get()), (Some("x"), 1));
         // A crash ends both the incarnation and the pause.
         sim.pause(s(2));
         sim.crash(s(2).into());

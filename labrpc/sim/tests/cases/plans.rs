@@ -1,7 +1,7 @@
 //! Tests what a plan leaves out, and that it leaves out nothing else.
 
 use super::echo::serve;
-use super::{call, echo_world, run, s};
+use super::{call, run, s, start_echo_cluster};
 use labrpc::schema::{Event, Node};
 use labrpc_sim::{FaultLog, Link, Options, Plan, Sim};
 use std::cell::{Cell, RefCell};
@@ -86,10 +86,10 @@ fn plans_select_faults() {
 }
 
 #[test]
-fn plans_do_not_change_what_crashes_lose() {
-    let surviving = |plan| {
-        let surviving: Rc<Cell<usize>> = Rc::default();
-        let shared = surviving.clone();
+fn plans_do_not_affect_crash_data_loss() {
+    let count_survivors = |plan| {
+        let count_survivors: Rc<Cell<usize>> = Rc::default();
+        let shared_count = count_survivors.clone();
         run(7, options_with(plan), async move |sim| {
             sim.start(s(1).into());
             sim.crash(s(1).into());
@@ -98,27 +98,29 @@ fn plans_do_not_change_what_crashes_lose() {
                 disk.write(&[n]);
             }
             sim.crash(s(1).into());
-            shared.set(sim.start(s(1).into()).disk().read().unwrap().len());
+            shared_count.set(sim.start(s(1).into()).disk().read().unwrap().len());
         });
-        surviving.get()
+        count_survivors.get()
     };
-    let baseline = surviving(Plan::default());
+    let baseline = count_survivors(Plan::default());
     assert!(baseline < 100);
-    assert_eq!(surviving(Plan { faults: select_only(&[1, 2]), ..Plan::default() }), baseline);
+    assert_eq!(count_survivors(Plan { faults: select_only(&[1, 2]), ..Plan::default() }), baseline);
 }
 
 #[test]
 fn a_server_loses_nothing_if_its_crash_is_skipped() {
-    for (plan, kept) in [(Plan { faults: select_only(&[]), ..Plan::default() }, 5), (Plan::default(), 2)] {
+    for (plan, expected_count) in
+        [(Plan { faults: select_only(&[]), ..Plan::default() }, 5), (Plan::default(), 2)]
+    {
         run(7, options_with(plan), async move |sim| {
             let disk = sim.start(s(1).into()).disk();
             for n in 0..5 {
                 disk.write(&[n]);
             }
             sim.crash_keeping(s(1).into(), 2);
-            let restarted = sim.start(s(1).into());
-            assert_eq!(restarted.disk().read().unwrap().len(), kept);
-            assert_eq!(restarted.recorder().node(), Node::from(s(1)));
+            let host = sim.start(s(1).into());
+            assert_eq!(host.disk().read().unwrap().len(), expected_count);
+            assert_eq!(host.recorder().node(), Node::from(s(1)));
         });
     }
 }
@@ -126,19 +128,19 @@ fn a_server_loses_nothing_if_its_crash_is_skipped() {
 /// Calls a service over a network that loses, duplicates and delays messages. Returns the results and the losses.
 fn run_calls(plan: Plan) -> (String, FaultLog) {
     let result: Rc<RefCell<(String, FaultLog)>> = Rc::default();
-    let shared = result.clone();
+    let shared_result = result.clone();
     run(3, options_with(plan), async move |sim| {
-        let handled_count = echo_world(&sim);
+        let handled_count = start_echo_cluster(&sim);
         sim.links(
             &Link { late_replies: (300, 200_000_000..=900_000_000), ..Link::unreliable() }.duplicating(200),
         );
         let mut text = String::new();
         for n in 0..40u64 {
-            let answer = call(&sim, &n.to_string(), 0).await;
-            text.push_str(&format!("{n} {answer:?} {:?}\n", sim.now()));
+            let reply = call(&sim, &n.to_string(), 0).await;
+            text.push_str(&format!("{n} {reply:?} {:?}\n", sim.now()));
         }
         text.push_str(&format!("handled {}", handled_count.get()));
-        *shared.borrow_mut() = (text, sim.fault_log());
+        *shared_result.borrow_mut() = (text, sim.fault_log());
     });
     result.take()
 }
@@ -170,7 +172,7 @@ fn plans_select_losses() {
 fn prompt_messages_have_the_minimum_delay() {
     let options = options_with(Plan { prompt: true, ..Plan::default() });
     run(1, options, async |sim| {
-        echo_world(&sim);
+        start_echo_cluster(&sim);
         for n in 1..=5u32 {
             assert!(call(&sim, "x", 0).await.is_some());
             assert_eq!(sim.now(), Duration::from_millis(2) * n);
@@ -187,10 +189,10 @@ fn idle_clients_never_run_and_waits_are_short() {
         for client in 1..=2u32 {
             let host = sim.start(Node::Client(client));
             let ticks = ticks.clone();
-            let inner = host.clone();
+            let task_host = host.clone();
             host.spawn(Box::pin(async move {
                 loop {
-                    inner.sleep_until(inner.now() + Duration::from_millis(3)).await;
+                    task_host.sleep_until(task_host.now() + Duration::from_millis(3)).await;
                     let counter = &ticks[client as usize - 1];
                     counter.set(counter.get() + 1);
                 }

@@ -1,6 +1,6 @@
 //! A run depends on the seed, and on nothing else.
 
-use super::{call, echo_world, run, s};
+use super::{call, run, s, start_echo_cluster};
 use labrpc::Host;
 use labrpc::schema::Event;
 use labrpc_sim::{Link, Options, Stream};
@@ -11,16 +11,16 @@ use std::time::Duration;
 /// Returns a short, busy run as text: what happened, and when.
 fn transcript(seed: u64) -> String {
     let transcript: Rc<RefCell<String>> = Rc::default();
-    let shared = transcript.clone();
+    let shared_transcript = transcript.clone();
     let records = run(seed, Options::default(), async move |sim| {
-        echo_world(&sim);
+        start_echo_cluster(&sim);
         sim.links(
             &Link { late_replies: Link::reordering().late_replies, ..Link::unreliable() }.duplicating(200),
         );
         for n in 0..20u64 {
-            let answer = call(&sim, &n.to_string(), n).await;
-            let line = format!("{n} {answer:?} at {:?}\n", sim.now());
-            shared.borrow_mut().push_str(&line);
+            let reply = call(&sim, &n.to_string(), n).await;
+            let line = format!("{n} {reply:?} at {:?}\n", sim.now());
+            shared_transcript.borrow_mut().push_str(&line);
         }
     });
     format!("{}{records:?}", transcript.take())
@@ -37,7 +37,7 @@ fn the_same_seed_gives_the_same_run_on_any_thread() {
 }
 
 #[test]
-fn streams_are_independent_and_keep_their_values() {
+fn streams_are_independent_and_stable() {
     let draw = |label| {
         let mut stream = Stream::new(7, label);
         [(); 4].map(|()| stream.draw(0..=999))
@@ -56,12 +56,12 @@ fn first_random_numbers_can_be_equal_on_all_nodes() {
     let options = Options { equal_draws: 2, ..Options::default() };
     run(1, options, async |sim| {
         let hosts: Vec<Rc<dyn Host>> = (1..=3).map(|n| sim.start(s(n).into())).collect();
-        let draws = || hosts.iter().map(|host| host.draw(0..=u64::MAX)).collect::<Vec<_>>();
+        let draw_all = || hosts.iter().map(|host| host.draw(0..=u64::MAX)).collect::<Vec<_>>();
         for _ in 0..2 {
-            let equal_draws = draws();
+            let equal_draws = draw_all();
             assert!(equal_draws.iter().all(|draw| *draw == equal_draws[0]));
         }
-        let distinct_draws = draws();
+        let distinct_draws = draw_all();
         assert!(distinct_draws[0] != distinct_draws[1] && distinct_draws[1] != distinct_draws[2]);
     });
 }

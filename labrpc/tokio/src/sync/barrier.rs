@@ -21,12 +21,8 @@ struct State {
 impl Barrier {
     /// Creates a barrier for `n` tasks; 0 counts as 1.
     pub fn new(n: usize) -> Barrier {
-        let (opened, wait) = watch::channel(0);
-        Barrier {
-            state: Mutex::new(State { release_sender: opened, arrived: 0, generation: 1 }),
-            wait,
-            n: n.max(1),
-        }
+        let (release_sender, wait) = watch::channel(0);
+        Barrier { state: Mutex::new(State { release_sender, arrived: 0, generation: 1 }), wait, n: n.max(1) }
     }
 
     /// Waits until `n` tasks have called this method. The last one to arrive is the leader. A task that is dropped

@@ -194,13 +194,13 @@ impl<T> Receiver<T> {
         if current_node().is_none() {
             return self.inner.wait_for(predicate).await;
         }
-        let mut closed = None;
+        let mut recv_error = None;
         // A simulation has only one thread, so the value cannot change between this check and the `borrow` below.
         while !predicate(&self.inner.borrow_and_update()) {
-            if let Some(closed) = closed {
-                return Err(closed);
+            if let Some(recv_error) = recv_error {
+                return Err(recv_error);
             }
-            closed = self.changed().await.err();
+            recv_error = self.changed().await.err();
         }
         Ok(self.inner.borrow())
     }

@@ -77,10 +77,10 @@ impl Instant {
 
     /// Converts from a `std::time::Instant`.
     pub fn from_std(std: std::time::Instant) -> Instant {
-        let (system, own_instant) = clock_pair();
+        let (system, offset) = clock_pair();
         Instant(match std.checked_duration_since(system) {
-            Some(after) => own_instant.saturating_add(after),
-            None => own_instant.saturating_sub(system - std),
+            Some(after) => offset.saturating_add(after),
+            None => offset.saturating_sub(system - std),
         })
     }
 
@@ -89,10 +89,10 @@ impl Instant {
     /// # Panics
     /// Panics if the system clock cannot represent this instant.
     pub fn into_std(self) -> std::time::Instant {
-        let (system, own_instant) = clock_pair();
-        match self.0.checked_sub(own_instant) {
+        let (system, offset) = clock_pair();
+        match self.0.checked_sub(offset) {
             Some(after) => system + after,
-            None => system - (own_instant - self.0),
+            None => system - (offset - self.0),
         }
     }
 

@@ -14,7 +14,7 @@ fn run_on_real_tokio<T>(main: impl Future<Output = T>) -> T {
 }
 
 #[test]
-fn tasks_are_tokios() {
+fn tasks_run_on_real_tokio() {
     run_on_real_tokio(async {
         let handle = tokio::spawn(async {
             yield_now().await;
@@ -35,7 +35,7 @@ fn tasks_are_tokios() {
 }
 
 #[test]
-fn a_panic_is_in_the_join_error() {
+fn join_error_contains_panic() {
     run_on_real_tokio(async {
         let error = tokio::spawn(async { panic!("planted") }).await.expect_err("the task panics");
         assert!(error.is_panic() && error.to_string().contains("planted"), "{error}");
@@ -45,9 +45,9 @@ fn a_panic_is_in_the_join_error() {
 
 #[test]
 fn blocking_work_runs_on_another_thread() {
-    let local = std::thread::current().id();
+    let main_thread = std::thread::current().id();
     let blocking_thread = run_on_real_tokio(async { spawn_blocking(|| std::thread::current().id()).await });
-    assert_ne!(blocking_thread.expect("the task completes"), local);
+    assert_ne!(blocking_thread.expect("the task completes"), main_thread);
 }
 
 #[test]

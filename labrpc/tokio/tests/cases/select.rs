@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
 /// Returns which of three branches, all of them ready, wins in each of 32 rounds.
-fn winners(seed: u32) -> (Vec<u32>, Vec<u32>) {
+fn collect_winners(seed: u32) -> (Vec<u32>, Vec<u32>) {
     let winners = Rc::new(RefCell::new(Vec::new()));
     let shared_winners = winners.clone();
     let world = run_with(seed, async move {
@@ -26,10 +26,10 @@ fn winners(seed: u32) -> (Vec<u32>, Vec<u32>) {
 
 #[test]
 fn the_node_determines_the_branch_order() {
-    let (first, drawn) = winners(7);
-    assert_eq!(drawn, [3; 32], "each poll draws one random number, for its branches");
-    assert_eq!(winners(7).0, first);
-    assert_ne!(winners(8).0, first);
+    let (first, branch_counts) = collect_winners(7);
+    assert_eq!(branch_counts, [3; 32], "each poll draws one random number, for its branches");
+    assert_eq!(collect_winners(7).0, first);
+    assert_ne!(collect_winners(8).0, first);
     for branch in 0..3 {
         assert!(first.contains(&branch), "{branch} never wins: {first:?}");
     }

@@ -1,6 +1,6 @@
 //! Tests the synchronization between tasks of a simulated node.
 
-use super::{log, ms, run};
+use super::{ms, new_log, run};
 use std::rc::Rc;
 use tokio::sync::{Barrier, Mutex, Notify, Semaphore, broadcast, mpsc, oneshot, watch};
 use tokio::task::{JoinSet, yield_now};
@@ -12,7 +12,7 @@ const RECEIVERS: usize = 24;
 #[test]
 fn watch_receivers_wake_in_order() {
     run(async {
-        let order = log();
+        let order = new_log();
         let (sender, receiver) = watch::channel(0);
         let mut tasks = JoinSet::new();
         for number in 0..RECEIVERS {
@@ -71,7 +71,7 @@ fn a_watch_keeps_the_last_value() {
 #[test]
 fn barriers_open_in_order_and_are_reusable() {
     run(async {
-        let order = log();
+        let order = new_log();
         let barrier = Rc::new(Barrier::new(RECEIVERS));
         for number in 0..2 * RECEIVERS {
             let order = order.clone();
@@ -100,10 +100,10 @@ fn tokios_own_channels_and_locks_work() {
         let lock = Rc::new(Mutex::new(0));
         let permits = Semaphore::new(1);
         let notify = Rc::new(Notify::new());
-        let inner = lock.clone();
+        let shared_lock = lock.clone();
         let notified = notify.clone();
         tokio::spawn(async move {
-            *inner.lock().await += 1;
+            *shared_lock.lock().await += 1;
             notified.notified().await;
             sender.send(1).expect("the receiver exists");
             broadcaster.send(2).expect("the receiver exists");

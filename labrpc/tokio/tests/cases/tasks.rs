@@ -1,6 +1,6 @@
 //! Tests the tasks of a simulated node.
 
-use super::{World, log, ms, run};
+use super::{World, ms, new_log, run};
 use futures::FutureExt;
 use std::cell::RefCell;
 use std::future::pending;
@@ -23,11 +23,11 @@ impl Drop for DropLogger {
 #[test]
 fn a_task_runs_concurrently_and_returns_a_result() {
     run(async {
-        let events = log();
-        let inner = events.clone();
+        let events = new_log();
+        let task_events = events.clone();
         // Intentionally not `Send`.
         let handle = tokio::spawn(async move {
-            inner.borrow_mut().push("task");
+            task_events.borrow_mut().push("task");
             sleep(ms(2)).await;
             Rc::new(7)
         });
@@ -42,11 +42,11 @@ fn a_task_runs_concurrently_and_returns_a_result() {
 #[test]
 fn a_task_continues_without_its_handle() {
     run(async {
-        let events = log();
-        let inner = events.clone();
+        let events = new_log();
+        let task_events = events.clone();
         drop(tokio::spawn(async move {
             sleep(ms(1)).await;
-            inner.borrow_mut().push("ran");
+            task_events.borrow_mut().push("ran");
         }));
         sleep(ms(2)).await;
         assert_eq!(*events.borrow(), ["ran"]);
@@ -56,7 +56,7 @@ fn a_task_continues_without_its_handle() {
 #[test]
 fn aborting_a_task_drops_its_future_first() {
     run(async {
-        let events = log();
+        let events = new_log();
         let spawn = |never_polled: bool| {
             let guard = DropLogger(events.clone());
             tokio::spawn(async move {
@@ -65,16 +65,16 @@ fn aborting_a_task_drops_its_future_first() {
                 pending::<()>().await;
             })
         };
-        let waiting = spawn(false);
-        let fresh = spawn(true);
+        let polled_task = spawn(false);
+        let unpolled_task = spawn(true);
         // Its first poll would happen before the abort.
-        fresh.abort_handle().abort();
+        unpolled_task.abort_handle().abort();
         yield_now().await;
-        assert!(fresh.is_finished() && !waiting.is_finished());
-        let abort = waiting.abort_handle();
+        assert!(unpolled_task.is_finished() && !polled_task.is_finished());
+        let abort = polled_task.abort_handle();
         abort.clone().abort();
         assert!(!abort.is_finished(), "it ends at its next turn");
-        let error = waiting.await.expect_err("the task never completes by itself");
+        let error = polled_task.await.expect_err("the task never completes by itself");
         assert_eq!(events.borrow().len(), 2, "both futures have been dropped");
         assert!(error.is_cancelled() && !error.is_panic() && abort.is_finished());
         assert_eq!(error.to_string(), "task was cancelled");
@@ -94,12 +94,12 @@ fn aborting_a_finished_task_has_no_effect() {
 
 #[test]
 fn a_crash_drops_tasks_and_notifies_their_handles() {
-    let events = log();
+    let events = new_log();
     let guard = DropLogger(events.clone());
-    let stored = Rc::new(RefCell::new(None::<JoinHandle<()>>));
-    let shared = stored.clone();
+    let handle_slot = Rc::new(RefCell::new(None::<JoinHandle<()>>));
+    let shared_slot = handle_slot.clone();
     let world: Rc<World> = run(async move {
-        *shared.borrow_mut() = Some(tokio::spawn(async move {
+        *shared_slot.borrow_mut() = Some(tokio::spawn(async move {
             let _guard = guard;
             pending::<()>().await;
         }));
@@ -108,7 +108,7 @@ fn a_crash_drops_tasks_and_notifies_their_handles() {
     assert!(events.borrow().is_empty());
     world.crash();
     assert_eq!(*events.borrow(), ["dropped"]);
-    let handle = stored.take().expect("the handle was stored");
+    let handle = handle_slot.take().expect("the handle was stored");
     let result = handle.now_or_never().expect("the task has ended");
     assert!(result.expect_err("the task did not complete by itself").is_cancelled());
 }
@@ -116,7 +116,7 @@ fn a_crash_drops_tasks_and_notifies_their_handles() {
 #[test]
 fn yielding_runs_other_tasks_first() {
     run(async {
-        let events = log();
+        let events = new_log();
         let tasks: JoinSet<()> = ["a", "b"]
             .map(|name| {
                 let events = events.clone();
@@ -139,13 +139,13 @@ fn a_set_returns_results_in_completion_order() {
     run(async {
         let mut set = JoinSet::new();
         assert!(set.join_next().await.is_none() && set.try_join_next().is_none() && set.is_empty());
-        for wait in [3, 1, 2] {
+        for delay_ms in [3, 1, 2] {
             set.spawn(async move {
-                sleep(ms(wait)).await;
-                wait
+                sleep(ms(delay_ms)).await;
+                delay_ms
             });
         }
-        let endless = set.spawn_local(pending());
+        let endless_task = set.spawn_local(pending());
         assert_eq!(set.len(), 4);
         assert!(set.try_join_next().is_none());
         assert_eq!(set.join_next().await.expect("the set is not empty").expect("the task completes"), 1);
@@ -155,7 +155,7 @@ fn a_set_returns_results_in_completion_order() {
         assert!(set.try_join_next().is_none());
         assert_eq!(set.len(), 1);
         set.shutdown().await;
-        assert!(set.is_empty() && endless.is_finished());
+        assert!(set.is_empty() && endless_task.is_finished());
         assert_eq!(
             Instant::now() - ms(6),
             Instant::now().checked_sub(ms(6)).expect(
@@ -169,13 +169,13 @@ fn a_set_returns_results_in_completion_order() {
 #[test]
 fn dropping_a_set_aborts_its_tasks_unless_detached() {
     run(async {
-        let events = log();
+        let events = new_log();
         for detach in [false, true] {
             let mut set = JoinSet::new();
-            let inner = events.clone();
+            let task_events = events.clone();
             set.spawn(async move {
                 sleep(ms(1)).await;
-                inner.borrow_mut().push(detach);
+                task_events.borrow_mut().push(detach);
             });
             yield_now().await;
             if detach {
@@ -190,7 +190,7 @@ fn dropping_a_set_aborts_its_tasks_unless_detached() {
 
 #[test]
 fn functions_that_need_threads_are_rejected() {
-    let first = line!() + 2;
+    let first_line = line!() + 2;
     let world = run(async {
         assert_eq!(spawn_blocking(|| 1).await.expect("the closure has completed"), 1);
         assert_eq!(block_in_place(|| 2), 2);
@@ -199,9 +199,9 @@ fn functions_that_need_threads_are_rejected() {
         assert_eq!(set.join_all().await, [3]);
     });
     let refused = [
-        (Refused::SpawnBlocking, first),
-        (Refused::BlockInPlace, first + 1),
-        (Refused::SpawnBlocking, first + 3),
+        (Refused::SpawnBlocking, first_line),
+        (Refused::BlockInPlace, first_line + 1),
+        (Refused::SpawnBlocking, first_line + 3),
     ];
-    assert_eq!(*world.refused.borrow(), refused);
+    assert_eq!(*world.refused_calls.borrow(), refused);
 }

@@ -1,6 +1,6 @@
 //! Tests virtual time.
 
-use super::{log, ms, run};
+use super::{ms, new_log, run};
 use futures::FutureExt;
 use std::collections::BTreeSet;
 use std::future::{pending, ready};
@@ -30,12 +30,12 @@ fn sleeps_are_exact() {
 #[test]
 fn sleepers_wake_in_the_order_of_their_deadlines() {
     run(async {
-        let order = log();
-        for wait in [3, 1, 2] {
+        let order = new_log();
+        for delay_ms in [3, 1, 2] {
             let order = order.clone();
             tokio::spawn(async move {
-                sleep(ms(wait)).await;
-                order.borrow_mut().push(wait);
+                sleep(ms(delay_ms)).await;
+                order.borrow_mut().push(delay_ms);
             });
         }
         sleep(ms(4)).await;
@@ -62,9 +62,9 @@ fn a_timeout_returns_the_result_or_an_error() {
 
 /// Returns when each tick was due and when it was received, in ms. The period is 10 ms, and the second tick is received
 /// 25 ms late.
-fn ticks(behavior: Option<MissedTickBehavior>) -> Vec<(u128, u128)> {
-    let ticks = log();
-    let inner = ticks.clone();
+fn collect_ticks(behavior: Option<MissedTickBehavior>) -> Vec<(u128, u128)> {
+    let ticks = new_log();
+    let shared_ticks = ticks.clone();
     run(async move {
         let start = Instant::now();
         let mut interval = interval(ms(10));
@@ -74,7 +74,7 @@ fn ticks(behavior: Option<MissedTickBehavior>) -> Vec<(u128, u128)> {
                 sleep(ms(35)).await;
             }
             let due = interval.tick().await;
-            inner.borrow_mut().push(((due - start).as_millis(), start.elapsed().as_millis()));
+            shared_ticks.borrow_mut().push(((due - start).as_millis(), start.elapsed().as_millis()));
         }
     });
     ticks.take()
@@ -85,10 +85,10 @@ fn missed_ticks_follow_the_configured_behaviour() {
     let burst = [(0, 0), (10, 35), (20, 35), (30, 35), (40, 40), (50, 50)];
     let delay = [(0, 0), (10, 35), (45, 45), (55, 55), (65, 65), (75, 75)];
     let skip = [(0, 0), (10, 35), (40, 40), (50, 50), (60, 60), (70, 70)];
-    assert_eq!(ticks(None), burst, "the default");
-    assert_eq!(ticks(Some(MissedTickBehavior::Burst)), burst);
-    assert_eq!(ticks(Some(MissedTickBehavior::Delay)), delay);
-    assert_eq!(ticks(Some(MissedTickBehavior::Skip)), skip);
+    assert_eq!(collect_ticks(None), burst, "the default");
+    assert_eq!(collect_ticks(Some(MissedTickBehavior::Burst)), burst);
+    assert_eq!(collect_ticks(Some(MissedTickBehavior::Delay)), delay);
+    assert_eq!(collect_ticks(Some(MissedTickBehavior::Skip)), skip);
 }
 
 #[test]

@@ -18,11 +18,11 @@ pub(crate) struct World {
     ready: Arc<Mutex<VecDeque<usize>>>,
     timers: RefCell<BTreeMap<(Duration, usize), Rc<Timer>>>,
     /// The number of timers that were set.
-    timers_set: Cell<usize>,
+    timer_count: Cell<usize>,
     seed: Cell<u32>,
     /// The number of branches for each random choice.
     pub(crate) branch_counts: RefCell<Vec<u32>>,
-    pub(crate) refused: RefCell<Vec<(Refused, u32)>>,
+    pub(crate) refused_calls: RefCell<Vec<(Refused, u32)>>,
 }
 
 #[derive(Default)]
@@ -50,8 +50,8 @@ impl Node for World {
     fn sleep_until(&self, at: Duration) -> LocalBoxFuture<'static, ()> {
         let timer = Rc::new(Timer { fired: Cell::new(at <= self.now.get()), waker: RefCell::default() });
         if !timer.fired.get() {
-            let number = self.timers_set.get();
-            self.timers_set.set(number + 1);
+            let number = self.timer_count.get();
+            self.timer_count.set(number + 1);
             self.timers.borrow_mut().insert((at, number), timer.clone());
         }
         Box::pin(std::future::poll_fn(move |cx| {
@@ -73,9 +73,9 @@ impl Node for World {
         (self.seed.get() >> 16) % count
     }
 
-    fn refuse(&self, call: Refused, at: &'static Location<'static>) {
-        assert!(at.file().ends_with("tasks.rs"), "{at} is the place of the call in the test");
-        self.refused.borrow_mut().push((call, at.line()));
+    fn refuse(&self, call: Refused, location: &'static Location<'static>) {
+        assert!(location.file().ends_with("tasks.rs"), "{location} is the place of the call in the test");
+        self.refused_calls.borrow_mut().push((call, location.line()));
     }
 }
 
@@ -84,9 +84,9 @@ impl World {
         let Some(mut task) = self.tasks.borrow_mut()[number].take() else { return };
         let waker = Waker::from(Arc::new(Task(number, self.ready.clone())));
         let previous = enter(Some(self.clone()));
-        let polled = task.as_mut().poll(&mut Context::from_waker(&waker));
+        let result = task.as_mut().poll(&mut Context::from_waker(&waker));
         enter(previous);
-        if polled.is_pending() {
+        if result.is_pending() {
             self.tasks.borrow_mut()[number] = Some(task);
         }
     }
@@ -132,6 +132,6 @@ pub(crate) fn ms(number: u64) -> Duration {
 }
 
 /// Creates a log that tasks can write to.
-pub(crate) fn log<T>() -> Rc<RefCell<Vec<T>>> {
+pub(crate) fn new_log<T>() -> Rc<RefCell<Vec<T>>> {
     Rc::default()
 }

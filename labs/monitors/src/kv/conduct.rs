@@ -7,7 +7,7 @@ use std::time::Duration;
 use tracecheck_judge::Witness;
 
 const DESIGN_SOURCE: &str = "the course's design";
-const SECOND: u64 = 1_000_000_000;
+const SECOND_NS: u64 = 1_000_000_000;
 
 /// A request that a server has not answered yet.
 #[derive(Clone, Copy)]
@@ -114,7 +114,7 @@ impl Queue {
     fn observe(&mut self, server: Server, record: &Record, limits: Limits) -> ScenarioResult {
         let now = record.t_ns;
         let limit = limits.waiting;
-        let max_wait = limits.no_quorum.as_nanos() as u64 + SECOND;
+        let max_wait = limits.no_quorum.as_nanos() as u64 + SECOND_NS;
         if record.state.is_some_and(|state| state.leader_id.is_some()) {
             self.coordinator_ns = Some(now);
         }
@@ -171,11 +171,11 @@ impl Queue {
                 if let (Some(request), None) = (copies.next(), copies.next())
                     && (request.is_forwarded, request.since_ns) == (false, now)
                     && self.waiting.len() <= limit
-                    && self.coordinator_ns.is_some_and(|ns| now - ns < SECOND)
+                    && self.coordinator_ns.is_some_and(|ns| now - ns < SECOND_NS)
                 {
-                    let others = self.waiting.len() - 1;
+                    let other_count = self.waiting.len() - 1;
                     let message = format!(
-                        "{server} refused {op} at once, although only {others} other requests were waiting."
+                        "{server} refused {op} at once, although only {other_count} other requests were waiting."
                     );
                     let expected = "A request should wait for a coordinator, unless `limits.waiting` others are waiting.";
                     return fail(message, expected, request);

@@ -74,12 +74,12 @@ impl Unanswered {
     /// Describes the failure if a server has not responded to an operation. Blames the last server that received the
     /// operation, because the others are waiting for its reply.
     pub fn missing_response(&self, within_ms: u64) -> Option<Expectation> {
-        let unanswered = |(op, pending): &(Op, PendingOp)| {
+        let as_unanswered = |(op, pending): &(Op, PendingOp)| {
             Some((*op, *pending.pending_servers.last()?, pending.executed.clone()))
         };
-        let (op, (server, at), executed) = self.pending.iter().find_map(unanswered)?;
+        let (op, (server, at), executed) = self.pending.iter().find_map(as_unanswered)?;
         let count = self.pending.iter().len();
-        let others = if count > 1 {
+        let suffix = if count > 1 {
             format!(" Other operations without a response: {}.", count - 1)
         } else {
             String::new()
@@ -90,7 +90,7 @@ impl Unanswered {
         };
         Some(unmet(
             "the course's design",
-            format!("{server} {progress}, but did not respond within {within_ms} ms.{others}"),
+            format!("{server} {progress}, but did not respond within {within_ms} ms.{suffix}"),
             format!(
                 "All servers are running and can reach each other: {server} should have {expected_action}."
             ),

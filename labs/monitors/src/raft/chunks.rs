@@ -18,9 +18,9 @@ pub struct Chunks {
 #[derive(Default)]
 struct IncomingSnapshot {
     /// The last index that the snapshot covers.
-    upto: Index,
+    last_index: Index,
     /// The number of bytes that the server last reported.
-    received: u64,
+    received_bytes: u64,
     /// How many times the reported byte count has decreased.
     regressions: u64,
     /// How many times the first chunk arrived although the server had reported more.
@@ -34,15 +34,15 @@ impl Chunks {
                 kind: Kind::InstallRequest, says: Some(Says::Chunk { upto, offset, .. }), ..
             } => {
                 let incoming = self.by_follower.get_or_default(server);
-                if incoming.upto != upto {
-                    *incoming = IncomingSnapshot { upto, ..IncomingSnapshot::default() };
+                if incoming.last_index != upto {
+                    *incoming = IncomingSnapshot { last_index: upto, ..IncomingSnapshot::default() };
                 }
-                incoming.restarts += u64::from(offset == 0 && incoming.received > 0);
+                incoming.restarts += u64::from(offset == 0 && incoming.received_bytes > 0);
             }
             Event::Send { kind: Kind::InstallReply, says: Some(Says::Received(bytes)), .. } => {
                 let incoming = self.by_follower.get_or_default(server);
-                incoming.regressions += u64::from(bytes < incoming.received);
-                incoming.received = bytes;
+                incoming.regressions += u64::from(bytes < incoming.received_bytes);
+                incoming.received_bytes = bytes;
             }
             _ => {}
         }
@@ -58,6 +58,6 @@ impl Chunks {
         self.by_follower
             .get(&server)
             .filter(|incoming| incoming.regressions >= MIN_REGRESSIONS)
-            .map(|incoming| incoming.upto)
+            .map(|incoming| incoming.last_index)
     }
 }

@@ -21,17 +21,17 @@ const MAX_STEPS_BACK: u32 = 14;
 
 /// A record, and its time in virtual nanoseconds.
 #[derive(Clone, Copy)]
-struct Moment {
+struct TimedStamp {
     at: Stamp,
     t_ns: u64,
 }
 
-impl Moment {
+impl TimedStamp {
     fn witness(self, note: &str) -> Witness {
         Witness { at: self.at, note: note.to_owned() }
     }
 
-    fn ms_since(self, earlier: Moment) -> u64 {
+    fn ms_since(self, earlier: TimedStamp) -> u64 {
         (self.t_ns - earlier.t_ns) / NANOSECONDS_PER_MS
     }
 }
@@ -40,11 +40,11 @@ impl Moment {
 struct ServerState {
     state: State,
     /// The last event that had to restart the election timer.
-    required_reset: Option<(Moment, &'static str)>,
+    required_reset: Option<(TimedStamp, &'static str)>,
     /// The last event that was allowed to restart it.
-    allowed_reset: Moment,
+    allowed_reset: TimedStamp,
     /// When each server last replied to this one while it was the leader.
-    replies: SortedMap<Server, Moment>,
+    replies: SortedMap<Server, TimedStamp>,
     /// The last `prevLogIndex` that it sent each follower in this role, and how often in a row that has decreased.
     probes: SortedMap<Server, (Index, u32)>,
     /// The number of vote and pre-vote requests since its last election timeout.
@@ -71,7 +71,7 @@ impl Conduct {
             self.servers.remove(server_id);
         }
         let Some(server) = record.server() else { return Ok(()) };
-        let now = Moment { at: record.at, t_ns: record.t_ns };
+        let now = TimedStamp { at: record.at, t_ns: record.t_ns };
         if let Event::Send { kind: Kind::PreVoteRequest | Kind::VoteRequest, .. } = record.event {
             return self
                 .servers
@@ -79,7 +79,7 @@ impl Conduct {
                 .map_or(Ok(()), |server_state| server_state.count_vote_request(server, now));
         }
         let Some(state) = record.state else { return Ok(()) };
-        let start = || ServerState {
+        let initial_state = || ServerState {
             state,
             required_reset: None,
             allowed_reset: now,
@@ -87,7 +87,7 @@ impl Conduct {
             probes: SortedMap::default(),
             vote_requests: 0,
         };
-        let server_state = self.servers.get_or_insert_with(server, start);
+        let server_state = self.servers.get_or_insert_with(server, initial_state);
         let before = std::mem::replace(&mut server_state.state, state);
         if let Some(voters) = self.voters {
             server_state.check_silence(server, before.role, now, voters)?;
@@ -117,7 +117,7 @@ impl Conduct {
         Ok(())
     }
 
-    fn count_timeout(&mut self, timeout: u64, now: Moment) -> ScenarioResult {
+    fn count_timeout(&mut self, timeout: u64, now: TimedStamp) -> ScenarioResult {
         // The request is often the record that shows a change of role.
         if timeout == 0 {
             return Ok(());
@@ -141,7 +141,7 @@ impl Conduct {
 
 impl ServerState {
     /// Checks that a leader does not search for the end of a follower's log one entry at a time.
-    fn check_probe(&mut self, server: Server, to: Server, index: Index, now: Moment) -> ScenarioResult {
+    fn check_probe(&mut self, server: Server, to: Server, index: Index, now: TimedStamp) -> ScenarioResult {
         let (last, steps) = self.probes.get_or_insert_with(to, || (index, 0));
         *steps = if index > *last { 0 } else { *steps + u32::from(index < *last) };
         *last = index;
@@ -159,7 +159,13 @@ impl ServerState {
     }
 
     /// Checks how a received message has changed the server's state, which was `before`.
-    fn check_message(&mut self, server: Server, event: &Event, before: State, now: Moment) -> ScenarioResult {
+    fn check_message(
+        &mut self,
+        server: Server,
+        event: &Event,
+        before: State,
+        now: TimedStamp,
+    ) -> ScenarioResult {
         let Event::Recv { kind, from, term, says: payload, .. } = *event else { return Ok(()) };
         let state = self.state;
         let has_vote_changed = (before.term, before.voted_for) != (state.term, state.voted_for);
@@ -206,7 +212,7 @@ impl ServerState {
     }
 
     /// Checks that the election timer has not fired too soon after the server had to restart it.
-    fn check_timeout(&mut self, server: Server, now: Moment) -> ScenarioResult {
+    fn check_timeout(&mut self, server: Server, now: TimedStamp) -> ScenarioResult {
         self.allowed_reset = now;
         let Some((reset, reason)) = self.required_reset.take() else { return Ok(()) };
         let ms = now.ms_since(reset);
@@ -221,7 +227,7 @@ impl ServerState {
         ))
     }
 
-    fn count_vote_request(&mut self, server: Server, now: Moment) -> ScenarioResult {
+    fn count_vote_request(&mut self, server: Server, now: TimedStamp) -> ScenarioResult {
         self.vote_requests += 1;
         if self.vote_requests <= MAX_VOTE_REQUESTS {
             return Ok(());
@@ -238,7 +244,7 @@ impl ServerState {
     }
 
     /// Checks that a server has not waited too long for a quorum or a leader. `role` is its role while it waited.
-    fn check_silence(&self, server: Server, role: Role, now: Moment, voters: usize) -> ScenarioResult {
+    fn check_silence(&self, server: Server, role: Role, now: TimedStamp, voters: usize) -> ScenarioResult {
         if now.ms_since(self.allowed_reset) <= MAX_SILENCE_MS {
             return Ok(());
         }

@@ -26,10 +26,10 @@ pub struct Heartbeats {
 /// An election timeout: when it fired, which leader the server had last heard from and when, and when that leader had
 /// last sent it a message.
 struct Timeout {
-    at: u64,
+    fired_ns: u64,
     leader: Server,
     received_ns: u64,
-    sent: u64,
+    sent_ns: u64,
 }
 
 impl Heartbeats {
@@ -47,7 +47,8 @@ impl Heartbeats {
             Event::CoordFail { .. } => {
                 let Some(&(leader, received_ns)) = self.received.get(&server) else { return };
                 let sent = self.sent.get(&(leader, server)).map_or(0, |(_, sent)| *sent);
-                self.timeouts.insert(server, Timeout { at: record.t_ns, leader, received_ns, sent });
+                self.timeouts
+                    .insert(server, Timeout { fired_ns: record.t_ns, leader, received_ns, sent_ns: sent });
             }
             Event::PreVoteConfirm { candidate_server_id, .. } => {
                 let leader = record.state.and_then(|state| state.leader_id);
@@ -80,8 +81,8 @@ impl Heartbeats {
     /// messages.
     pub fn silence_ms(&self, server: Server, leader: Server, now_ns: u64, within_ms: u64) -> Option<u64> {
         let timeout = self.timeouts.get(&server).filter(|timeout| timeout.leader == leader)?;
-        let is_lost = timeout.sent > timeout.received_ns + MAX_DELAY_NS;
-        (now_ns - timeout.at <= within_ms * 1_000_000 && !is_lost)
-            .then(|| (timeout.at - timeout.received_ns) / 1_000_000)
+        let is_lost = timeout.sent_ns > timeout.received_ns + MAX_DELAY_NS;
+        (now_ns - timeout.fired_ns <= within_ms * 1_000_000 && !is_lost)
+            .then(|| (timeout.fired_ns - timeout.received_ns) / 1_000_000)
     }
 }

@@ -5,7 +5,7 @@
 mod replacements;
 mod visit;
 
-use crate::bodies::{bytes, for_each_function};
+use crate::bodies::{byte_range, for_each_function};
 use crate::{Kind, Mutant, Names};
 use replacements::{comparison_replacements, has_let, returns_bool};
 use std::collections::BTreeSet;
@@ -38,8 +38,8 @@ pub fn find(text: &str, names: &Names) -> syn::Result<FileMutants> {
         let mut finder = Finder {
             text,
             names,
-            body: index,
-            bytes: bytes(block),
+            body_index: index,
+            bytes: byte_range(block),
             output: match &signature.output {
                 ReturnType::Default => String::new(),
                 ReturnType::Type(_, output) => text[output.span().byte_range()].to_owned(),
@@ -55,7 +55,7 @@ pub fn find(text: &str, names: &Names) -> syn::Result<FileMutants> {
                 finder.declare(&input.pat, Some(text[input.ty.span().byte_range()].to_owned()));
             }
         }
-        finder.seen_bodies.insert(without_spaces(&text[bytes(block)]));
+        finder.seen_bodies.insert(without_spaces(&text[byte_range(block)]));
         finder.visit_block(block);
         finder.mutate_tail(block);
         index += 1;
@@ -72,7 +72,7 @@ struct Finder<'a> {
     text: &'a str,
     names: &'a Names,
     /// The number of the current function.
-    body: usize,
+    body_index: usize,
     /// The byte range of its body.
     bytes: Range<usize>,
     /// Its return type, as written.
@@ -93,32 +93,39 @@ impl Finder<'_> {
         &self.text[part.span().byte_range()]
     }
 
-    fn add(&mut self, kind: Kind, range: Range<usize>, new: impl Into<String>) {
-        let new = new.into();
+    fn add(&mut self, kind: Kind, range: Range<usize>, replacement: impl Into<String>) {
+        let replacement = replacement.into();
         let body =
-            [&self.text[self.bytes.start..range.start], &new, &self.text[range.end..self.bytes.end]].concat();
+            [&self.text[self.bytes.start..range.start], &replacement, &self.text[range.end..self.bytes.end]]
+                .concat();
         // Two different edits may have the same result.
         if self.seen_bodies.insert(without_spaces(&body)) {
             let line = self.text[..range.start].matches('\n').count() + 1;
-            self.file_mutants.mutants.push(Mutant { kind, body: self.body, line, at: range, new });
+            self.file_mutants.mutants.push(Mutant {
+                kind,
+                body: self.body_index,
+                line,
+                at: range,
+                new: replacement,
+            });
         }
     }
 
-    fn replace(&mut self, kind: Kind, part: &impl Spanned, new: impl Into<String>) {
-        self.add(kind, part.span().byte_range(), new);
+    fn replace(&mut self, kind: Kind, part: &impl Spanned, replacement: impl Into<String>) {
+        self.add(kind, part.span().byte_range(), replacement);
     }
 
     /// Adds the variables that a pattern binds.
-    fn declare(&mut self, pattern: &Pat, kind: Option<String>) {
+    fn declare(&mut self, pattern: &Pat, ty: Option<String>) {
         match pattern {
-            Pat::Ident(binding) => self.variables.push((binding.ident.to_string(), kind)),
+            Pat::Ident(binding) => self.variables.push((binding.ident.to_string(), ty)),
             Pat::Type(typed) => {
-                let kind = self.source(&typed.ty).to_owned();
-                self.declare(&typed.pat, Some(kind));
+                let ty = self.source(&typed.ty).to_owned();
+                self.declare(&typed.pat, Some(ty));
             }
             Pat::Reference(reference) => self.declare(&reference.pat, None),
-            Pat::Paren(inner) => self.declare(&inner.pat, kind),
-            Pat::Guard(guarded) => self.declare(&guarded.pat, kind),
+            Pat::Paren(inner) => self.declare(&inner.pat, ty),
+            Pat::Guard(guarded) => self.declare(&guarded.pat, ty),
             Pat::Tuple(tuple) => tuple.elems.iter().for_each(|element| self.declare(element, None)),
             Pat::TupleStruct(tuple) => tuple.elems.iter().for_each(|element| self.declare(element, None)),
             Pat::Struct(record) => record.fields.iter().for_each(|field| self.declare(&field.pat, None)),
@@ -155,8 +162,8 @@ impl Finder<'_> {
             let first = statement.span().byte_range();
             let second = next.span().byte_range();
             let separator = &self.text[first.end..second.start];
-            let new = [&self.text[second.clone()], separator, &self.text[first.clone()]].concat();
-            self.add(Kind::Swapped, first.start..second.end, new);
+            let swapped_text = [&self.text[second.clone()], separator, &self.text[first.clone()]].concat();
+            self.add(Kind::Swapped, first.start..second.end, swapped_text);
         }
         let is_jump =
             matches!(statement, Stmt::Expr(Expr::Return(_) | Expr::Break(_) | Expr::Continue(_), _));
@@ -175,8 +182,8 @@ impl Finder<'_> {
             };
             let offset = statement.span().byte_range().start;
             // At the end of the function, returning the same value early would change nothing.
-            let end = self.source(statement).to_owned();
-            let is_end = |value: &str| is_last && value == format!("return {end};");
+            let statement_text = self.source(statement).to_owned();
+            let is_end = |value: &str| is_last && value == format!("return {statement_text};");
             for value in values.iter().filter(|value| !is_end(value)) {
                 let line = self.text[..offset].rfind('\n').map_or(0, |newline| newline + 1);
                 let indent = &self.text[line..offset];
@@ -261,8 +268,8 @@ impl Finder<'_> {
         let variable_type = self.variables[index].1.clone();
         let mut untyped_count = 0;
         let mut others = Vec::new();
-        for (other, kind) in self.variables.iter().rev() {
-            let is_compatible = match (&variable_type, kind) {
+        for (other, other_type) in self.variables.iter().rev() {
+            let is_compatible = match (&variable_type, other_type) {
                 (Some(left), Some(right)) => left.trim_start_matches('&') == right.trim_start_matches('&'),
                 _ => {
                     untyped_count += 1;

@@ -14,16 +14,16 @@ use syn::{BinOp, Block, Expr, Lit, Pat, Token, UnOp};
 impl<'ast> Visit<'ast> for Finder<'_> {
     fn visit_block(&mut self, block: &'ast Block) {
         self.scope(|finder| {
-            for (number, statement) in block.stmts.iter().enumerate() {
-                finder.mutate_statement(block, number);
+            for (index, statement) in block.stmts.iter().enumerate() {
+                finder.mutate_statement(block, index);
                 finder.visit_stmt(statement);
             }
         });
     }
 
     fn visit_local(&mut self, local: &'ast syn::Local) {
-        if let Some(first) = &local.init {
-            self.mutate_value(&first.expr);
+        if let Some(init) = &local.init {
+            self.mutate_value(&init.expr);
         }
         visit::visit_local(self, local);
         self.declare(&local.pat, None);
@@ -35,13 +35,13 @@ impl<'ast> Visit<'ast> for Finder<'_> {
             finder.visit_expr(&node.cond);
             finder.visit_block(&node.then_branch);
         });
-        if let Some((_, other)) = &node.else_branch {
+        if let Some((_, else_branch)) = &node.else_branch {
             let from = node.then_branch.span().byte_range().end;
-            if matches!(**other, Expr::Block(_)) {
-                self.add(Kind::Removed, from..other.span().byte_range().end, "");
+            if matches!(**else_branch, Expr::Block(_)) {
+                self.add(Kind::Removed, from..else_branch.span().byte_range().end, "");
             }
 
-            self.visit_expr(other);
+            self.visit_expr(else_branch);
         }
     }
 
@@ -68,8 +68,8 @@ impl<'ast> Visit<'ast> for Finder<'_> {
         for (number, arm) in node.arms.iter().enumerate() {
             let neighbors = [number.checked_sub(1), Some(number + 1)];
             for neighbor in neighbors.into_iter().flatten().filter_map(|index| node.arms.get(index)) {
-                let new = self.source(&neighbor.body).to_owned();
-                self.replace(Kind::Arm, &arm.body, new);
+                let replacement = self.source(&neighbor.body).to_owned();
+                self.replace(Kind::Arm, &arm.body, replacement);
             }
             self.scope(|finder| {
                 finder.declare(&arm.pat, None);
@@ -108,8 +108,8 @@ impl<'ast> Visit<'ast> for Finder<'_> {
             BinOp::And(_) | BinOp::Or(_) => {
                 self.replace(Kind::Condition, node, left);
                 self.replace(Kind::Condition, node, right);
-                let other = if matches!(node.op, BinOp::And(_)) { "||" } else { "&&" };
-                self.replace(Kind::Operator, &node.op, other);
+                let replacement = if matches!(node.op, BinOp::And(_)) { "||" } else { "&&" };
+                self.replace(Kind::Operator, &node.op, replacement);
                 for side in [&node.left, &node.right] {
                     if returns_bool(side) {
                         let negated = format!("!{}", self.source(&**side));
@@ -119,11 +119,11 @@ impl<'ast> Visit<'ast> for Finder<'_> {
             }
             _ => {
                 let as_expression = Expr::Binary(node.clone());
-                for other in comparison_replacements(&as_expression).unwrap_or_default() {
-                    self.replace(Kind::Comparison, &node.op, *other);
+                for replacement in comparison_replacements(&as_expression).unwrap_or_default() {
+                    self.replace(Kind::Comparison, &node.op, *replacement);
                 }
-                for other in arithmetic_replacements(&node.op) {
-                    self.replace(Kind::Operator, &node.op, *other);
+                for replacement in arithmetic_replacements(&node.op) {
+                    self.replace(Kind::Operator, &node.op, *replacement);
                 }
                 if matches!(node.op, BinOp::Add(_) | BinOp::Sub(_)) {
                     self.replace(Kind::OffByOne, node, left);
@@ -144,8 +144,8 @@ impl<'ast> Visit<'ast> for Finder<'_> {
     fn visit_expr_lit(&mut self, node: &'ast syn::ExprLit) {
         match &node.lit {
             Lit::Bool(value) => {
-                let other = !value.value;
-                self.replace(Kind::Condition, node, other.to_string());
+                let negation = !value.value;
+                self.replace(Kind::Condition, node, negation.to_string());
             }
             Lit::Int(value) => {
                 if let Ok(number) = value.base10_parse::<u64>() {
@@ -161,8 +161,8 @@ impl<'ast> Visit<'ast> for Finder<'_> {
 
     fn visit_expr_range(&mut self, node: &'ast syn::ExprRange) {
         if node.end.is_some() {
-            let other = if matches!(node.limits, syn::RangeLimits::Closed(_)) { ".." } else { "..=" };
-            self.replace(Kind::Operator, &node.limits, other);
+            let replacement = if matches!(node.limits, syn::RangeLimits::Closed(_)) { ".." } else { "..=" };
+            self.replace(Kind::Operator, &node.limits, replacement);
         }
         for end in [&node.start, &node.end].into_iter().flatten() {
             self.mutate_value(end);
@@ -186,8 +186,8 @@ impl<'ast> Visit<'ast> for Finder<'_> {
     fn visit_expr_method_call(&mut self, node: &'ast syn::ExprMethodCall) {
         let name = node.method.to_string();
         for pair in METHOD_PAIRS.iter().filter(|pair| pair.contains(&name.as_str())) {
-            let other = if pair[0] == name { pair[1] } else { pair[0] };
-            self.replace(Kind::Operator, &node.method, other);
+            let replacement = if pair[0] == name { pair[1] } else { pair[0] };
+            self.replace(Kind::Operator, &node.method, replacement);
         }
         // If the call is a whole statement, removing only the call would leave a statement with no effect. Removing the
         // whole statement is a separate change.
@@ -211,8 +211,8 @@ impl<'ast> Visit<'ast> for Finder<'_> {
         } else if let syn::Member::Named(name) = &node.member {
             let name = name.to_string();
             let range = node.span().byte_range();
-            for new in ["+ 1", "- 1"] {
-                self.add(Kind::OffByOne, range.clone(), format!("{name}: {name} {new}"));
+            for suffix in ["+ 1", "- 1"] {
+                self.add(Kind::OffByOne, range.clone(), format!("{name}: {name} {suffix}"));
             }
             self.mutate_variable(&name, range, &format!("{name}: "));
         }
@@ -235,8 +235,8 @@ impl<'ast> Visit<'ast> for Finder<'_> {
             self.mutate_variable(&name, range, "");
             return;
         }
-        let mut last = node.path.segments.iter().rev();
-        if let (Some(variant), Some(enum_name)) = (last.next(), last.next()) {
+        let mut segments = node.path.segments.iter().rev();
+        if let (Some(variant), Some(enum_name)) = (segments.next(), segments.next()) {
             let names = self.names;
             let enum_name = enum_name.ident.to_string();
             let name = variant.ident.to_string();

@@ -17,7 +17,7 @@ const CLIENT_TIMEOUT_MS: u64 = 60_000;
 /// The virtual time that servers then get to finish their work. A call may first have to time out.
 const SETTLE_MS: u64 = 10_000;
 /// The adversary aims at the events that it has seen, so it watches for a while before each attack.
-const CALM_MS: u64 = 500;
+const WARM_UP_MS: u64 = 500;
 
 /// The checks of all histories in a run.
 pub(crate) type Histories = Rc<RefCell<Vec<Box<dyn Fn() -> Result<usize, Violation>>>>>;
@@ -126,7 +126,7 @@ impl Cluster {
     /// Lets the adversary attack for three to six seconds, and then ends its faults. The seed chooses among crashes,
     /// pauses, partitions, and lost, late and repeated messages, often right after one of the protocol's events.
     pub async fn attack(&self) {
-        self.adversary.wait_ms(CALM_MS).await;
+        self.adversary.wait_ms(WARM_UP_MS).await;
         self.sim.sleep(Duration::from_millis(self.adversary.attack())).await;
         self.adversary.heal();
     }

@@ -40,7 +40,7 @@ pub enum Outcome<T> {
 
 struct Operation<M: Model> {
     call: M::Call,
-    invoked: Stamp,
+    invoked_at: Stamp,
     outcome: Outcome<M::Output>,
 }
 
@@ -79,7 +79,11 @@ impl<M: Model> History<M> {
         let index = self.log.borrow().operations.len();
         let text = format!("{call:?}");
         let invoked = log(format!("invokes {text}"));
-        self.log.borrow_mut().operations.push(Operation { call, invoked, outcome: Outcome::Unknown });
+        self.log.borrow_mut().operations.push(Operation {
+            call,
+            invoked_at: invoked,
+            outcome: Outcome::Unknown,
+        });
         let outcome = operation.await;
         let at = log(match &outcome {
             Outcome::Done(output) => format!("{text} returns {output:?}"),
@@ -103,8 +107,7 @@ impl<M: Model> History<M> {
         for &(index, count, at) in responses {
             pending.extend((invoked..count).filter(|index| operations[*index].outcome != Outcome::Failed));
             invoked = count;
-            let Operation { call, outcome: Outcome::Done(output), invoked: invoked_at } = &operations[index]
-            else {
+            let Operation { call, outcome: Outcome::Done(output), invoked_at } = &operations[index] else {
                 continue;
             };
             let mut seen = configurations.clone();
@@ -140,8 +143,10 @@ impl<M: Model> History<M> {
                     at.node,
                     results.join(" or ")
                 ));
-                let concurrent =
-                    pending.iter().filter(|other| **other != index).map(|other| operations[*other].invoked);
+                let concurrent = pending
+                    .iter()
+                    .filter(|other| **other != index)
+                    .map(|other| operations[*other].invoked_at);
                 let context =
                     linearized.into_iter().rev().take(MAX_SHOWN).chain(concurrent.rev().take(MAX_SHOWN));
                 let violation = context.fold(violation, |violation, at| violation.shown_at(at, ""));

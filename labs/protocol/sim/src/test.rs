@@ -32,12 +32,12 @@ pub struct Test {
 
 impl Test {
     /// Creates a test with three servers. Its name is the part, a number and a topic, such as `broadcast_01_faults`.
-    pub fn new<F>(name: &'static str, description: &'static str, story: fn(Cluster) -> F) -> Test
+    pub fn new<F>(name: &'static str, description: &'static str, body: fn(Cluster) -> F) -> Test
     where
         F: Future<Output = ()> + 'static,
     {
-        let story = Box::new(move |cluster| Box::pin(story(cluster)) as _);
-        Test { name, description, servers: 3, points: 0, optional: &[], story }
+        let body = Box::new(move |cluster| Box::pin(body(cluster)) as _);
+        Test { name, description, servers: 3, points: 0, optional: &[], story: body }
     }
 
     /// Sets the number of servers.
@@ -112,7 +112,7 @@ fn run(seed: u64) -> Run {
     let world = Rc::new(RefCell::new(None::<Sim>));
     let shared_histories = histories.clone();
     let shared_world = world.clone();
-    let story = async move |sim: Sim| {
+    let body = async move |sim: Sim| {
         shared_world.replace(Some(sim.clone()));
         let cluster = Cluster::start(sim, test.servers, suite.start, shared_histories);
         (test.story)(cluster.clone()).await;
@@ -120,15 +120,18 @@ fn run(seed: u64) -> Run {
     };
     let setting = Setting { header, link: Link::reliable(), options: Options::default(), without: &[] };
     let recorder = move || world.borrow().as_ref().map(current_recorder);
-    let mut run = protocol::record_with(recorder, || scenario::judged(setting, |_| {}, story));
+    let mut run = protocol::record_with(recorder, || scenario::judged(setting, |_| {}, body));
     // The only expectation is that clients return, and by then the servers have had their time.
     let is_complete = matches!(run.ending, Ending::Completed | Ending::Expectation(_));
     let trace = Trace::new(&run.records, &run.header.servers, is_complete);
     let mut results: Vec<_> = suite.rules.iter().map(|rule| (&rule.info, rule.judge(&trace))).collect();
     results.extend(histories.borrow().iter().map(|judge| {
-        let empty_history =
+        let no_result_error =
             || Violation::undecided("no operation in the history returned a result.".to_owned());
-        (&LINEARIZABILITY, judge().and_then(|count| if count > 0 { Ok(count) } else { Err(empty_history()) }))
+        (
+            &LINEARIZABILITY,
+            judge().and_then(|count| if count > 0 { Ok(count) } else { Err(no_result_error()) }),
+        )
     }));
     for (rule, result) in results {
         let verdict = verdict(&run, rule, result);

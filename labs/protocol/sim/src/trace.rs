@@ -61,17 +61,17 @@ impl<'a> Trace<'a> {
         let mut spans: BTreeMap<Stamp, Fields> = BTreeMap::new();
         for Record { at, cause, event, .. } in records {
             order.admit(*at, *cause);
-            let inherited =
+            let fields_of =
                 |span: &Option<Stamp>| span.and_then(|span| spans.get(&span)).cloned().unwrap_or_default();
             match event {
                 schema::Event::SpanStart { fields, parent, .. } => {
-                    let fields = inherited(parent).into_iter().chain(fields.clone()).collect();
+                    let fields = fields_of(parent).into_iter().chain(fields.clone()).collect();
                     spans.insert(*at, fields);
                 }
                 schema::Event::Logged { name, fields, span } => {
                     // `#[instrument]` would otherwise let an argument called `node` hide the recording node.
                     let node = [("node".to_owned(), at.node.to_string().into())];
-                    let fields = inherited(span).into_iter().chain(node).chain(fields.clone()).collect();
+                    let fields = fields_of(span).into_iter().chain(node).chain(fields.clone()).collect();
                     events.push(Event { name: name.clone(), node: at.node, fields, at: *at });
                 }
                 _ => {}

@@ -54,7 +54,7 @@ fn add(facts: &mut Facts, label: String, value: String, group: &str, depends_on_
 fn add_field(facts: &mut Facts, path: &str, value: &Value, depends_on_design: bool) {
     if value.name() == "Log" {
         let entries = value.field("entries").map_or(&[][..], Value::items);
-        let terms = list(entries.iter().filter_map(|(_, entry)| entry.field("term")));
+        let terms = format_list(entries.iter().filter_map(|(_, entry)| entry.field("term")));
         add(facts, format!("terms of the entries in `{path}`"), terms, path, depends_on_design);
         if let Some(base) = value.field("base") {
             add(facts, format!("base of `{path}`"), base.to_string(), path, depends_on_design);
@@ -76,7 +76,7 @@ fn add_messages(facts: &mut Facts, effects: &[&Value]) {
         let sends = effects_named(effects, "Send")
             .filter(|send| send.field("to").is_some_and(|to| to.name() == server));
         let requests: Vec<&Value> = sends.filter_map(|send| send.field("req")).collect();
-        let names = list(requests.iter().map(|request| request.name()));
+        let names = format_list(requests.iter().map(|request| request.name()));
         add(facts, format!("requests sent to {server}"), names, server, true);
         let Some(last) = requests.last() else { continue };
         let qualifier = if requests.len() > 1 { "last " } else { "" };
@@ -101,23 +101,23 @@ fn add_other_effects(facts: &mut Facts, effects: &[&Value]) {
             effects_named(effects, effect).filter_map(Value::first).map(Value::name).collect();
         timers.sort_unstable();
         timers.dedup();
-        add(facts, label.to_owned(), list(timers), label, true);
+        add(facts, label.to_owned(), format_list(timers), label, true);
     }
-    let applied = list(effects_named(effects, "Apply").filter_map(|apply| apply.field("index")));
+    let applied = format_list(effects_named(effects, "Apply").filter_map(|apply| apply.field("index")));
     add(facts, "indexes of the commands applied".to_owned(), applied, "applied", false);
     let restored =
-        list(effects_named(effects, "Restore").filter_map(|restore| restore.first()?.field("index")));
+        format_list(effects_named(effects, "Restore").filter_map(|restore| restore.first()?.field("index")));
     add(facts, "index of the snapshot delivered".to_owned(), restored, "applied", false);
     let answers = effects_named(effects, "Answer").chain(effects_named(effects, "Settled"));
-    let results = list(answers.filter_map(|answer| answer.field("result")));
+    let results = format_list(answers.filter_map(|answer| answer.field("result")));
     add(facts, "result returned to the caller".to_owned(), results, "answer", false);
     let writes = effects_named(effects, "Write").filter_map(Value::first).map(Value::name);
-    add(facts, "writes, in order".to_owned(), list(writes), "disk", true);
+    add(facts, "writes, in order".to_owned(), format_list(writes), "disk", true);
     let mut order: Vec<&str> = effects.iter().map(|effect| effect.name()).collect();
     order.retain(|name| ["Write", "Send", "Reply"].contains(name));
     order.dedup();
     if order.len() > 1 && order.contains(&"Write") {
-        add(facts, "order of effects".to_owned(), list(order), "disk", true);
+        add(facts, "order of effects".to_owned(), format_list(order), "disk", true);
     }
 }
 
@@ -125,7 +125,7 @@ fn effects_named<'a>(effects: &[&'a Value], name: &str) -> impl Iterator<Item = 
     effects.iter().copied().filter(move |effect| effect.name() == name)
 }
 
-fn list(values: impl IntoIterator<Item = impl ToString>) -> String {
+fn format_list(values: impl IntoIterator<Item = impl ToString>) -> String {
     let values: Vec<String> = values.into_iter().map(|value| value.to_string()).collect();
     if values.is_empty() { "none".to_owned() } else { values.join(", ") }
 }

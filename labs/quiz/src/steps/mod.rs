@@ -169,7 +169,8 @@ impl StepQuiz {
             Origin::Reference => kind == Kind::OwnCode,
         });
         self.rng.shuffle(&mut pairs);
-        let inputs: Vec<usize> = self.table.steps.iter().map(|step| self.times_used(&step.kind())).collect();
+        let input_use_counts: Vec<usize> =
+            self.table.steps.iter().map(|step| self.times_used(&step.kind())).collect();
         // Without random ranks, most questions would be about the functions that run most often.
         let mut rng = self.rng.fork();
         let mut ranks = BTreeMap::new();
@@ -177,7 +178,7 @@ impl StepQuiz {
             let Version { change, origin } = &self.versions[number - 1];
             let is_usual = !unusual_pairs.contains(&(*step, change.function.as_str()));
             let rank = *ranks.entry(&change.function).or_insert_with(|| rng.u32(..));
-            let use_count = self.times_used(&change.function) + inputs[*step];
+            let use_count = self.times_used(&change.function) + input_use_counts[*step];
             (use_count, is_usual, *origin != Origin::Reference, rank)
         });
         pairs
@@ -197,9 +198,9 @@ impl StepQuiz {
             Kind::Raft => !facts[&alternative.label].depends_on_design,
             Kind::Line | Kind::WhatIf => true,
         };
-        let mut changed = self.alternatives(step, &facts, [version]);
-        changed.retain(is_suitable);
-        let first = changed.first()?.clone();
+        let mut differences = self.alternatives(step, &facts, [version]);
+        differences.retain(is_suitable);
+        let first = differences.first()?.clone();
         if kind == Kind::Line {
             return self.line_question(step, &facts, first, shape % LINE_CHOICES);
         }
@@ -209,7 +210,7 @@ impl StepQuiz {
             .filter(|version| self.table.differs(step, *version) && is_usable(version));
         let mut alternatives = self.alternatives(step, &facts, Vec::from_iter(others));
         alternatives.retain(is_suitable);
-        let pair = |left_candidates: &[Alternative], right_candidates: &[Alternative]| {
+        let find_pair = |left_candidates: &[Alternative], right_candidates: &[Alternative]| {
             let are_independent = |left: &Alternative, right: &Alternative| {
                 facts[&left.label].group != facts[&right.label].group
                     && without_numbers(&left.label) != without_numbers(&right.label)
@@ -222,21 +223,21 @@ impl StepQuiz {
             })
         };
         if kind != Kind::WhatIf {
-            let question_pair = pair(&changed, &changed)
+            let question_pair = find_pair(&differences, &differences)
                 .filter(|_| is_reference)
-                .or_else(|| pair(&changed, &alternatives))?;
+                .or_else(|| find_pair(&differences, &alternatives))?;
             return Some(self.outcome_question(step, 0, &facts, question_pair, kind != Kind::Raft));
         }
         // The deletion changes neither fact, one of them, or both. Otherwise the abnormal value would always be correct.
         let after = self.table.facts(step, version)?.clone();
         alternatives.retain(|alternative| after.get(&alternative.label) == facts.get(&alternative.label));
-        for alternative in &mut changed {
+        for alternative in &mut differences {
             alternative.value = facts[&alternative.label].value.clone();
             alternative.version = 0;
         }
         let [left_candidates, right_candidates] =
-            [1, 2].map(|bit| if shape & bit == 0 { &alternatives } else { &changed });
-        let question_pair = pair(left_candidates, right_candidates)?;
+            [1, 2].map(|bit| if shape & bit == 0 { &alternatives } else { &differences });
+        let question_pair = find_pair(left_candidates, right_candidates)?;
         Some(self.outcome_question(step, version, &after, question_pair, true))
     }
 
@@ -347,10 +348,10 @@ impl StepQuiz {
         let function = &self.versions[correct - 1].change.function;
         let is_in_other_function = |number: usize| self.versions[number - 1].change.function != *function;
         versions.sort_by_key(|number| (!self.table.differs(step, *number), is_in_other_function(*number)));
-        let change = |number: &usize| &self.versions[number - 1].change;
-        let mut versions = lines_around(correct, position, LINE_CHOICES, &versions, change)?;
+        let change_of = |number: &usize| &self.versions[number - 1].change;
+        let mut versions = lines_around(correct, position, LINE_CHOICES, &versions, change_of)?;
         let (choices, index) =
-            line_choices(change(&correct), versions.iter().map(change), "leaves the result unchanged");
+            line_choices(change_of(&correct), versions.iter().map(change_of), "leaves the result unchanged");
         let mut question = self.blank_question(step, 0, &[correct]);
         question.text = format!(
             "One result of this step of {} is \"{label}: {}\". Each of these lines starts a statement. Which \
@@ -372,7 +373,7 @@ impl StepQuiz {
             let region = regions
                 .into_iter()
                 .find(|region| change.function.ends_with(&format!("::{}", region.function)))?;
-            Some(region.sentence.strip_suffix(')')?.rsplit_once('(')?.1.to_owned())
+            Some(region.description.strip_suffix(')')?.rsplit_once('(')?.1.to_owned())
         });
         let outcome = self.table.outcome(step, correct);
         let step = &self.table.steps[step];

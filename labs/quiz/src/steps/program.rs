@@ -67,8 +67,8 @@ impl StepProgram {
     ) -> Result<(StepProgram, Sources, Vec<Version>), CliError> {
         let files = files::read_workspace(&workspace.root)?;
         let sources = Sources::read(&workspace.root, &files)?;
-        let list = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
-        let paths = &list.parts[list.position(part).map_err(CliError::usage)?].files;
+        let student_files = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
+        let paths = &student_files.parts[student_files.position(part).map_err(CliError::usage)?].files;
         let candidates = sources.generate_in(|path| paths.iter().any(|part_path| part_path == path))?;
         let mut versions = select_versions(&candidates, &sources, seed);
         versions
@@ -115,7 +115,7 @@ impl StepProgram {
     }
 
     fn output(&self, versions: &[usize], step: Option<usize>) -> Result<String, CliError> {
-        let (_folder, binary) = crate::run::with_folder(&self.binary)?;
+        let (_dir, binary) = crate::run::with_temp_dir(&self.binary)?;
         let versions: Vec<String> = versions.iter().map(usize::to_string).collect();
         let mut command = binary.command("steps");
         command.args([&self.part, &self.seed.to_string(), &versions.join(",")]);
@@ -139,7 +139,7 @@ impl StepProgram {
 
 /// Selects all deletions, and equally many other changes from each function.
 fn select_versions(candidates: &[GeneratedMutant], sources: &Sources, seed: u64) -> Vec<Version> {
-    let version = |origin| move |change: &GeneratedMutant| Version { change: change.clone(), origin };
+    let to_version = |origin| move |change: &GeneratedMutant| Version { change: change.clone(), origin };
     let mut others: Vec<&GeneratedMutant> =
         candidates.iter().filter(|change| OTHER_KINDS.contains(&change.mutant.kind)).collect();
     Rng::with_seed(seed).shuffle(&mut others);
@@ -148,11 +148,11 @@ fn select_versions(candidates: &[GeneratedMutant], sources: &Sources, seed: u64)
         *counts.entry(&change.function).and_modify(|count| *count += 1).or_insert(0)
     });
     others.truncate(MAX_OTHER_CHANGES);
-    let deleted = deletions(candidates, sources)
+    let deletion_versions = deletions(candidates, sources)
         .into_iter()
         .map(|index| &candidates[index])
-        .map(version(Origin::Deletion));
-    deleted.chain(others.into_iter().map(version(Origin::Edit))).collect()
+        .map(to_version(Origin::Deletion));
+    deletion_versions.chain(others.into_iter().map(to_version(Origin::Edit))).collect()
 }
 
 /// Returns the reference solution's version of each function that the student has written differently.

@@ -102,17 +102,17 @@ impl Step {
         let server = &self.server;
         let core = Value::parse(&self.core);
         let input = Value::parse(&self.input);
-        if let Some(saved) = input.first().filter(|_| input.name() == "Restart") {
+        if let Some(saved_state) = input.first().filter(|_| input.name() == "Restart") {
             return format!(
                 "  {server} starts with:\n{}\n  Its disk contains:\n{}",
-                fields(&core),
-                fields(saved)
+                format_fields(&core),
+                format_fields(saved_state)
             );
         }
         format!(
             "  The state of {server}:\n{}\n  Its next input:\n{}",
-            fields(&core),
-            line(&input.to_string())
+            format_fields(&core),
+            wrap_line(&input.to_string())
         )
     }
 
@@ -120,18 +120,18 @@ impl Step {
     pub fn format_outcome(&self, outcome: &Outcome) -> String {
         let before = Value::parse(&self.core);
         let after = Value::parse(&outcome.core);
-        let changed = after.items().iter().filter(|item| !before.items().contains(item));
-        let changed =
-            changed.map(|(name, value)| format!("{}: {value}", name.as_deref().unwrap_or_default()));
+        let changed_fields = after.items().iter().filter(|item| !before.items().contains(item));
+        let changed_fields =
+            changed_fields.map(|(name, value)| format!("{}: {value}", name.as_deref().unwrap_or_default()));
         let effects = Value::parse(&outcome.effects);
         let effects = effects.items().iter().map(|(_, effect)| effect.to_string());
-        let lines: String = changed.chain(effects).map(|text| line(&text)).collect();
-        format!("  Changed fields and effects:\n{}", if lines.is_empty() { line("none") } else { lines })
+        let lines: String = changed_fields.chain(effects).map(|text| wrap_line(&text)).collect();
+        format!("  Changed fields and effects:\n{}", if lines.is_empty() { wrap_line("none") } else { lines })
     }
 }
 
 /// Formats a struct's fields: the short ones share a line, and the empty ones are only named.
-fn fields(value: &Value) -> String {
+fn format_fields(value: &Value) -> String {
     let mut short_fields = Vec::new();
     let mut long_fields = Vec::new();
     let mut empty_fields = Vec::new();
@@ -159,10 +159,10 @@ fn fields(value: &Value) -> String {
     let empty_fields =
         (!empty_fields.is_empty()).then(|| format!("empty or zero: {}", empty_fields.join(", ")));
     let lines = [short_fields.join(", ")].into_iter().chain(long_fields).chain(empty_fields);
-    lines.filter(|text| !text.is_empty()).map(|text| line(&text)).collect()
+    lines.filter(|text| !text.is_empty()).map(|text| wrap_line(&text)).collect()
 }
 
-fn line(text: &str) -> String {
+fn wrap_line(text: &str) -> String {
     let options = textwrap::Options::new(WIDTH).initial_indent("    ").subsequent_indent("      ");
     // A name stays on the same line as its value.
     let text =

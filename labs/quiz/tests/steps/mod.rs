@@ -55,7 +55,7 @@ fn table(steps: &[usize], hidden_state: usize) -> Table {
 }
 
 fn quiz(seed: u64, hidden_state: usize) -> StepQuiz {
-    let version = |line: usize| {
+    let make_version = |line: usize| {
         let mutant = Mutant { kind: Kind::Removed, body: 0, line, at: 0..0, new: String::new() };
         let change = GeneratedMutant {
             function: format!("f{}", line % 3),
@@ -67,7 +67,7 @@ fn quiz(seed: u64, hidden_state: usize) -> StepQuiz {
     let sources = Sources::read(&root, &Files::new()).expect("the workspace lists students' files");
     let replay = Box::new(move |_: &[usize], step| Ok::<_, CliError>(table(&[step], hidden_state)));
     let full_table = table(&Vec::from_iter(0..STEPS), 0);
-    StepQuiz::new(sources, (1..=REFERENCE).map(version).collect(), full_table, replay, seed)
+    StepQuiz::new(sources, (1..=REFERENCE).map(make_version).collect(), full_table, replay, seed)
 }
 
 fn ask(quiz: &mut StepQuiz, number: usize) -> Question {
@@ -75,8 +75,8 @@ fn ask(quiz: &mut StepQuiz, number: usize) -> Question {
 }
 
 /// Returns the number that follows this text.
-fn number_after(text: &str, before: &str) -> Option<usize> {
-    text.split_once(before)?.1.split(|character: char| !character.is_ascii_digit()).next()?.parse().ok()
+fn number_after(text: &str, prefix: &str) -> Option<usize> {
+    text.split_once(prefix)?.1.split(|character: char| !character.is_ascii_digit()).next()?.parse().ok()
 }
 
 /// Whether every statement about a field in this text is true after the step.
@@ -87,7 +87,7 @@ fn is_true(text: &str, step: usize, version: usize) -> bool {
 }
 
 #[test]
-fn exactly_one_choice_follows_from_what_a_question_shows() {
+fn exactly_one_choice_is_correct() {
     let mut positions = BTreeSet::new();
     for seed in 0..30 {
         let mut quiz = quiz(seed, 0);
@@ -99,9 +99,9 @@ fn exactly_one_choice_follows_from_what_a_question_shows() {
                 Some(deleted) => is_true(&question.text, step, 0) && !is_true(&question.text, step, deleted),
                 None => is_true(text, step, deleted_line),
             };
-            let right =
+            let correct_indexes =
                 (0..question.choices.len()).filter(|index| is_correct(&question.choices[*index].text));
-            assert_eq!(Vec::from_iter(right), [question.right], "{question:#?}");
+            assert_eq!(Vec::from_iter(correct_indexes), [question.right], "{question:#?}");
             positions.insert(question.right);
         }
     }
@@ -109,7 +109,7 @@ fn exactly_one_choice_follows_from_what_a_question_shows() {
 }
 
 #[test]
-fn the_first_question_is_about_a_difference_from_the_reference_and_the_others_are_spread() {
+fn first_question_targets_reference_difference_and_others_vary() {
     for seed in 0..10 {
         let mut quiz = quiz(seed, 0);
         let questions = [1, 2, 3].map(|number| ask(&mut quiz, number));
@@ -170,11 +170,14 @@ fn random_text(rng: &mut Rng) -> String {
 }
 
 fn random_shape(rng: &mut Rng, depth: u8) -> Shape {
-    let inner = |rng: &mut Rng| random_shape(rng, depth + 1);
+    let random_child = |rng: &mut Rng| random_shape(rng, depth + 1);
     match if depth > 3 { 0 } else { rng.u8(..3) } {
         0 => Shape::Text(random_text(rng)),
-        1 => Shape::List((0..rng.usize(..3)).map(|_| inner(rng)).collect()),
-        _ => Shape::Named { left: Box::new(inner(rng)), right: (rng.i8(..), Box::new(inner(rng))) },
+        1 => Shape::List((0..rng.usize(..3)).map(|_| random_child(rng)).collect()),
+        _ => Shape::Named {
+            left: Box::new(random_child(rng)),
+            right: (rng.i8(..), Box::new(random_child(rng))),
+        },
     }
 }
 

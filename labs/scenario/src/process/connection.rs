@@ -64,9 +64,9 @@ pub(crate) fn take_ending() -> Option<Ending> {
 /// run in this process.
 pub fn connect(seed: u64) -> Option<RequestHandler> {
     let socket = SOCKET.get()?;
-    let number = PROCESS_COUNT.get() + 1;
-    PROCESS_COUNT.set(number);
-    let seed = Stream::new(seed, &format!("process {number}")).draw(0..=u64::MAX);
+    let process_number = PROCESS_COUNT.get() + 1;
+    PROCESS_COUNT.set(process_number);
+    let seed = Stream::new(seed, &format!("process {process_number}")).draw(0..=u64::MAX);
     let mut connection = match UnixStream::connect(socket) {
         Ok(stream) => Connection { stream, reader: Reader::default() },
         Err(error) => give_up(format!("Cannot start a process for a server: {error}")),
@@ -97,16 +97,19 @@ impl Connection {
         // Only explorations call this outside of a server's turn.
         let cpu_time = if node == Node::Run { cpu_time * EXPLORATION_FACTOR } else { cpu_time };
         let pieces = [&now.to_le_bytes(), &cpu_time.to_le_bytes(), request];
-        let sent = frame::send(&self.stream, frame::REQUEST, &pieces);
-        let mut printed = 0;
+        let send_result = frame::send(&self.stream, frame::REQUEST, &pieces);
+        let mut printed_bytes = 0;
         // The process may have sent its exit reason before it exited.
-        let mut next =
-            || self.reader.next(&self.stream).map_err(|error| sent.as_ref().err().map_or(error, clone_error));
+        let mut next_frame = || {
+            self.reader
+                .next(&self.stream)
+                .map_err(|error| send_result.as_ref().err().map_or(error, clone_error))
+        };
         loop {
-            match next() {
+            match next_frame() {
                 Ok((frame::RESPONSE, response)) => return response,
-                Ok((frame::PRINTED, text)) if printed < MAX_PRINTED_BYTES => {
-                    printed += text.len();
+                Ok((frame::PRINTED, text)) if printed_bytes < MAX_PRINTED_BYTES => {
+                    printed_bytes += text.len();
                     labrpc::print(format_args!("{}", String::from_utf8_lossy(&text)), true);
                 }
                 Ok((frame::ENDED, end)) => match decode(&end) {

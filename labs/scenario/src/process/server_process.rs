@@ -66,7 +66,7 @@ fn serve_requests(stream: &UnixStream, new_handler: fn() -> RequestHandler) -> s
     let (_, begin_frame) = reader.next(stream)?;
     cpu::pin_to(usize::try_from(read_u64(&begin_frame, 8)).unwrap_or(usize::MAX));
     let limits = Limits { memory: guard::MAX_MEMORY, lock_wait: watchdog::lock_wait() };
-    let _protected = labrpc_interpose::protect(read_u64(&begin_frame, 0), limits, on_stuck);
+    let _guard = labrpc_interpose::protect(read_u64(&begin_frame, 0), limits, on_stuck);
     let mut handler = new_handler();
     loop {
         let (_, request) = reader.next(stream)?;

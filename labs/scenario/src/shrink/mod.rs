@@ -13,7 +13,7 @@ mod ddmin;
 
 pub use ddmin::ddmin;
 
-use crate::judged_run::{Repeat, Traces, run_and_judge};
+use crate::judged_run::{RepeatPolicy, TracePolicy, run_and_judge};
 use crate::line::{CauseKind, RunSize, RunVerdict, ShrunkLine};
 use crate::run::run;
 use crate::scenario::Scenario;
@@ -120,7 +120,7 @@ pub(crate) fn shrink(
 /// Returns the kind of failure if the run can be shrunk.
 fn failure_kind(scenario: &Scenario, seed: u64) -> anyhow::Result<CauseKind> {
     let name = scenario.name;
-    let judged_run = run_and_judge(scenario, seed, Repeat::Failing, &Traces::None);
+    let judged_run = run_and_judge(scenario, seed, RepeatPolicy::Failing, &TracePolicy::None);
     let cause = match (judged_run.verdict, judged_run.cause) {
         (RunVerdict::NotReproducible, _) => {
             bail!(
@@ -215,13 +215,13 @@ impl Search<'_> {
     fn reduce_clients(&mut self) {
         let candidates = clients(&self.best.fault_log);
         let plan = self.plan.clone();
-        let plan_with = |kept: &[u32]| {
+        let plan_with = |subset: &[u32]| {
             let idle_clients: BTreeSet<u32> =
-                candidates.iter().copied().filter(|client| !kept.contains(client)).collect();
+                candidates.iter().copied().filter(|client| !subset.contains(client)).collect();
             Plan { idle_clients: &plan.idle_clients | &idle_clients, ..plan.clone() }
         };
-        let kept = ddmin(&candidates, |kept| self.evaluate(&plan_with(kept)).is_some());
-        self.adopt(plan_with(&kept));
+        let subset = ddmin(&candidates, |subset| self.evaluate(&plan_with(subset)).is_some());
+        self.adopt(plan_with(&subset));
     }
 
     fn reduce_faults(&mut self) {
@@ -238,14 +238,14 @@ impl Search<'_> {
 
     /// Keeps only the faults or losses needed to reproduce the failure.
     fn minimize(&mut self, numbers: &[u64], plan_with: impl Fn(BTreeSet<u64>) -> Plan) {
-        let plan_with = |kept: &[u64]| plan_with(kept.iter().copied().collect());
+        let plan_with = |subset: &[u64]| plan_with(subset.iter().copied().collect());
         // Faults that have no effect are numbered too, but are not listed, so the plan with all listed faults must be
         // tried first.
         if numbers.is_empty() || self.evaluate(&plan_with(numbers)).is_none() {
             return;
         }
-        let kept = ddmin(numbers, |kept| self.evaluate(&plan_with(kept)).is_some());
-        self.adopt(plan_with(&kept));
+        let subset = ddmin(numbers, |subset| self.evaluate(&plan_with(subset)).is_some());
+        self.adopt(plan_with(&subset));
     }
 
     fn shorten_waits(&mut self) {

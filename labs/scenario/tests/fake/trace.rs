@@ -8,7 +8,7 @@ use tracecheck_schema::{
 
 pub(crate) struct Trace {
     pub(crate) records: Vec<Record>,
-    last: BTreeMap<Server, u64>,
+    last_seq: BTreeMap<Server, u64>,
     t_ns: u64,
 }
 
@@ -35,7 +35,7 @@ pub(crate) fn leader(term: Term, me: Server) -> State {
 impl Trace {
     /// Appends a record shortly after the last one and returns its stamp.
     pub(crate) fn push(&mut self, server: Server, event: Event, state: State, cause: Option<Stamp>) -> Stamp {
-        let last = self.last.entry(server).or_insert(0);
+        let last = self.last_seq.entry(server).or_insert(0);
         *last += 1;
         let at = stamp(server, *last);
         self.t_ns += 20_000_000;
@@ -46,7 +46,7 @@ impl Trace {
     /// s1 becomes leader of term 1 with s2's vote. s3 receives nothing.
     pub(crate) fn elected(seed: u64) -> Trace {
         let mut trace =
-            Trace { records: vec![], last: BTreeMap::new(), t_ns: 100_000_000 + 1_000 * (seed % 64) };
+            Trace { records: vec![], last_seq: BTreeMap::new(), t_ns: 100_000_000 + 1_000 * (seed % 64) };
         let initial = follower(0, None, None);
         let term = 1;
         for server in [S1, S2, S3] {
@@ -62,10 +62,10 @@ impl Trace {
         trace.push(S2, recv(Kind::VoteRequest, S1, term, vec![Timer::Election]), voter, Some(sent_at));
         trace.push(S2, Event::VoteConfirm { server_id: S2, candidate_server_id: S1, term }, voter, None);
         let sent_at = trace.push(S2, send(Kind::VoteReply, S1, term, Some(S1)), voter, None);
-        let elected = leader(term, S1);
-        trace.push(S1, recv(Kind::VoteReply, S2, term, vec![Timer::Heartbeat]), elected, Some(sent_at));
-        trace.push(S1, Event::ProposalAccepted { server_id: S1, term }, elected, None);
-        trace.push(S1, Event::CoordElected { server_id: S1, term }, elected, None);
+        let leader_state = leader(term, S1);
+        trace.push(S1, recv(Kind::VoteReply, S2, term, vec![Timer::Heartbeat]), leader_state, Some(sent_at));
+        trace.push(S1, Event::ProposalAccepted { server_id: S1, term }, leader_state, None);
+        trace.push(S1, Event::CoordElected { server_id: S1, term }, leader_state, None);
         trace
     }
 }

@@ -109,13 +109,21 @@ fn inject_fault(sim: &Sim, round: u64) {
 
 fn propose(sim: &Sim, term: u64) {
     let Some(recorder) = sim.recorder(Server(1).into()) else { return };
-    let state = |term, role| {
+    let make_state = |term, role| {
         let voted_for = (term > 0).then_some(Server(1));
         State { term, role, voted_for, leader_id: None, commit_index: 0, last_index: 0, last_term: 0 }
     };
     if recorder.last().is_none() {
-        recorder.record(Event::ServerStart { server_id: Server(1) }, Some(state(0, Role::Follower)), None);
-        recorder.record(Event::CoordFail { server_id: Server(1) }, Some(state(0, Role::Follower)), None);
+        recorder.record(
+            Event::ServerStart { server_id: Server(1) },
+            Some(make_state(0, Role::Follower)),
+            None,
+        );
+        recorder.record(Event::CoordFail { server_id: Server(1) }, Some(make_state(0, Role::Follower)), None);
     }
-    recorder.record(Event::Proposal { server_id: Server(1), term }, Some(state(term, Role::Candidate)), None);
+    recorder.record(
+        Event::Proposal { server_id: Server(1), term },
+        Some(make_state(term, Role::Candidate)),
+        None,
+    );
 }

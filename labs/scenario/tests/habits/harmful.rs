@@ -13,7 +13,7 @@ use std::time::Duration;
 use tracecheck_schema::Server;
 
 /// The round in which s3 misbehaves.
-const ROUND: u64 = 5;
+const FAULTY_ROUND: u64 = 5;
 
 #[rustfmt::skip]
 pub(crate) fn habits() -> Vec<Habit> {
@@ -64,7 +64,7 @@ pub(crate) fn external_habits() -> Vec<Habit> {
 }
 
 fn is_due(turn: &Turn) -> bool {
-    turn.me == Server(3) && turn.round == ROUND
+    turn.me == Server(3) && turn.round == FAULTY_ROUND
 }
 
 // A loop with a condition has instructions without a line number, so its reported location would vary.
@@ -135,13 +135,13 @@ async fn exit(turn: Turn) -> u64 {
 }
 
 async fn abort(turn: Turn) -> u64 {
-    struct Panics;
-    impl Drop for Panics {
+    struct PanicOnDrop;
+    impl Drop for PanicOnDrop {
         fn drop(&mut self) {
             panic!("a second panic");
         }
     }
-    let _panics = is_due(&turn).then(|| Panics);
+    let _panics = is_due(&turn).then(|| PanicOnDrop);
     assert!(!is_due(&turn), "once");
     turn.round
 }
@@ -154,13 +154,13 @@ async fn sleep(turn: Turn) -> u64 {
 }
 
 async fn recv(turn: Turn) -> u64 {
-    let (_to, from) = std::sync::mpsc::channel();
-    if is_due(&turn) { from.recv().unwrap_or(0) } else { turn.round }
+    let (_sender, receiver) = std::sync::mpsc::channel();
+    if is_due(&turn) { receiver.recv().unwrap_or(0) } else { turn.round }
 }
 
 async fn recv_timeout(turn: Turn) -> u64 {
-    let (_to, from) = std::sync::mpsc::channel();
-    if is_due(&turn) { from.recv_timeout(Duration::from_millis(10)).unwrap_or(0) } else { turn.round }
+    let (_sender, receiver) = std::sync::mpsc::channel();
+    if is_due(&turn) { receiver.recv_timeout(Duration::from_millis(10)).unwrap_or(0) } else { turn.round }
 }
 
 async fn blocking(turn: Turn) -> u64 {
@@ -186,11 +186,11 @@ async fn memory(turn: Turn) -> u64 {
 }
 
 async fn stack(turn: Turn) -> u64 {
-    if is_due(&turn) { deeper(turn.round) } else { turn.round }
+    if is_due(&turn) { recurse(turn.round) } else { turn.round }
 }
 
-fn deeper(number: u64) -> u64 {
-    if black_box([number; 16])[3] == 0 { 0 } else { black_box(deeper(number + 1)) }
+fn recurse(depth: u64) -> u64 {
+    if black_box([depth; 16])[3] == 0 { 0 } else { black_box(recurse(depth + 1)) }
 }
 
 async fn panics(turn: Turn) -> u64 {

@@ -74,12 +74,12 @@ async fn std_instant(turn: Turn) -> u64 {
 }
 
 async fn greedy(turn: Turn) -> u64 {
-    let (to, mut from) = tokio::sync::mpsc::unbounded_channel();
+    let (sender, mut receiver) = tokio::sync::mpsc::unbounded_channel();
     let other = tokio::spawn(async {});
     let mut messages = turn.round;
     while !other.is_finished() {
-        to.send(messages).expect("the receiver still exists");
-        messages = from.recv().await.unwrap_or(0) + 1;
+        sender.send(messages).expect("the receiver still exists");
+        messages = receiver.recv().await.unwrap_or(0) + 1;
     }
     messages
 }
@@ -133,7 +133,7 @@ async fn real_select(_: Turn) -> u64 {
 
 async fn spawn(turn: Turn) -> u64 {
     let delay = Duration::from_micros(100 * (turn.round % 7));
-    let other = tokio::spawn(async move {
+    let task = tokio::spawn(async move {
         tokio::time::sleep(delay).await;
         let mut interval = tokio::time::interval(Duration::from_millis(1));
         for _ in 0..3 {
@@ -141,21 +141,21 @@ async fn spawn(turn: Turn) -> u64 {
         }
         3
     });
-    let slow = tokio::spawn(std::future::pending::<()>());
-    let late = tokio::time::timeout(Duration::from_millis(2), slow).await;
-    let number = other.await.unwrap_or(100);
-    number + u64::from(late.is_err()) + tokio::time::Instant::now().elapsed().as_nanos() as u64
+    let pending_task = tokio::spawn(std::future::pending::<()>());
+    let timeout_result = tokio::time::timeout(Duration::from_millis(2), pending_task).await;
+    let number = task.await.unwrap_or(100);
+    number + u64::from(timeout_result.is_err()) + tokio::time::Instant::now().elapsed().as_nanos() as u64
 }
 
 async fn orphan(turn: Turn) -> u64 {
     let ticks = Rc::new(Cell::new(0));
     let node = Node::Client(100 * u32::from(turn.me.0) + turn.round as u32);
-    let counted = ticks.clone();
+    let task_ticks = ticks.clone();
     turn.sim.start(node).spawn(Box::pin(async move {
         tokio::spawn(async move {
             loop {
                 tokio::time::sleep(Duration::from_micros(100)).await;
-                counted.set(counted.get() + 1);
+                task_ticks.set(task_ticks.get() + 1);
             }
         });
     }));

@@ -45,8 +45,8 @@ fn run_machine_mode(arguments: &[&str], environment: &[(&str, &str)], traces: &P
 }
 
 fn hashes(runs: Vec<RunLine>) -> Hashes {
-    let hash = |run: RunLine| Some(((run.scenario, run.seed), (run.events, run.hash?)));
-    runs.into_iter().filter_map(hash).collect()
+    let to_entry = |run: RunLine| Some(((run.scenario, run.seed), (run.events, run.hash?)));
+    runs.into_iter().filter_map(to_entry).collect()
 }
 
 fn names(habits: Vec<suite::Habit>) -> Vec<&'static str> {
@@ -77,8 +77,8 @@ fn run_as_tests(arguments: &[&str], seeds: (&str, &str), should_pass: bool, trac
     let parse = |line: &str| {
         let parts: Vec<&str> = line.split(' ').collect();
         let [name, seed, events, hash] = parts[..] else { panic!("{line}") };
-        let number = |text: &str| text.parse().expect("a number");
-        ((name.to_owned(), number(seed)), (number(events), hash.to_owned()))
+        let parse_number = |text: &str| text.parse().expect("a number");
+        ((name.to_owned(), parse_number(seed)), (parse_number(events), hash.to_owned()))
     };
     lines.lines().map(parse).collect()
 }
@@ -99,11 +99,12 @@ fn harmless_habits_are_deterministic() {
     let reversed: Vec<&str> = names.iter().rev().copied().collect();
     let arguments = ["--names", &reversed.join(","), "--seeds", &count, "--jobs", "3"];
     assert_same("reverse order", hashes(run_machine_mode(&arguments, &[], traces.path())));
-    let tests = |arguments: &[&str]| run_as_tests(arguments, ("RAFTLAB_SEEDS", &count), true, traces.path());
-    assert_same("parallel tests", tests(&["habit_"]));
-    assert_same("one thread", tests(&["habit_", "--test-threads=1"]));
+    let run_tests =
+        |arguments: &[&str]| run_as_tests(arguments, ("RAFTLAB_SEEDS", &count), true, traces.path());
+    assert_same("parallel tests", run_tests(&["habit_"]));
+    assert_same("one thread", run_tests(&["habit_", "--test-threads=1"]));
     // A process for each test, as with cargo-nextest.
-    let isolated = names.iter().flat_map(|name| tests(&[name, "--exact", "--nocapture"]));
+    let isolated = names.iter().flat_map(|name| run_tests(&[name, "--exact", "--nocapture"]));
     assert_same("a process for each test", isolated.collect());
     // Different seeds produce different runs.
     for name in &names {
@@ -129,11 +130,11 @@ fn harmful_habits_fail_deterministically() {
         assert_eq!(reference.len(), names.len());
         assert!(reference.values().all(|(events, _)| *events > 50), "{reference:?}");
         assert_eq!(reference, run(&reversed, "3"), "reverse order, seed {seed}");
-        let tests =
+        let run_tests =
             |arguments: &[&str]| run_as_tests(arguments, ("RAFTLAB_SEED", &seed), false, traces.path());
-        assert_eq!(reference, tests(&["stuck_"]), "parallel tests, seed {seed}");
-        assert_eq!(reference, tests(&["stuck_", "--test-threads=1"]), "one thread, seed {seed}");
-        let isolated = names.iter().flat_map(|name| tests(&[name, "--exact", "--nocapture"])).collect();
+        assert_eq!(reference, run_tests(&["stuck_"]), "parallel tests, seed {seed}");
+        assert_eq!(reference, run_tests(&["stuck_", "--test-threads=1"]), "one thread, seed {seed}");
+        let isolated = names.iter().flat_map(|name| run_tests(&[name, "--exact", "--nocapture"])).collect();
         assert_eq!(reference, isolated, "a process for each test, seed {seed}");
     }
 }

@@ -10,7 +10,7 @@ use std::path::Path;
 /// Returns the source of a habit's function, and of the function that it calls.
 fn code(source: &str, function: &str) -> String {
     let mut text = String::new();
-    for name in [function].into_iter().chain((function == "stack").then_some("deeper")) {
+    for name in [function].into_iter().chain((function == "stack").then_some("recurse")) {
         let lines = source.lines().skip_while(|line| {
             !line.starts_with(&format!("async fn {name}(")) && !line.starts_with(&format!("fn {name}("))
         });
@@ -21,7 +21,7 @@ fn code(source: &str, function: &str) -> String {
     text
 }
 
-fn section(text: &mut String, habit: &Habit, source: &str) {
+fn append_section(text: &mut String, habit: &Habit, source: &str) {
     let summary = habit.scenario.sentence.trim_end_matches('.');
     let code = code(source, habit.function);
     let unprotected_effect = habit.unprotected_effect;
@@ -43,13 +43,13 @@ fn page() -> String {
     let traces = temp_dir();
     let mut text = String::new();
     for habit in harmless::habits() {
-        section(&mut text, &habit, include_str!("harmless.rs"));
+        append_section(&mut text, &habit, include_str!("harmless.rs"));
         let run = run(&habit, traces.path());
         let hash = run.hash.unwrap_or_default();
         text.push_str(&format!(" seed 0 gives {} events with the hash `{hash}`.\n", run.events));
     }
     for habit in harmful::habits() {
-        section(&mut text, &habit, include_str!("harmful.rs"));
+        append_section(&mut text, &habit, include_str!("harmful.rs"));
         let report = run(&habit, traces.path()).report.unwrap_or_default();
         // The trace path is different each time.
         let (report, _) = report.split_once("\n  trace").unwrap_or((&report, ""));

@@ -139,17 +139,18 @@ where
 
 fn serve(sim: &Sim, host: &Rc<dyn Host>) {
     let recorder = host.recorder().clone();
-    let last = recorder.clone();
-    let handler = Served::new(CALLEE.into(), Rc::new(move || last.last()), EchoServer(recorder).serve());
+    let shared_recorder = recorder.clone();
+    let handler =
+        Served::new(CALLEE.into(), Rc::new(move || shared_recorder.last()), EchoServer(recorder).serve());
     sim.serve(CALLEE.into(), SERVICE, Rc::new(handler));
 }
 
 async fn work<T: Future<Output = u64>>(turn: Turn, habit: fn(Turn) -> T) {
     let recorder = turn.host.recorder().clone();
-    let last = recorder.clone();
+    let shared_recorder = recorder.clone();
     let wire = turn.sim.wire(turn.me.into(), CALLEE.into(), SERVICE, |_, _| None);
     let end: End<EchoRequest, EchoResponse> =
-        End::over_wire(turn.me.into(), Rc::new(move || last.last()), wire);
+        End::over_wire(turn.me.into(), Rc::new(move || shared_recorder.last()), wire);
     for round in 0..ROUNDS {
         let number = habit(Turn { round, ..turn.clone() }).await;
         let stamp = recorder.record(send_event(Kind::AppendRequest, CALLEE), None, None);

@@ -122,9 +122,9 @@ fn seeds_after_the_first_failure_are_skipped() {
     let sequential = run("1");
     let parallel = run("7");
     assert_eq!(sequential, parallel);
-    let seeds = |name: &str| runs(sequential.clone()).filter(|run| run.scenario == name).count();
-    assert_eq!(seeds("lab2a_02_two_leaders"), 4, "seed 3 is the first that fails");
-    assert_eq!(seeds("lab2a_01_first_leader"), 9);
+    let count_runs = |name: &str| runs(sequential.clone()).filter(|run| run.scenario == name).count();
+    assert_eq!(count_runs("lab2a_02_two_leaders"), 4, "seed 3 is the first that fails");
+    assert_eq!(count_runs("lab2a_01_first_leader"), 9);
     assert_eq!(sequential.last(), Some(&Line::End { runs: 13 }));
     assert_eq!(std::fs::read_dir(traces.path()).map(Iterator::count).unwrap_or(0), 0);
 }
@@ -140,13 +140,13 @@ fn only_the_first_seed_runs_twice() {
 
 fn passing_runs_write_traces_on_request() {
     let traces = temp_dir();
-    let requested = temp_dir();
-    let path = requested.path().display().to_string();
+    let trace_dir = temp_dir();
+    let path = trace_dir.path().display().to_string();
     let name = "lab2a_01_first_leader";
     lines(&["run", "--names", name, "--seeds", "3", "--trace-dir", &path], traces.path());
     let count = |directory: &Path| std::fs::read_dir(directory).map(Iterator::count).unwrap_or(0);
-    assert_eq!((count(traces.path()), count(requested.path())), (0, 3));
-    let file = requested.path().join("one.jsonl");
+    assert_eq!((count(traces.path()), count(trace_dir.path())), (0, 3));
+    let file = trace_dir.path().join("one.jsonl");
     let path = file.display().to_string();
     lines(&["run", "--names", name, "--seed", "7", "--trace-file", &path], traces.path());
     let header = std::fs::read_to_string(file).expect("the file exists");

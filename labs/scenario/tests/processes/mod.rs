@@ -57,9 +57,13 @@ fn separate_processes_give_the_same_reports() {
             assert_eq!(in_process.cause, isolated.cause);
         } else if name == "loops" {
             // The loop can be interrupted at any instruction, so the line number varies.
-            let start = |run: &RunLine| Some(run.report.as_ref()?.split_once("suite.rs:")?.0.to_owned());
-            assert!(start(in_process).is_some(), "{in_process:?}\n{isolated:?}");
-            assert!(start(in_process) == start(isolated), "{in_process:?}\n{isolated:?}");
+            let report_prefix_of =
+                |run: &RunLine| Some(run.report.as_ref()?.split_once("suite.rs:")?.0.to_owned());
+            assert!(report_prefix_of(in_process).is_some(), "{in_process:?}\n{isolated:?}");
+            assert!(
+                report_prefix_of(in_process) == report_prefix_of(isolated),
+                "{in_process:?}\n{isolated:?}"
+            );
         } else {
             assert_eq!(in_process.report, isolated.report, "the reports on {name} differ");
         }
@@ -79,16 +83,16 @@ fn separate_processes_share_no_statics() {
     let folder = temp_dir();
     let socket = folder.path().join("cores");
     let _cores = cores(&socket);
-    let verdicts = |socket| {
+    let verdicts_with = |socket| {
         let runs = runs("counts,draws", "1", socket, folder.path());
         runs.into_iter().map(|run| run.verdict).collect::<Vec<_>>()
     };
-    assert_eq!(verdicts(Some(&socket)), [RunVerdict::Pass, RunVerdict::Pass]);
-    assert_eq!(verdicts(None), [RunVerdict::NotReproducible, RunVerdict::Pass]);
-    let hashes = |seeds| {
+    assert_eq!(verdicts_with(Some(&socket)), [RunVerdict::Pass, RunVerdict::Pass]);
+    assert_eq!(verdicts_with(None), [RunVerdict::NotReproducible, RunVerdict::Pass]);
+    let hashes_for = |seeds| {
         let runs = runs("draws", seeds, Some(&socket), folder.path());
         runs.into_iter().filter_map(|run| run.hash).collect::<Vec<_>>()
     };
-    let first = hashes("4");
-    assert_eq!(first, hashes("4"));
+    let first = hashes_for("4");
+    assert_eq!(first, hashes_for("4"));
 }

@@ -3,11 +3,11 @@
 use crate::{assert_contains, run_fake_suite, temp_dir, text};
 
 tests! {
-    a_violation,
-    a_stub_is_one_line,
+    violation_report_is_complete,
+    stub_report_is_one_line,
     a_panic_shows_the_last_events_of_its_server,
     an_expectation_shows_its_witness,
-    panics_of_the_kit_are_reported_as_its_bugs,
+    kit_panics_are_reported_as_kit_bugs,
     irreproducible_runs_show_the_difference,
     passing_but_irreproducible_runs_fail,
     unmet_expectations_show_elections_not_heartbeats,
@@ -36,7 +36,7 @@ fn join_lines(report: &str) -> String {
     report.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-fn a_violation() {
+fn violation_report_is_complete() {
     let expected = "\
 lab2a_02_two_leaders, seed 3, failed
 
@@ -63,7 +63,7 @@ lab2a_02_two_leaders, seed 3, failed
     assert!(offsets.is_sorted(), "the sections are in the wrong order: {report}");
 }
 
-fn a_stub_is_one_line() {
+fn stub_report_is_one_line() {
     let line = "not implemented: lab2a: become_leader: you lead: send heartbeats at once (§5.2) \
                 (raft/src/core/election.rs:72)";
     assert_eq!(report("lab2a_04_stub", 0), line);
@@ -84,7 +84,7 @@ fn an_expectation_shows_its_witness() {
     assert_contains(&report, "^ s1 learns of term 2 here");
 }
 
-fn panics_of_the_kit_are_reported_as_its_bugs() {
+fn kit_panics_are_reported_as_kit_bugs() {
     let report = report("lab2a_06_kit", 2);
     let expected = "The test kit itself panicked: the network lost a task (labs/scenario/";
     assert!(join_lines(&report).contains(expected) && report.contains("not in your code"), "{report}");
@@ -111,8 +111,12 @@ fn passing_but_irreproducible_runs_fail() {
 
 fn unmet_expectations_show_elections_not_heartbeats() {
     let report = report("lab2b_04_nobody_leads", 0);
-    let rows = |text: &str| report.lines().filter(|line| line.contains(text)).count();
-    assert_eq!((rows("election timeout"), rows("requests pre-votes")), (5, 5), "the last ten: {report}");
+    let count_rows = |text: &str| report.lines().filter(|line| line.contains(text)).count();
+    assert_eq!(
+        (count_rows("election timeout"), count_rows("requests pre-votes")),
+        (5, 5),
+        "the last ten: {report}"
+    );
     // The witness itself is preserved.
     assert_contains(&report, "^ follows in term 1, under s1");
     let end = "\n  state       s3  follower of s1 t1   vote -\n              s1, s2 played by the test\n";

@@ -104,9 +104,9 @@ fn shrunk_runs_are_reproducible() {
     let full = run_with_plan("lab2c_01_troubled", "3", &Plan::default());
     assert_eq!(full.events, shrunk.before.events);
     let traces = temp_dir();
-    let invalid =
+    let invalid_arguments =
         ["--raftlab", "run", "--names", "lab2c_01_troubled", "--seed", "3", "--plan", "{\"skip\":[1]}"];
-    let output = run_fake_suite(&invalid, &[("RAFTLAB_FAKE", "troubled")], traces.path());
+    let output = run_fake_suite(&invalid_arguments, &[("RAFTLAB_FAKE", "troubled")], traces.path());
     let stderr = text(&output.stderr);
     let expected = "error: invalid plan for --plan: unknown field `skip`";
     assert!(output.status.code() == Some(2) && stderr.starts_with(expected), "{stderr}");
@@ -140,12 +140,12 @@ fn runs_that_cannot_be_shrunk() {
 }
 
 fn keys_do_not_depend_on_the_seed() {
-    let key = |name: &str, seed: &str| run_with_plan(name, seed, &Plan::default()).key.unwrap_or_default();
-    assert_eq!(key("lab2a_05_panics", "0"), "panic at raft/src/core/election.rs:88");
-    assert_eq!(key("lab2a_08_vacuous", "3"), "E10 not exercised");
-    assert_eq!(key("lab2a_03_stays_leader", "1"), key("lab2a_03_stays_leader", "2"));
-    assert_eq!(key("lab2a_03_stays_leader", "1"), "s# led term # for #.# s only");
-    assert_eq!(key("lab2a_01_first_leader", "1"), "", "a passing run has no key");
+    let key_of = |name: &str, seed: &str| run_with_plan(name, seed, &Plan::default()).key.unwrap_or_default();
+    assert_eq!(key_of("lab2a_05_panics", "0"), "panic at raft/src/core/election.rs:88");
+    assert_eq!(key_of("lab2a_08_vacuous", "3"), "E10 not exercised");
+    assert_eq!(key_of("lab2a_03_stays_leader", "1"), key_of("lab2a_03_stays_leader", "2"));
+    assert_eq!(key_of("lab2a_03_stays_leader", "1"), "s# led term # for #.# s only");
+    assert_eq!(key_of("lab2a_01_first_leader", "1"), "", "a passing run has no key");
 }
 
 fn shrinking_respects_the_budget() {

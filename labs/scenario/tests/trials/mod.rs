@@ -6,7 +6,7 @@ use std::process::Stdio;
 tests! {
     behaves_like_a_test_binary,
     #[cfg(target_os = "linux")]
-    a_filter_that_selects_no_test_is_explained,
+    unmatched_filter_is_explained,
     a_script_runs_once,
     seeds_come_from_the_environment,
     invalid_environment_variables_are_reported,
@@ -27,8 +27,8 @@ fn behaves_like_a_test_binary() {
     let failing_output = run_fake_suite(&["lab2a"], &[], traces.path());
     assert_eq!(failing_output.status.code(), Some(101), "the exit code is that of libtest");
     assert_contains(&text(&failing_output.stdout), "2 passed; 7 failed; 0 ignored");
-    let invalid = run_fake_suite(&["lab2a", "--no-such-option"], &[], traces.path());
-    assert!(!invalid.status.success() && text(&invalid.stderr).contains("--no-such-option"));
+    let invalid_output = run_fake_suite(&["lab2a", "--no-such-option"], &[], traces.path());
+    assert!(!invalid_output.status.success() && text(&invalid_output.stderr).contains("--no-such-option"));
 }
 
 /// As in `cargo test | head`.
@@ -131,11 +131,12 @@ fn long_runs_are_reported() {
     let environment = [("RAFTLAB_PATIENCE", "1"), ("RAFTLAB_FAKE", "slow")];
     let output = run_fake_suite(&arguments, &environment, traces.path());
     let stderr = text(&output.stderr);
-    let line = |seed| format!("lab2b_06_slow, seed {seed} has been running for 1 s; press Ctrl-C to stop");
+    let notice_for =
+        |seed| format!("lab2b_06_slow, seed {seed} has been running for 1 s; press Ctrl-C to stop");
     // Seed 0 runs twice.
     let mut lines: Vec<&str> = stderr.lines().collect();
     lines.sort_unstable();
-    assert_eq!(lines, [line(0), line(0), line(1)]);
+    assert_eq!(lines, [notice_for(0), notice_for(0), notice_for(1)]);
     assert_eq!(text(&output.stdout).matches("\"verdict\":\"pass\"").count(), 2);
 }
 
@@ -161,7 +162,7 @@ fn failing_runs_write_their_traces() {
 
 /// The parent process acts as cargo: only its command line matters.
 #[cfg(target_os = "linux")]
-fn a_filter_that_selects_no_test_is_explained() {
+fn unmatched_filter_is_explained() {
     let root = temp_dir();
     for (file, test) in
         [("raft/tests/labs/main.rs", "lab2a_01_first_leader"), ("shop/tests/labs/more/b.rs", "lab7b_01_sale")]

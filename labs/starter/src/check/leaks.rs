@@ -23,7 +23,7 @@ const EQUIVALENT_FUNCTIONS: [(&str, &str); 4] = [
     ("tracecheck/judge/src/rules/replay.rs", "execute"),
 ];
 /// The mutants directory.
-const MUTANTS: &str = "grading/mutants/";
+const MUTANTS_DIR: &str = "grading/mutants/";
 
 /// Returns the secret lines in `starter`: where they occur, and where in the `course` they come from.
 ///
@@ -34,13 +34,13 @@ pub fn find(course: &Files, starter: &Files) -> anyhow::Result<Vec<String>> {
     let list = StudentFiles::parse(&text(student_files::PATH))?;
     let regions = regions_by_file(course, &list).map_err(|problems| anyhow!(problems.join("\n")))?;
     let sources = course.keys().filter(|path| path.ends_with(".rs"));
-    let in_sources: BTreeSet<String> =
+    let source_lines: BTreeSet<String> =
         sources.flat_map(|path| long_lines(&text(path)).collect::<Vec<_>>()).collect();
     // Each secret line with its origin.
     let mut secrets: BTreeMap<String, String> = BTreeMap::new();
-    for path in course.keys().filter(|path| path.starts_with(MUTANTS)) {
+    for path in course.keys().filter(|path| path.starts_with(MUTANTS_DIR)) {
         let text = text(path);
-        let lines = long_lines(&text).filter(|line| !in_sources.contains(line));
+        let lines = long_lines(&text).filter(|line| !source_lines.contains(line));
         secrets.extend(lines.map(|line| (line, path.clone())));
     }
     for (path, regions) in &regions {

@@ -80,14 +80,14 @@ fn check_leaks(course: &Workspace, handout: &Handout<'_>) -> Result<Files, CliEr
 fn check_files(course: &Workspace, list: &StudentFiles) -> Result<String, CliError> {
     let course_files = files::read_workspace(&course.root)?;
     let starter = check_leaks(course, &Handout::default())?;
-    let interface = |files: &Files, path: &str| {
+    let interface_of = |files: &Files, path: &str| {
         let text = files.get(path).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
         signatures::interface(&text).with_context(|| format!("{path} is not valid Rust"))
     };
     let mut count = 0;
     for path in list.files() {
-        let reference = interface(&course_files, path)?;
-        let stubs = interface(&starter, path)?;
+        let reference = interface_of(&course_files, path)?;
+        let stubs = interface_of(&starter, path)?;
         let mut mismatches = signatures::missing(&reference, &stubs);
         mismatches.extend(signatures::missing(&stubs, &reference));
         if let Some(first) = mismatches.first() {
@@ -131,7 +131,7 @@ fn dependents_without_student_files(tree: &Tree<'_>, list: &StudentFiles) -> Res
     let metadata: serde_json::Value =
         serde_json::from_slice(&output.stdout).context("cargo cannot read the starter")?;
     let packages = metadata["packages"].as_array().map_or(&[][..], Vec::as_slice);
-    let name = |package: &serde_json::Value| package["name"].as_str().unwrap_or_default().to_owned();
+    let name_of = |package: &serde_json::Value| package["name"].as_str().unwrap_or_default().to_owned();
     let has_student_files = |package: &&serde_json::Value| {
         let manifest = Path::new(package["manifest_path"].as_str().unwrap_or_default());
         let folder = manifest.parent().and_then(|folder| folder.strip_prefix(&tree.workspace().root).ok());
@@ -139,14 +139,14 @@ fn dependents_without_student_files(tree: &Tree<'_>, list: &StudentFiles) -> Res
             list.files().iter().any(|file| Path::new(file).starts_with(folder.join("src")))
         })
     };
-    let student_packages: BTreeSet<String> = packages.iter().filter(has_student_files).map(name).collect();
+    let student_packages: BTreeSet<String> = packages.iter().filter(has_student_files).map(name_of).collect();
     let mut affected_packages = student_packages.clone();
     loop {
         let is_dependent = |package: &&serde_json::Value| {
             let mut dependencies = package["dependencies"].as_array().into_iter().flatten();
-            dependencies.any(|dependency| affected_packages.contains(&name(dependency)))
+            dependencies.any(|dependency| affected_packages.contains(&name_of(dependency)))
         };
-        let dependents: Vec<String> = packages.iter().filter(is_dependent).map(name).collect();
+        let dependents: Vec<String> = packages.iter().filter(is_dependent).map(name_of).collect();
         let before = affected_packages.len();
         affected_packages.extend(dependents);
         if affected_packages.len() == before {
@@ -158,9 +158,9 @@ fn dependents_without_student_files(tree: &Tree<'_>, list: &StudentFiles) -> Res
 /// Checks that the starter in the tree is formatted and compiles without warnings, except for the unaffected
 /// packages.
 fn check_compiles(tree: &Tree<'_>, unaffected_packages: &[String]) -> Result<(), CliError> {
-    let mut format = tree.workspace().cargo();
-    format.args(["fmt", "--all", "--check"]).stdin(Stdio::null());
-    let output = format.output().map_err(targets::cargo_spawn_error)?;
+    let mut fmt_command = tree.workspace().cargo();
+    fmt_command.args(["fmt", "--all", "--check"]).stdin(Stdio::null());
+    let output = fmt_command.output().map_err(targets::cargo_spawn_error)?;
     if !output.status.success() {
         let diff = String::from_utf8_lossy(&output.stdout);
         return Err(CliError::failed(format!("the starter is not formatted; rustfmt reports:\n{diff}")));

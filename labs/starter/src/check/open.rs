@@ -49,14 +49,14 @@ pub(super) fn check(
 
 /// Returns the reference's server with all its modules in one file.
 fn merge_into_one_file(course: &Files) -> String {
-    let text = |path: &str| course.get(path).map(|bytes| String::from_utf8_lossy(bytes));
-    let server = text(&format!("{CORE_DIR}{SERVER}.rs")).unwrap_or_default();
+    let read_text = |path: &str| course.get(path).map(|bytes| String::from_utf8_lossy(bytes));
+    let server = read_text(&format!("{CORE_DIR}{SERVER}.rs")).unwrap_or_default();
     let mut file = String::new();
     for line in server.lines().filter(|line| !line.starts_with("#[path = ")) {
         let module = line.strip_prefix("mod ").and_then(|rest| rest.strip_suffix(';'));
         let contents = module.and_then(|name| {
             let paths = [format!("{CORE_DIR}{name}.rs"), format!("{CORE_DIR}{SERVER}/{name}.rs")];
-            paths.iter().find_map(|path| text(path))
+            paths.iter().find_map(|path| read_text(path))
         });
         match (module, contents) {
             (Some(name), Some(contents)) => file.push_str(&format!("mod {name} {{\n{contents}}}\n")),

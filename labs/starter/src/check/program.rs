@@ -15,7 +15,7 @@ use scenario::line::{Listed, RunLine};
 use std::process::Stdio;
 
 /// Environment variable that lists the parts whose functions are stubs.
-const STUBS: &str = "RAFTLAB_STUBS";
+const STUBS_VAR: &str = "RAFTLAB_STUBS";
 /// Environment variable that lists the parts whose functions do nothing, as if a student had deleted the stub's line
 /// and returned anything that compiles.
 const DO_NOTHING_VAR: &str = "RAFTLAB_NOTHING";
@@ -37,7 +37,7 @@ pub(super) struct Program(Vec<Suite>);
 
 /// Returns the region's body in this program.
 pub(super) fn body(region: &Region, solution: &str) -> String {
-    let do_nothing = match region.output.as_deref() {
+    let noop_body = match region.output.as_deref() {
         None => "return".to_owned(),
         Some(output) if output.starts_with("Result<") => format!("return Ok({ZERO_VALUE})"),
         Some(_) => format!("return {ZERO_VALUE}"),
@@ -49,10 +49,10 @@ pub(super) fn body(region: &Region, solution: &str) -> String {
         r#"{{
     static CHOICE: std::sync::LazyLock<u8> = std::sync::LazyLock::new(|| {{
         let lists = |name| std::env::var(name).is_ok_and(|parts| parts.split(',').any(|part| part == {lab:?}));
-        if lists({STUBS:?}) {{ 1 }} else if lists({DO_NOTHING_VAR:?}) {{ 2 }} else {{ 3 }}
+        if lists({STUBS_VAR:?}) {{ 1 }} else if lists({DO_NOTHING_VAR:?}) {{ 2 }} else {{ 3 }}
     }});
     if *CHOICE == 1 {stub}
-    if *CHOICE == 2 {{ {do_nothing}; }}
+    if *CHOICE == 2 {{ {noop_body}; }}
     {solution}
 }}"#
     )
@@ -81,7 +81,7 @@ impl Program {
         seeds: u64,
         is_selected: impl Fn(&Listed) -> bool,
     ) -> Result<Vec<RunLine>, CliError> {
-        let variable = if mode == UnsolvedVariant::Stubs { STUBS } else { DO_NOTHING_VAR };
+        let variable = if mode == UnsolvedVariant::Stubs { STUBS_VAR } else { DO_NOTHING_VAR };
         let parts: Vec<&str> = unsolved.iter().map(|part| part.lab.as_str()).collect();
         let mut results = Vec::new();
         for Suite { binary, scenarios } in &self.0 {

@@ -69,13 +69,16 @@ impl Script {
         if self.voters.as_ref().is_some_and(|voters| !self.servers.starts_with(voters) || voters.is_empty()) {
             return Err(ScriptError::Voters);
         }
-        let unknown = |server: &Server| !self.servers.contains(server);
-        if let Some(server) =
-            self.real.iter().chain(self.disks.iter().map(|(server, _)| server)).find(|server| unknown(server))
+        let is_unknown = |server: &Server| !self.servers.contains(server);
+        if let Some(server) = self
+            .real
+            .iter()
+            .chain(self.disks.iter().map(|(server, _)| server))
+            .find(|server| is_unknown(server))
         {
             return Err(ScriptError::UnknownServer(*server));
         }
-        match self.steps.iter().find(|line| line.step.servers().iter().any(unknown)) {
+        match self.steps.iter().find(|line| line.step.servers().iter().any(is_unknown)) {
             None => Ok(()),
             Some(Line { number, text, .. }) => {
                 Err(ScriptError::UnknownServerInStep { number: *number, text: text.clone() })
@@ -153,11 +156,11 @@ fn usage_hint(line: &str) -> String {
 
 fn parse_step(verb: &str, rest: &[&str], reason: &str) -> Option<Step> {
     let reason = reason.to_owned();
-    let server = |index: usize| rest.get(index)?.parse::<Server>().ok();
+    let server_at = |index: usize| rest.get(index)?.parse::<Server>().ok();
     let link_words = rest.split_last().filter(|(last, _)| **last == "all").map(|(_, link)| link);
     Some(match verb {
         "timeout" if rest.first()?.contains("->") => Step::TimeOut(selector(rest)?),
-        "timeout" => Step::Timeout(server(0)?, timer(rest.get(1).unwrap_or(&"election"))?),
+        "timeout" => Step::Timeout(server_at(0)?, timer(rest.get(1).unwrap_or(&"election"))?),
         "deliver" => match link_words {
             Some(link) => Step::DeliverAll(selector(link)?),
             None => Step::Deliver(selector(rest)?),
@@ -173,24 +176,24 @@ fn parse_step(verb: &str, rest: &[&str], reason: &str) -> Option<Step> {
             Step::Heal(rest.first().map_or(Some(LinkSet::All), |word| link_set(word))?)
         }
         "settle" => Step::Settle(servers(rest)?),
-        "elect" if rest.get(1) == Some(&"with") => Step::Elect(server(0)?, servers(&rest[2..])?),
-        "change" => Step::Change(server(0)?, members(rest)?),
-        "transfer" => Step::Transfer(server(0)?, server(1)?),
+        "elect" if rest.get(1) == Some(&"with") => Step::Elect(server_at(0)?, servers(&rest[2..])?),
+        "change" => Step::Change(server_at(0)?, members(rest)?),
+        "transfer" => Step::Transfer(server_at(0)?, server_at(1)?),
         "exchange" => {
             let until = match rest.get(2) {
                 None => None,
-                Some(&"until") => Some((server(3)?, parse_expected(rest.get(4..)?)?)),
+                Some(&"until") => Some((server_at(3)?, parse_expected(rest.get(4..)?)?)),
                 Some(_) => return None,
             };
-            Step::Exchange { between: (server(0)?, server(1)?), until, reason }
+            Step::Exchange { between: (server_at(0)?, server_at(1)?), until, reason }
         }
-        "propose" => Step::Propose(server(0)?, join_words(rest, 1)?),
-        "snapshot" => Step::Snapshot(server(0)?, rest.get(1)?.parse().ok()?, join_words(rest, 2)?),
-        "sync" => Step::Sync(server(0)?, number(rest, "writes")?),
-        "crash" => Step::Crash(server(0)?, number(rest, "keep")?),
-        "restart" => Step::Restart(server(0)?),
-        "given" => Step::Given(server(0)?, Box::new(decode_input(rest.get(1)?)?)),
-        "joined" => Step::Joined(server(0)?, server(1)?),
+        "propose" => Step::Propose(server_at(0)?, join_words(rest, 1)?),
+        "snapshot" => Step::Snapshot(server_at(0)?, rest.get(1)?.parse().ok()?, join_words(rest, 2)?),
+        "sync" => Step::Sync(server_at(0)?, number(rest, "writes")?),
+        "crash" => Step::Crash(server_at(0)?, number(rest, "keep")?),
+        "restart" => Step::Restart(server_at(0)?),
+        "given" => Step::Given(server_at(0)?, Box::new(decode_input(rest.get(1)?)?)),
+        "joined" => Step::Joined(server_at(0)?, server_at(1)?),
         "ask" => Step::Ask(scripted_request(rest)?),
         "answer" => {
             let link = selector(rest.get(..2)?)?;

@@ -14,7 +14,7 @@ pub fn role_word(role: Role) -> &'static str {
     }
 }
 
-fn role(word: &str) -> Option<Role> {
+fn parse_role(word: &str) -> Option<Role> {
     let roles = [Role::Follower, Role::PreCandidate, Role::Candidate, Role::Leader];
     roles.into_iter().find(|role| role_word(*role) == word)
 }
@@ -95,7 +95,7 @@ pub fn scripted_request(words: &[&str]) -> Option<ScriptedRequest> {
         term: number(words, "term")??,
         last: entry_at(words, "log")?,
         prev: entry_at(words, "prev")?,
-        entries: terms(value(words, "entries").unwrap_or(""))?,
+        entries: parse_terms(value(words, "entries").unwrap_or(""))?,
         commit: number(words, "commit")?.unwrap_or(0),
         data: value(words, "data").unwrap_or("").to_owned(),
         offset: number(words, "offset")?.unwrap_or(0),
@@ -104,7 +104,7 @@ pub fn scripted_request(words: &[&str]) -> Option<ScriptedRequest> {
 }
 
 /// Parses a list of entry terms, such as "1,1,2". The list may be empty.
-fn terms(text: &str) -> Option<Vec<Term>> {
+fn parse_terms(text: &str) -> Option<Vec<Term>> {
     text.split(',').filter(|term| !term.is_empty()).map(|term| term.parse().ok()).collect()
 }
 
@@ -118,12 +118,12 @@ pub fn parse_granted(word: &str) -> Option<bool> {
 
 /// Parses `voters=s1,s2 learners=s3`, where the learners are optional.
 pub fn members(words: &[&str]) -> Option<Membership> {
-    let servers = |key| {
+    let parse_servers = |key| {
         let names = value(words, key).unwrap_or("").split(',').filter(|name| !name.is_empty());
         names.map(|name| name.parse().ok()).collect::<Option<Vec<Server>>>()
     };
-    let voters = servers("voters")?;
-    (!voters.is_empty()).then_some(Membership::of(voters).with_learners(servers("learners")?))
+    let voters = parse_servers("voters")?;
+    (!voters.is_empty()).then_some(Membership::of(voters).with_learners(parse_servers("learners")?))
 }
 
 fn server_or_none(word: &str) -> Option<Option<Server>> {
@@ -132,7 +132,7 @@ fn server_or_none(word: &str) -> Option<Option<Server>> {
 
 /// Parses the contents of a disk.
 pub fn parse_saved(words: &[&str]) -> Option<Saved> {
-    let terms = terms(value(words, "log").unwrap_or(""))?;
+    let terms = parse_terms(value(words, "log").unwrap_or(""))?;
     let entries = terms.into_iter().zip(1..).map(|(term, index)| entry(term, index)).collect();
     let vote = value(words, "vote").map_or(Some(None), server_or_none)?;
     let term = number(words, "term")?.unwrap_or(0);
@@ -153,11 +153,11 @@ pub fn parse_expected(words: &[&str]) -> Option<Expected> {
     for word in words {
         let (key, value) = word.split_once('=')?;
         match key {
-            "role" => expected.role = Some(role(value)?),
+            "role" => expected.role = Some(parse_role(value)?),
             "term" => expected.term = Some(value.parse().ok()?),
             "vote" => expected.vote = Some(server_or_none(value)?),
             "leader" => expected.leader = Some(server_or_none(value)?),
-            "log" => expected.log = Some(terms(value)?),
+            "log" => expected.log = Some(parse_terms(value)?),
             "commit" => expected.commit = Some(value.parse().ok()?),
             "snapshot" => expected.snapshot = Some(value.parse().ok()?),
             "answered" => {

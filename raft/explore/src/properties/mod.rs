@@ -29,12 +29,12 @@ pub struct History {
 }
 
 impl History {
-    /// Returns the history of servers that start with these disks. The entries up to `committed` are already committed,
+    /// Returns the history of servers that start with these disks. The entries up to `commit_index` are already committed,
     /// each in its own term.
-    pub fn from_disks(disks: &SortedMap<Server, Saved>, committed: Index) -> History {
+    pub fn from_disks(disks: &SortedMap<Server, Saved>, commit_index: Index) -> History {
         let entry = |index| disks.values().find_map(|disk| disk.log.entry(index));
         let entry_at = |index| entry(index).map(|entry| ((entry.term, operation(entry)), entry.term));
-        History { leaders: Vec::new(), committed: (1..=committed).map(entry_at).collect() }
+        History { leaders: Vec::new(), committed: (1..=commit_index).map(entry_at).collect() }
     }
 
     /// Returns the known committed entries: index, entry, and the term in which it was committed.
@@ -352,12 +352,12 @@ pub struct PropertyMonitor {
 }
 
 impl PropertyMonitor {
-    /// Starts with the contents of these disks. The entries up to `committed` are already committed.
-    pub fn new(disks: &SortedMap<Server, Saved>, committed: Index, members: bool) -> PropertyMonitor {
+    /// Starts with the contents of these disks. The entries up to `commit_index` are already committed.
+    pub fn new(disks: &SortedMap<Server, Saved>, commit_index: Index, members: bool) -> PropertyMonitor {
         PropertyMonitor {
             membership_can_change: members,
             views: SortedMap::default(),
-            history: History::from_disks(disks, committed),
+            history: History::from_disks(disks, commit_index),
         }
     }
 
@@ -372,11 +372,11 @@ impl PropertyMonitor {
         let servers: Vec<Server> = self.views.iter().map(|(server, _)| *server).collect();
         let views: Vec<&View> = self.views.values().collect();
         for (server, before) in &before {
-            let changed = servers.iter().position(|other| other == server).unwrap_or(0);
+            let changed_index = servers.iter().position(|other| other == server).unwrap_or(0);
             let change = Change {
                 servers: &servers,
                 views: &views,
-                changed,
+                changed: changed_index,
                 before,
                 membership_can_change: self.membership_can_change,
             };

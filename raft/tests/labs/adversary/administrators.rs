@@ -55,8 +55,8 @@ impl Administrators {
     }
 
     /// Sends a server a random request. So many of 100 are for a transfer.
-    pub(super) fn send_request(&self, server: Server, transfers: u64) {
-        if !self.dice.percent(transfers) {
+    pub(super) fn send_request(&self, server: Server, transfer_rate: u64) {
+        if !self.dice.percent(transfer_rate) {
             self.change(server, self.draw_membership());
         } else {
             self.transfer(server, self.dice.percent(70).then(|| self.dice.pick(&self.cluster.all())));
@@ -74,9 +74,9 @@ impl Administrators {
     fn prepare(&self, members: &Membership) -> usize {
         members.all().into_iter().for_each(|server| self.adversary.recall(server));
         let voters = members.voters().iter().copied().collect();
-        let since = self.configurations.borrow().committed.len();
+        let committed_before = self.configurations.borrow().committed.len();
         let mut requests = self.requests.borrow_mut();
-        requests.push(Request { voters, committed_before: since, refusal: None, task: None });
+        requests.push(Request { voters, committed_before, refusal: None, task: None });
         requests.len() - 1
     }
 
@@ -104,7 +104,7 @@ impl Administrators {
         let committed = &configurations.committed[since - 1..];
         if !committed.iter().any(|committed| !committed.is_joint && committed.voters == *voters) {
             let latest = configurations.latest();
-            let kind = if latest.is_joint {
+            let description = if latest.is_joint {
                 "is joint"
             } else {
                 &format!("has the voters {}", list(&latest.voters))
@@ -112,7 +112,7 @@ impl Administrators {
             return Err(unmet(
                 "§6",
                 format!(
-                    "{server} reported that {} are now the voters, but the last committed configuration {kind}.",
+                    "{server} reported that {} are now the voters, but the last committed configuration {description}.",
                     list(voters)
                 ),
                 "It should report success only when the new configuration is committed. Until then, the old servers are still \
@@ -122,10 +122,10 @@ impl Administrators {
         }
         // Another request may need the old servers, unless it was made earlier and has been answered.
         let is_running = |request: &Request| request.task.as_ref().is_some_and(Task::is_running);
-        let is_alone = number + 1 == requests.len() && !requests[..number].iter().any(is_running);
+        let is_only_request = number + 1 == requests.len() && !requests[..number].iter().any(is_running);
         let is_current = committed.last().is_some_and(|last| !last.is_joint && last.voters == *voters);
         drop(configurations);
-        if is_alone && is_current && self.dice.percent(70) {
+        if is_only_request && is_current && self.dice.percent(70) {
             self.cluster
                 .others(&Vec::from_iter(members.all()))
                 .into_iter()

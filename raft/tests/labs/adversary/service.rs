@@ -56,7 +56,7 @@ impl Game {
         self.recover().await
     }
 
-    fn requests(&self, leader: Server) -> u64 {
+    fn request_count(&self, leader: Server) -> u64 {
         self.adversary.requests(&|node| node == Node::Server(leader))
     }
 
@@ -65,10 +65,10 @@ impl Game {
         let followers = self.members().len() as u64 - 1;
         let mut details = String::new();
         for _ in 0..20 {
-            let before = self.requests(leader);
+            let before = self.request_count(leader);
             let installs = self.cluster.install_count();
             self.adversary.wait_ms(250).await;
-            let rate = 4 * (self.requests(leader) - before);
+            let rate = 4 * (self.request_count(leader) - before);
             details = match self.cluster.install_count() - installs {
                 0 if rate <= MAX_IDLE_REQUESTS_PER_S * followers => return Ok(()),
                 0 => format!("{rate} requests per second"),
@@ -91,12 +91,12 @@ impl Game {
         let cluster = &self.cluster;
         let members = self.members();
         let start = cluster.sim.now();
-        let before = self.requests(leader);
+        let before = self.request_count(leader);
         for _ in 0..COMMANDS {
             cluster.agree(&self.next_command(), &members).await?;
         }
         let ms = (cluster.sim.now() - start).as_millis() as u64 / COMMANDS;
-        let per_command = (self.requests(leader) - before) / COMMANDS;
+        let per_command = (self.request_count(leader) - before) / COMMANDS;
         if ms <= MAX_COMMAND_MS && per_command <= MAX_REQUESTS_PER_COMMAND * (members.len() as u64 - 1) {
             return Ok(());
         }
@@ -144,7 +144,7 @@ impl Game {
         let cluster = &self.cluster;
         let victim = self.dice.pick(&self.cluster.others(&[leader]));
         let others = cluster.others(&[victim]);
-        let shared = self.commit_index(victim);
+        let common_index = self.commit_index(victim);
         cluster.forget_sent_entries();
         self.adversary.attack_only(victim);
         for _ in 0..8 {
@@ -156,26 +156,26 @@ impl Game {
         self.adversary.heal();
         self.recover().await?;
         cluster.expect_stable_leader(&others, (leader, term), 100).await?;
-        self.check_not_resent(leader, term, victim, shared)
+        self.check_not_resent(leader, term, victim, common_index)
     }
 
-    /// Checks that a leader has not started over with a follower that had the first `shared` entries.
+    /// Checks that a leader has not started over with a follower that had the first `common_index` entries.
     fn check_not_resent(
         &self,
         leader: Server,
         term: Term,
         follower: Server,
-        shared: Index,
+        common_index: Index,
     ) -> ScenarioResult {
         let Some(first) =
-            self.cluster.first_entry_sent(follower, term).filter(|first| *first == 1 && shared > 30)
+            self.cluster.first_entry_sent(follower, term).filter(|first| *first == 1 && common_index > 30)
         else {
             return Ok(());
         };
         Err(unmet(
             "§5.3",
             format!(
-                "{leader} sent {follower} its log from index {first} on, although {follower} had committed {shared} entries."
+                "{leader} sent {follower} its log from index {first} on, although {follower} had committed {common_index} entries."
             ),
             "It should send only what the follower may lack: a new leader begins at the end of its log, and after a lost \
              message it continues at matchIndex.",
@@ -186,17 +186,20 @@ impl Game {
     /// The leader fails, with as many others as the cluster can spare. The rest must carry on.
     async fn lose_minority(&self) -> ScenarioResult {
         let cluster = &self.cluster;
-        let (old, _) = self.await_stable_leader().await?;
+        let (old_leader, _) = self.await_stable_leader().await?;
         let count = (cluster.all().len() as u64 - 3) / 2;
-        let victims = [vec![old], self.dice.sample(&cluster.others(&[old]), count..=count)].concat();
+        let victims =
+            [vec![old_leader], self.dice.sample(&cluster.others(&[old_leader]), count..=count)].concat();
         let others = cluster.others(&victims);
-        let shared = self.commit_index(old);
+        let common_index = self.commit_index(old_leader);
         self.adversary.disable(&victims);
         let (leader, term) = cluster.await_leader(&others, 2 * MAX_ELECTION_MS).await?;
         if self.part >= Part::Replication {
             cluster.agree(&self.next_command(), &others).await?;
         }
-        others.into_iter().try_for_each(|follower| self.check_not_resent(leader, term, follower, shared))?;
+        others
+            .into_iter()
+            .try_for_each(|follower| self.check_not_resent(leader, term, follower, common_index))?;
         self.adversary.heal();
         Ok(())
     }

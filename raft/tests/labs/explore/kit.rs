@@ -125,10 +125,10 @@ fn invalid_scripts_are_rejected() -> anyhow::Result<()> {
 fn unsafe_modes_are_detected() -> anyhow::Result<()> {
     let explore = |text: &str| anyhow::Ok(search(&Bounds::parse(text)?, false, 0, &mut |_| {}).1);
     for name in ["unsafe-no-joint", "unsafe-no-noop-barrier", "unsafe-early-vote"] {
-        let SearchResult::Counterexample(path, broken) = explore(name)? else {
+        let SearchResult::Counterexample(path, violation) = explore(name)? else {
             bail!("{name}: no violation was found");
         };
-        ensure!(broken.property == "Leader Completeness", "{name}: {}", broken.message);
+        ensure!(violation.property == "Leader Completeness", "{name}: {}", violation.message);
         let script = script_writer::script(&Bounds::parse(name)?, &path).map_err(|_| {
             anyhow!(
                 "{name}: the core is not \

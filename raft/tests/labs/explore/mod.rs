@@ -29,12 +29,12 @@ use std::rc::Rc;
 
 /// Returns the presets.
 pub(crate) fn presets() -> Vec<Preset> {
-    let preset = |(name, summary, numbers, _): &(&str, &str, &str, &[&str])| Preset {
+    let to_preset = |(name, summary, numbers, _): &(&str, &str, &str, &[&str])| Preset {
         name: (*name).to_owned(),
         sentence: (*summary).to_owned(),
         numbers: (*numbers).to_owned(),
     };
-    PRESETS.iter().map(preset).collect()
+    PRESETS.iter().map(to_preset).collect()
 }
 
 /// Explores within these bounds, and plays the counterexample if there is one.
@@ -53,7 +53,7 @@ pub(crate) fn explore(
         search::SearchResult::Unfinished(reason) => ExplorationOutcome::Unfinished(reason),
         search::SearchResult::Counterexample(path, broken) => {
             let script = script_writer::script(&bounds, &path).map_err(|script_writer::NotDeterministic| {
-                anyhow!("{NOT_DETERMINISTIC}, so the property violation cannot be reproduced. {DETERMINISM_HINT}")
+                anyhow!("{NONDETERMINISM_MESSAGE}, so the property violation cannot be reproduced. {DETERMINISM_HINT}")
             })?;
             ExplorationOutcome::Violation {
                 property: broken.property.to_owned(),
@@ -88,9 +88,9 @@ pub(crate) fn scenario(name: &'static str, source: &'static str, preset: &str) -
     match explored {
         Ok((scripts, None)) => play_all(name, source, &bounds, &scripts),
         Ok((scripts, Some((property, source, message)))) => {
-            let broken =
+            let violation =
                 PropertyViolation { property: leak_string(property), source: leak_string(source), message };
-            counterexample(name, scripts.first().map_or("", String::as_str), &broken)
+            counterexample(name, scripts.first().map_or("", String::as_str), &violation)
         }
         Err(Some(reason)) => {
             let message = format!("The core has more states than an exploration can cover: {reason}.");
@@ -98,14 +98,16 @@ pub(crate) fn scenario(name: &'static str, source: &'static str, preset: &str) -
                 makes every state unique.";
             failed_exploration(name, &bounds, message, advice)
         }
-        Err(None) => failed_exploration(name, &bounds, format!("{NOT_DETERMINISTIC}."), DETERMINISM_HINT),
+        Err(None) => {
+            failed_exploration(name, &bounds, format!("{NONDETERMINISM_MESSAGE}."), DETERMINISM_HINT)
+        }
     }
 }
 
 /// Plays these histories. Returns the run for the first one that does not end in the explored state, or else the run
 /// for the last one.
 fn play_all(name: &'static str, source: &'static str, bounds: &Bounds, scripts: &[String]) -> Run {
-    let no_result = || {
+    let no_result_failure = || {
         failed_exploration(
             name,
             bounds,
@@ -117,7 +119,7 @@ fn play_all(name: &'static str, source: &'static str, bounds: &Bounds, scripts: 
     for script in scripts {
         // The scripts may come from the process that runs student code.
         if !script.starts_with(&bounds.preamble()) || Script::parse(script).is_err() {
-            return no_result();
+            return no_result_failure();
         }
         let run = script::play(name, source, None, script);
         if !matches!(run.ending, Ending::Completed) {
@@ -125,7 +127,7 @@ fn play_all(name: &'static str, source: &'static str, bounds: &Bounds, scripts: 
         }
         last = Some(run);
     }
-    last.unwrap_or_else(no_result)
+    last.unwrap_or_else(no_result_failure)
 }
 
 /// Leaks a string to give it a static lifetime. This happens once for each exploration that finds a violation.
@@ -137,16 +139,16 @@ fn leak_string(text: String) -> &'static str {
 fn explore_in_subprocess(name: &'static str, preset: &str) -> Option<Result<ExplorationResult, Box<Run>>> {
     let preset = preset.to_owned();
     let explored = Rc::<RefCell<Option<ExplorationResult>>>::default();
-    let to = explored.clone();
+    let result_slot = explored.clone();
     let mut transport = scenario::connect(0)?;
     let run = simulate_without_servers(0, Setup::new(name, 1), async move |_, _| {
-        *to.borrow_mut() = Some(raft_explore::explore_remotely(&preset, &mut transport));
+        *result_slot.borrow_mut() = Some(raft_explore::explore_remotely(&preset, &mut transport));
         Ok(())
     });
     Some(explored.take().ok_or_else(|| Box::new(run)))
 }
 
-const NOT_DETERMINISTIC: &str = "The core behaved differently when the same history was repeated";
+const NONDETERMINISM_MESSAGE: &str = "The core behaved differently when the same history was repeated";
 const DETERMINISM_HINT: &str = "A core should always behave the same way for the same inputs, so store its state in \
     its fields rather than in a static variable.";
 
@@ -162,15 +164,15 @@ fn failed_exploration(name: &'static str, bounds: &Bounds, message: String, advi
 
 /// Plays a counterexample. The run should fail on a rule or on the violated property. If it passes instead, it is
 /// marked as failed, using the exploration's description.
-fn counterexample(name: &'static str, text: &str, broken: &PropertyViolation) -> Run {
-    let mut run = script::play(name, broken.source, None, text);
+fn counterexample(name: &'static str, text: &str, violation: &PropertyViolation) -> Run {
+    let mut run = script::play(name, violation.source, None, text);
     if let Ending::Completed = run.ending {
         let message = format!(
             "{} (found by exploration; the simulated run of the same history does not show it).",
-            broken.description()
+            violation.description()
         );
         run.ending = Ending::Expectation(
-            unmet(broken.source, message, broken.requirement(), Vec::new()).losing_data(),
+            unmet(violation.source, message, violation.requirement(), Vec::new()).losing_data(),
         );
     }
     run

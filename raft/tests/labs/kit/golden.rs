@@ -42,9 +42,9 @@ fn compare(transcript: &str, file: &Path) -> anyhow::Result<()> {
         return Ok(());
     }
     let line = golden.lines().zip(transcript.lines()).take_while(|(old, new)| old == new).count();
-    let at = |text: &str| text.lines().nth(line).unwrap_or("(the end)").to_owned();
-    let before = at(&golden);
-    let actual = at(transcript);
+    let line_of = |text: &str| text.lines().nth(line).unwrap_or("(the end)").to_owned();
+    let before = line_of(&golden);
+    let actual = line_of(transcript);
     bail!(
         "the transcript differs from {} at line {}:\n  was  {before}\n  is   {actual}",
         file.display(),

@@ -23,7 +23,7 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
         ("a_restarted_server_learns_the_commit_index", a_restarted_server_learns_the_commit_index),
         ("snapshots_arrive_over_a_slow_network", snapshots_arrive_over_a_slow_network),
     ];
-    let passes = |run: SeededTest| {
+    let make_test = |run: SeededTest| {
         move || {
             for seed in 0..SEEDS {
                 let run = run(seed);
@@ -34,7 +34,7 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
             Ok(())
         }
     };
-    tests.into_iter().map(|(name, run)| super::extra_test(format!("kit_{name}"), passes(run))).collect()
+    tests.into_iter().map(|(name, run)| super::extra_test(format!("kit_{name}"), make_test(run))).collect()
 }
 
 /// Each read sends a heartbeat and resets the heartbeat timer. Lost entries must still be resent.

@@ -37,8 +37,8 @@ pub(super) fn a_removed_leader_completes_its_change() -> anyhow::Result<()> {
             adversary.after(leader.into(), Action::ConfigEntry, 2, 1_000).await;
             adversary.isolate(&[leader]);
             cluster.sleep_ms(2_000).await;
-            let configuration = |server| cluster.raft(server).expect("it is running").members();
-            assert!(configuration(leader) == members && configuration(others[0]).is_joint());
+            let members_of = |server| cluster.raft(server).expect("it is running").members();
+            assert!(members_of(leader) == members && members_of(others[0]).is_joint());
             if restarts {
                 cluster.crash(leader);
                 cluster.start_server(leader);

@@ -37,10 +37,10 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
         ("messages_are_bounded", messages_are_bounded),
         ("the_disk_format_is_stable", the_disk_format_is_stable),
         ("simple_and_joint_quorums", simple_and_joint_quorums),
-        ("configurations_are_equal_only_if_their_sets_are", configurations_are_equal_only_if_their_sets_are),
+        ("configuration_equality_compares_sets", configuration_equality_compares_sets),
         ("invalid_configurations_are_rejected", invalid_configurations_are_rejected),
         ("a_single_server_leads_after_its_vote_is_durable", a_single_server_leads_after_its_vote_is_durable),
-        ("the_table_of_scenarios_is_consistent", the_table_of_scenarios_is_consistent),
+        ("scenario_table_is_consistent", scenario_table_is_consistent),
         ("two_processes_write_the_same_trace", two_processes_write_the_same_trace),
         ("three_processes_over_tcp", processes::three_processes_over_tcp),
         ("the_cluster_recovers_from_a_burst", burst::the_cluster_recovers_from_a_burst),
@@ -133,15 +133,15 @@ fn messages_are_bounded() -> anyhow::Result<()> {
 /// entries follow the snapshot, regardless of the length of the old log.
 fn a_crash_between_snapshot_and_compaction() -> anyhow::Result<()> {
     let entries = |count: usize, term| vec![Entry { term, command: None }; count];
-    for left in [48, 57, 70] {
+    for entry_count in [48, 57, 70] {
         let snap = Snap { index: 57, term: 3, data: Vec::new() };
-        let mut disk = Saved { log: Log::of(entries(left, 2)), snap: Some(snap), ..Saved::default() };
+        let mut disk = Saved { log: Log::of(entries(entry_count, 2)), snap: Some(snap), ..Saved::default() };
         storage::apply(&mut disk, &Write::Log(Change { from: 58, entries: entries(40, 3) }));
         let base = disk.log.base();
         let last = disk.log.last_index();
         ensure!(
             base == (57, 3) && last == 97 && disk.log.term_at(58) == Some(3),
-            "with {left} entries left, the on-disk log starts after {base:?} and ends at {last}, not at 97"
+            "with {entry_count} entries left, the on-disk log starts after {base:?} and ends at {last}, not at 97"
         );
     }
     Ok(())
@@ -165,12 +165,12 @@ fn effects_wait_for_earlier_writes() -> anyhow::Result<()> {
         release.pop().is_none() && release.needs_sync(),
         "a reply was released before all its writes were durable"
     );
-    let third_of_limit = release.wrote();
+    let third = release.wrote();
     ensure!(release.offer(send(false)).is_none(), "a message did not wait for the write before it");
     release.synced(second);
     ensure!(release.pop() == Some(reply(1)), "a reply was not released even though its writes were durable");
     ensure!(release.pop().is_none(), "a message was released before its write was durable");
-    release.synced(third_of_limit);
+    release.synced(third);
     ensure!(
         release.pop() == Some(send(false)) && !release.needs_sync(),
         "a message was not released even though all writes were durable"
@@ -179,13 +179,13 @@ fn effects_wait_for_earlier_writes() -> anyhow::Result<()> {
 }
 
 fn simple_and_joint_quorums() -> anyhow::Result<()> {
-    let set = |servers: &[u8]| servers.iter().copied().map(Server).collect::<BTreeSet<Server>>();
-    let five_voters = Membership::of(set(&[1, 2, 3, 4, 5]));
-    ensure!(!five_voters.is_quorum(&set(&[1, 2])), "two of five servers were considered a quorum");
-    ensure!(five_voters.is_quorum(&set(&[1, 2, 3])), "three of five servers were not considered a quorum");
-    ensure!(!five_voters.is_quorum(&set(&[1, 2, 6, 7, 8])), "servers that are not voters were counted");
-    let four_voters = Membership::of(set(&[1, 2, 3, 4]));
-    ensure!(!four_voters.is_quorum(&set(&[1, 2])), "half of four servers was considered a quorum");
+    let set_of = |servers: &[u8]| servers.iter().copied().map(Server).collect::<BTreeSet<Server>>();
+    let five_voters = Membership::of(set_of(&[1, 2, 3, 4, 5]));
+    ensure!(!five_voters.is_quorum(&set_of(&[1, 2])), "two of five servers were considered a quorum");
+    ensure!(five_voters.is_quorum(&set_of(&[1, 2, 3])), "three of five servers were not considered a quorum");
+    ensure!(!five_voters.is_quorum(&set_of(&[1, 2, 6, 7, 8])), "servers that are not voters were counted");
+    let four_voters = Membership::of(set_of(&[1, 2, 3, 4]));
+    ensure!(!four_voters.is_quorum(&set_of(&[1, 2])), "half of four servers was considered a quorum");
     let match_index = |server: Server| labrpc::schema::Index::from(server.0);
     ensure!(
         five_voters.agreed(match_index) == 3,
@@ -195,11 +195,17 @@ fn simple_and_joint_quorums() -> anyhow::Result<()> {
         four_voters.agreed(match_index) == 2,
         "entry 2 is replicated on three of four servers but is not the agreed index"
     );
-    let joint = Membership::of(set(&[1, 2, 3])).joint(set(&[3, 4, 5]));
-    ensure!(!joint.is_quorum(&set(&[1, 2, 3])), "a majority of only the old voters was considered a quorum");
-    ensure!(!joint.is_quorum(&set(&[3, 4, 5])), "a majority of only the new voters was considered a quorum");
+    let joint = Membership::of(set_of(&[1, 2, 3])).joint(set_of(&[3, 4, 5]));
     ensure!(
-        joint.is_quorum(&set(&[2, 3, 4])),
+        !joint.is_quorum(&set_of(&[1, 2, 3])),
+        "a majority of only the old voters was considered a quorum"
+    );
+    ensure!(
+        !joint.is_quorum(&set_of(&[3, 4, 5])),
+        "a majority of only the new voters was considered a quorum"
+    );
+    ensure!(
+        joint.is_quorum(&set_of(&[2, 3, 4])),
         "a majority of the old and the new voters was not considered a quorum"
     );
     ensure!(joint.is_voter(Server(1)) && joint.is_voter(Server(5)) && !joint.is_voter(Server(6)), "voters");
@@ -210,17 +216,17 @@ fn simple_and_joint_quorums() -> anyhow::Result<()> {
     Ok(())
 }
 
-fn configurations_are_equal_only_if_their_sets_are() -> anyhow::Result<()> {
-    let set = |bits: u8| (0..5).filter(move |id| bits >> id & 1 == 1).map(|id| Server(251 + id));
-    let shapes = |bits| {
+fn configuration_equality_compares_sets() -> anyhow::Result<()> {
+    let servers_in = |bits: u8| (0..5).filter(move |id| bits >> id & 1 == 1).map(|id| Server(251 + id));
+    let variants_of = |bits| {
         let single_voter = Membership::of([Server(1)]);
         [
-            Membership::of(set(bits)),
-            Membership::of(set(bits)).joint([Server(1)]),
-            single_voter.with_learners(set(bits)),
+            Membership::of(servers_in(bits)),
+            Membership::of(servers_in(bits)).joint([Server(1)]),
+            single_voter.with_learners(servers_in(bits)),
         ]
     };
-    let configurations: Vec<Membership> = (0..32).flat_map(shapes).collect();
+    let configurations: Vec<Membership> = (0..32).flat_map(variants_of).collect();
     let mut pairs =
         configurations.iter().flat_map(|first| configurations.iter().map(move |other| (first, other)));
     ensure!(
@@ -233,23 +239,23 @@ fn configurations_are_equal_only_if_their_sets_are() -> anyhow::Result<()> {
 fn invalid_configurations_are_rejected() -> anyhow::Result<()> {
     let valid = Config::new([1, 2, 3].map(Server), Durability::Real);
     ensure!(valid.check() == Ok(()), "the lab's configuration was rejected");
-    let rejects = |config: Config, error| {
+    let ensure_rejected = |config: Config, error| {
         ensure!(config.check() == Err(error), "{config:?}");
         Ok(())
     };
-    rejects(Config { voters: BTreeSet::new(), ..valid.clone() }, ConfigError::NoVoters)?;
-    rejects(Config { election_timeout: 300..=300, ..valid.clone() }, ConfigError::ElectionTimeout)?;
-    rejects(Config { heartbeat: 0, ..valid.clone() }, ConfigError::Heartbeat)?;
-    rejects(Config { heartbeat: 150, ..valid.clone() }, ConfigError::Heartbeat)?;
-    rejects(Config { quorum_check: 99, ..valid.clone() }, ConfigError::QuorumCheck)?;
+    ensure_rejected(Config { voters: BTreeSet::new(), ..valid.clone() }, ConfigError::NoVoters)?;
+    ensure_rejected(Config { election_timeout: 300..=300, ..valid.clone() }, ConfigError::ElectionTimeout)?;
+    ensure_rejected(Config { heartbeat: 0, ..valid.clone() }, ConfigError::Heartbeat)?;
+    ensure_rejected(Config { heartbeat: 150, ..valid.clone() }, ConfigError::Heartbeat)?;
+    ensure_rejected(Config { quorum_check: 99, ..valid.clone() }, ConfigError::QuorumCheck)?;
     ensure!(
         Config { quorum_check: 100, ..valid.clone() }.check() == Ok(()),
         "a quorum check interval of two heartbeats was rejected"
     );
-    rejects(Config { max_entries: 0, ..valid.clone() }, ConfigError::EmptyMessages)?;
-    rejects(Config { max_chunk: 0, ..valid.clone() }, ConfigError::EmptyMessages)?;
+    ensure_rejected(Config { max_entries: 0, ..valid.clone() }, ConfigError::EmptyMessages)?;
+    ensure_rejected(Config { max_chunk: 0, ..valid.clone() }, ConfigError::EmptyMessages)?;
     UnsafeMode::ALL.into_iter().try_for_each(|mode| {
-        rejects(Config { unsafe_mode: Some(mode), ..valid.clone() }, ConfigError::Unsafe(mode))
+        ensure_rejected(Config { unsafe_mode: Some(mode), ..valid.clone() }, ConfigError::Unsafe(mode))
     })
 }
 
@@ -261,15 +267,15 @@ fn a_single_server_leads_after_its_vote_is_durable() -> anyhow::Result<()> {
         cluster.expect_stable_leader(&cluster.all(), elected, 3_000).await
     });
     ensure!(matches!(run.ending, Ending::Completed), "{:?}", run.ending);
-    let at = |name| run.records.iter().position(|record| record.event.action().name() == name);
+    let position_of = |name| run.records.iter().position(|record| record.event.action().name() == name);
     ensure!(
-        at("Durable").is_some() && at("Durable") < at("CoordElected"),
+        position_of("Durable").is_some() && position_of("Durable") < position_of("CoordElected"),
         "the server was elected before its vote was durable"
     );
     Ok(())
 }
 
-fn the_table_of_scenarios_is_consistent() -> anyhow::Result<()> {
+fn scenario_table_is_consistent() -> anyhow::Result<()> {
     for part in ["lab2a", "lab2b", "lab2c", "lab2d"] {
         let scenarios: Vec<_> =
             crate::scenarios().into_iter().filter(|scenario| scenario.part == part).collect();
@@ -278,8 +284,8 @@ fn the_table_of_scenarios_is_consistent() -> anyhow::Result<()> {
         for (number, scenario) in scenarios.iter().enumerate() {
             let prefix = format!("{part}_{:02}_", number + 1);
             ensure!(scenario.name.starts_with(&prefix), "{} should start with {prefix}", scenario.name);
-            let unknown = scenario.rules.iter().find(|id| tracecheck::rule(id).is_none());
-            ensure!(unknown.is_none(), "{} names the unknown rule {unknown:?}", scenario.name);
+            let unknown_rule = scenario.rules.iter().find(|id| tracecheck::rule(id).is_none());
+            ensure!(unknown_rule.is_none(), "{} names the unknown rule {unknown_rule:?}", scenario.name);
         }
     }
     Ok(())

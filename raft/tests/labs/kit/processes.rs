@@ -62,9 +62,9 @@ struct Server {
     process: Option<(Child, ChildStdin)>,
     stop_requested: bool,
     /// How many times the server was started or killed. Lines from an earlier start are ignored.
-    starts: u32,
+    generation: u32,
     applied: Vec<(u64, String)>,
-    answers: VecDeque<String>,
+    responses: VecDeque<String>,
 }
 
 /// A line of output: the server's number, the value of `starts` at that time, and the text.
@@ -73,7 +73,7 @@ type OutputLine = (usize, u32, String);
 struct Cluster {
     folder: Option<tempfile::TempDir>,
     program: PathBuf,
-    started: u128,
+    start_ns: u128,
     nodes: Vec<Server>,
     output: Receiver<OutputLine>,
     output_sender: Sender<OutputLine>,
@@ -84,15 +84,22 @@ impl Cluster {
         let mut nodes = Vec::new();
         for address in labrpc::process::free_addresses(SERVERS)? {
             let applied = Vec::new();
-            let answers = VecDeque::new();
-            nodes.push(Server { address, process: None, stop_requested: false, starts: 0, applied, answers });
+            let responses = VecDeque::new();
+            nodes.push(Server {
+                address,
+                process: None,
+                stop_requested: false,
+                generation: 0,
+                applied,
+                responses,
+            });
         }
-        let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH)?;
+        let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH)?;
         let (output_sender, output) = channel();
         let folder = Some(tempfile::tempdir()?);
         let program = program()?;
-        let started = since_1970.as_nanos();
-        let mut cluster = Cluster { folder, program, started, nodes, output, output_sender };
+        let start_ns = since_epoch.as_nanos();
+        let mut cluster = Cluster { folder, program, start_ns, nodes, output, output_sender };
         (0..SERVERS).try_for_each(|number| cluster.start_server(number))?;
         Ok(cluster)
     }
@@ -103,16 +110,16 @@ impl Cluster {
 
     /// Starts a server, reusing its disk from the previous start.
     fn start_server(&mut self, number: usize) -> anyhow::Result<()> {
-        let name = |number: usize| format!("s{}", number + 1);
-        let me = name(number);
+        let name_of = |number: usize| format!("s{}", number + 1);
+        let me = name_of(number);
         let errors = File::options().create(true).append(true).open(self.folder().join(format!("{me}.err")));
         let mut command = Command::new(&self.program);
-        command.args(["--me", &me, "--run", "two_worlds", "--started", &self.started.to_string()]);
+        command.args(["--me", &me, "--run", "two_worlds", "--started", &self.start_ns.to_string()]);
         command.args(["--listen", &self.nodes[number].address.to_string()]);
         command.arg("--data").arg(self.folder().join(format!("{me}.data")));
         command.arg("--trace").arg(self.folder().join(&me));
         for peer in (0..SERVERS).filter(|peer| *peer != number) {
-            command.args(["--peer", &format!("{}={}", name(peer), self.nodes[peer].address)]);
+            command.args(["--peer", &format!("{}={}", name_of(peer), self.nodes[peer].address)]);
         }
         command.env("RUST_BACKTRACE", "0").stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors?);
         let mut child = command.spawn()?;
@@ -122,9 +129,9 @@ impl Cluster {
         };
         let node = &mut self.nodes[number];
         node.process = Some((child, input));
-        node.starts += 1;
+        node.generation += 1;
         let output_sender = self.output_sender.clone();
-        let start = node.starts;
+        let start = node.generation;
         thread::spawn(move || {
             for line in BufReader::new(output).lines().map_while(Result::ok) {
                 if output_sender.send((number, start, line)).is_err() {
@@ -141,21 +148,21 @@ impl Cluster {
         child.kill().and_then(|()| child.wait())?;
         // Read the output so far; later lines from this start are ignored.
         self.drain(POLL_INTERVAL);
-        self.nodes[number].answers.clear();
-        self.nodes[number].starts += 1;
+        self.nodes[number].responses.clear();
+        self.nodes[number].generation += 1;
         Ok(())
     }
 
     /// Reads the available lines, waiting up to `timeout` for the next one.
     fn drain(&mut self, timeout: Duration) {
         let mut next = self.output.recv_timeout(timeout);
-        while let Ok((number, start, line)) = next {
+        while let Ok((number, generation, line)) = next {
             let node = &mut self.nodes[number];
-            if node.starts == start {
+            if node.generation == generation {
                 let applied = line.strip_prefix("applied ").and_then(|rest| rest.split_once(' '));
                 match applied.and_then(|(index, text)| Some((index.parse().ok()?, text.to_owned()))) {
                     Some(applied) => node.applied.push(applied),
-                    None => node.answers.push_back(line),
+                    None => node.responses.push_back(line),
                 }
             }
             next = self.output.recv_timeout(Duration::ZERO);
@@ -199,7 +206,7 @@ impl Cluster {
         };
         writeln!(input, "{command}").with_context(|| format!("cannot write to s{}", number + 1))?;
         let condition = format!("s{} responds to `{command}`", number + 1);
-        self.wait(&condition, |cluster| cluster.nodes[number].answers.pop_front())
+        self.wait(&condition, |cluster| cluster.nodes[number].responses.pop_front())
     }
 
     fn running(&self) -> Vec<usize> {
@@ -208,13 +215,13 @@ impl Cluster {
 
     /// Returns a running server's role and commit index.
     fn state(&mut self, number: usize) -> anyhow::Result<(String, u64)> {
-        let answer = self.execute(number, "state")?;
-        let words: Vec<&str> = answer.split(' ').collect();
+        let response = self.execute(number, "state")?;
+        let words: Vec<&str> = response.split(' ').collect();
         match words[..] {
             ["state", _, role, _, commit] if commit.parse::<u64>().is_ok() => {
                 Ok((role.to_owned(), commit.parse().unwrap_or(0)))
             }
-            _ => bail!("s{} responded to `state` with `{answer}`", number + 1),
+            _ => bail!("s{} responded to `state` with `{response}`", number + 1),
         }
     }
 
@@ -237,8 +244,8 @@ impl Cluster {
         let deadline = Instant::now() + TIMEOUT;
         while Instant::now() < deadline {
             let leader = self.leader()?;
-            let answer = self.execute(leader, &format!("propose {text}"))?;
-            let index = answer.strip_prefix("ok ").and_then(|rest| rest.split(' ').next()?.parse().ok());
+            let response = self.execute(leader, &format!("propose {text}"))?;
+            let index = response.strip_prefix("ok ").and_then(|rest| rest.split(' ').next()?.parse().ok());
             if let Some(index) = index
                 && self.await_applied(index, text, deadline)?
             {
@@ -279,8 +286,8 @@ impl Cluster {
         for number in self.running() {
             self.nodes[number].stop_requested = true;
             let input = self.nodes[number].process.as_mut().map(|(_, input)| input);
-            let sent = input.map_or(Ok(()), |input| writeln!(input, "stop"));
-            sent.with_context(|| format!("cannot write to s{}", number + 1))?;
+            let send_result = input.map_or(Ok(()), |input| writeln!(input, "stop"));
+            send_result.with_context(|| format!("cannot write to s{}", number + 1))?;
         }
         for number in 0..SERVERS {
             let condition = format!("s{} exits after `stop`", number + 1);
@@ -330,14 +337,14 @@ pub(super) fn program() -> anyhow::Result<PathBuf> {
     let program = profile.join("examples").join(format!("raft-node{}", std::env::consts::EXE_SUFFIX));
     let build = "build it with `cargo build -p raft --example raft-node`";
     let changed = |path: &Path| path.metadata().and_then(|metadata| metadata.modified()).ok();
-    let Some(built) = changed(&program) else {
+    let Some(built_at) = changed(&program) else {
         bail!("{} is missing; {build}", program.display());
     };
     // Cargo writes a dep-info file next to the program: `PROGRAM: SOURCE SOURCE …`.
     let sources =
         std::fs::read_to_string(program.with_extension("d")).unwrap_or_default().replace("\\ ", "\0");
     for source in sources.split_whitespace().skip(1).map(|source| source.replace('\0', " ")) {
-        if changed(Path::new(&source)).is_none_or(|changed| changed > built) {
+        if changed(Path::new(&source)).is_none_or(|changed| changed > built_at) {
             bail!("{} is older than {source}; {build}", program.display());
         }
     }
@@ -345,7 +352,7 @@ pub(super) fn program() -> anyhow::Result<PathBuf> {
 }
 
 /// Reads a process's trace. Only the trace of a killed process may be truncated.
-fn read(path: &Path, may_be_cut: bool) -> anyhow::Result<(Header, Vec<Record>)> {
+fn read(path: &Path, may_be_truncated: bool) -> anyhow::Result<(Header, Vec<Record>)> {
     let name = path.display();
     let file = File::open(path).with_context(|| format!("{name}"))?;
     let (header, mut reader) = Reader::open(BufReader::new(file)).with_context(|| format!("{name}"))?;
@@ -353,7 +360,7 @@ fn read(path: &Path, may_be_cut: bool) -> anyhow::Result<(Header, Vec<Record>)> 
     while let Some(next) = reader.next_record() {
         match next {
             Ok((_, record)) => records.push(record),
-            Err(error) if error.is_cut() && may_be_cut => break,
+            Err(error) if error.is_cut() && may_be_truncated => break,
             Err(error) => bail!("{name}: {error}"),
         }
     }
@@ -363,19 +370,19 @@ fn read(path: &Path, may_be_cut: bool) -> anyhow::Result<(Header, Vec<Record>)> 
 /// Judges the traces of all servers and incarnations as one run.
 fn judge(folder: &Path, killed: Node) -> anyhow::Result<()> {
     let mut merged = Vec::new();
-    let mut common = None;
+    let mut common_header = None;
     for number in 1..=SERVERS {
         let is_killed = killed.to_string() == format!("s{number}");
         for incarnation in 1..=if is_killed { 2 } else { 1 } {
             let path = folder.join(format!("s{number}-{incarnation}.jsonl"));
             let (header, records) = read(&path, is_killed && incarnation == 1)?;
             merged.extend(records);
-            if common.get_or_insert(header.clone()) != &header {
+            if common_header.get_or_insert(header.clone()) != &header {
                 bail!("the header of {} differs from the other traces", path.display());
             }
         }
     }
-    let header = common.context("there are no traces")?;
+    let header = common_header.context("there are no traces")?;
     let t_ns = merged.iter().map(|record| record.t_ns).max().unwrap_or(0);
     let at = Stamp { node: Node::Run, inc: 1, seq: 1 };
     let event = Event::RunEnd { records: merged.len() as u64, completed: true };

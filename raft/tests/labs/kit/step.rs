@@ -32,14 +32,14 @@ fn play_steps(setup: &str, steps: &str) -> anyhow::Result<()> {
 /// No matter how a reply is lost, the call times out and the leader resends the message.
 fn lost_messages_are_sent_again() -> anyhow::Result<()> {
     let retry = "timeout s1->s2 entries\ntimeout s1 heartbeat\ndeliver s1->s2 entries\n";
-    for lost in [
+    for loss_steps in [
         "propose s1 a\ndrop s1->s2 entries",
         "propose s1 a\npropose s1 b\ndrop s1->s2 all\ntimeout s1->s2 entries 2",
         "propose s1 a\ndeliver s1->s2 entries\ndrop s2->s1 entries",
         "crash s2\npropose s1 a\nsettle\nrestart s2",
         "cut s2\npropose s1 a\nheal",
     ] {
-        play_steps(ELECT_S1, &format!("{lost}\n{retry}"))?;
+        play_steps(ELECT_S1, &format!("{loss_steps}\n{retry}"))?;
     }
     // The server crashes before the acknowledged entry reaches its disk.
     play_steps(
@@ -48,10 +48,10 @@ fn lost_messages_are_sent_again() -> anyhow::Result<()> {
     )?;
     // A call that has received its reply can no longer time out, even if a copy of the message is still in flight. Only
     // the message that carries the commit index can.
-    let answered = "propose s1 a\nrepeat s1->s2 entries\ndeliver s2->s1 entries\n";
-    play_steps(ELECT_S1, &format!("{answered}timeout s1->s2 entries"))?;
+    let answered_steps = "propose s1 a\nrepeat s1->s2 entries\ndeliver s2->s1 entries\n";
+    play_steps(ELECT_S1, &format!("{answered_steps}timeout s1->s2 entries"))?;
     ensure!(
-        play_steps(ELECT_S1, &format!("{answered}timeout s1->s2 entries 2")).is_err(),
+        play_steps(ELECT_S1, &format!("{answered_steps}timeout s1->s2 entries 2")).is_err(),
         "a call timed out after it received its reply"
     );
     Ok(())
@@ -92,9 +92,9 @@ fn indexes_are_found_in_any_design() -> anyhow::Result<()> {
         match_index: BTreeMap::from([(Server(2), 3)]),
     };
     for indexes in [find_peer_indexes(&peers), find_peer_indexes(&maps)] {
-        let index = |name: &str| indexes.get(name).and_then(|indexes| indexes.get("s2")).copied();
+        let index_of = |name: &str| indexes.get(name).and_then(|indexes| indexes.get("s2")).copied();
         let is_correct =
-            indexes.len() == 2 && (index("nextIndex"), index("matchIndex")) == (Some(4), Some(3));
+            indexes.len() == 2 && (index_of("nextIndex"), index_of("matchIndex")) == (Some(4), Some(3));
         ensure!(is_correct, "{indexes:?}");
     }
     Ok(())

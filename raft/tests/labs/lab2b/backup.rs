@@ -51,13 +51,13 @@ pub(super) fn backup(seed: u64) -> Run {
 const MAX_REJECTIONS: u64 = 12;
 
 fn check_rejections(cluster: &Cluster) -> ScenarioResult {
-    let limit = cluster.max_rejections();
+    let max_rejections = cluster.max_rejections();
     record_measurement(
         "rejected probes from one leader to one follower",
-        limit.map_or(0, |(_, count)| count),
+        max_rejections.map_or(0, |(_, count)| count),
         MAX_REJECTIONS,
     );
-    match limit {
+    match max_rejections {
         // The hints worked, because few positions were tried.
         Some((server, count))
             if count > MAX_REJECTIONS && cluster.rejected_positions(server) * 3 <= count =>
@@ -150,9 +150,9 @@ pub(super) async fn check_commits_under_load(cluster: &Cluster) -> ScenarioResul
 }
 
 /// Replaces the leader of a cluster in which all logs are equal, and checks that its successor does not start over.
-pub(super) async fn check_log_is_not_resent(cluster: &Cluster, old: Server) -> ScenarioResult {
-    cluster.isolate(old);
-    let rest = cluster.others(&[old]);
+pub(super) async fn check_log_is_not_resent(cluster: &Cluster, old_leader: Server) -> ScenarioResult {
+    cluster.isolate(old_leader);
+    let rest = cluster.others(&[old_leader]);
     let (leader, term) = cluster.await_leader(&rest, MAX_ELECTION_MS).await?;
     cluster.sleep_ms(200).await;
     let Some(follower) = rest.into_iter().find(|server| cluster.first_entry_sent(*server, term) == Some(1))

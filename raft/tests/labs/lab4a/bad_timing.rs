@@ -10,7 +10,7 @@ use std::cell::Cell;
 
 /// A delay, in virtual milliseconds, with which TimeoutNow arrives after the leader has abandoned its transfer, but
 /// usually before the successor's election timer fires.
-const LATE_MS: u64 = 340;
+const LATE_DELAY_MS: u64 = 340;
 /// How long commands keep arriving while a server joins, in virtual milliseconds. A round takes a few round trips.
 const LOAD_MS: u64 = 4_000;
 
@@ -23,8 +23,8 @@ pub(super) async fn late_timeout_now(cluster: &Cluster) -> ScenarioResult {
         let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
         let successor = cluster.others(&[leader])[round % 2];
         cluster.sleep_ms(50).await;
-        let set = |link: Link| cluster.sim.link(leader.into(), successor.into(), |old| *old = link);
-        set(Link::reliable().with_fixed_delay(LATE_MS));
+        let set_link = |link: Link| cluster.sim.link(leader.into(), successor.into(), |old| *old = link);
+        set_link(Link::reliable().with_fixed_delay(LATE_DELAY_MS));
         let command = format!("during the transfer {round}");
         let propose = async {
             cluster.sleep_ms(1).await;
@@ -32,8 +32,8 @@ pub(super) async fn late_timeout_now(cluster: &Cluster) -> ScenarioResult {
         };
         let (answer, _) = tokio::join!(cluster.request_transfer(leader, successor), propose);
         let _ = answer?;
-        cluster.sleep_ms(LATE_MS / 2).await;
-        set(Link::reliable());
+        cluster.sleep_ms(LATE_DELAY_MS / 2).await;
+        set_link(Link::reliable());
     }
     cluster.agree(b"after the late TimeoutNow", &servers).await
 }
@@ -116,9 +116,9 @@ pub(super) async fn only_one_joint_majority(cluster: &Cluster) -> ScenarioResult
             cluster.sleep_ms(50).await;
             cluster.request_transfer(leader, successor).await
         };
-        let (changed, transferred) =
+        let (change_result, transfer_result) =
             tokio::join!(cluster.request_change(leader, voters_only(new.clone())), transfer);
-        let _ = (changed?, transferred?);
+        let _ = (change_result?, transfer_result?);
         cluster.sleep_ms(100).await;
         cluster.sim.heal_all(&servers);
     }
@@ -130,21 +130,22 @@ pub(super) async fn only_one_joint_majority(cluster: &Cluster) -> ScenarioResult
 pub(super) async fn always_one_entry_behind(
     cluster: &Cluster,
     voters: &[Server],
-    new: Server,
+    new_server: Server,
 ) -> ScenarioResult {
     cluster.sim.links(&Link::reliable().with_fixed_delay(10));
     cluster.agree(b"before the load", voters).await?;
     let (leader, _) = cluster.await_leader(voters, MAX_ELECTION_MS).await?;
     let answered = Cell::new(false);
     let change = async {
-        let answer = cluster.request_change(leader, voters_only(voters.iter().copied().chain([new]))).await;
+        let answer =
+            cluster.request_change(leader, voters_only(voters.iter().copied().chain([new_server]))).await;
         answered.set(true);
         answer
     };
     let load = async {
-        let last = |server| cluster.state(server).map(|state| state.last_index);
+        let last_index_of = |server| cluster.state(server).map(|state| state.last_index);
         for ms in (0..LOAD_MS).take_while(|_| !answered.get()) {
-            if last(new) >= last(leader) {
+            if last_index_of(new_server) >= last_index_of(leader) {
                 cluster.propose(leader, format!("load {ms}").as_bytes()).await;
             }
             cluster.sleep_ms(1).await;
@@ -159,9 +160,9 @@ pub(super) async fn always_one_entry_behind(
     };
     Err(unmet(
         "thesis §4.2.1",
-        format!("{new} was joining and received each new command within a round trip, but {outcome}."),
+        format!("{new_server} was joining and received each new command within a round trip, but {outcome}."),
         "A server should count as caught up once it has the entries that existed when the round began. While clients \
          keep writing, it never has the leader's last entry.",
-        cluster.last_records(&[leader, new]),
+        cluster.last_records(&[leader, new_server]),
     ))
 }

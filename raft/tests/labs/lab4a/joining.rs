@@ -34,35 +34,35 @@ async fn transfer_leadership(cluster: &Cluster, servers: &[Server], to: Server) 
 pub(super) fn new_leaders(seed: u64) -> Run {
     let setup = Setup { durability: Durability::Real, ..membership_setup("lab4a_21_new_leaders", 3, 5) };
     simulate(seed, setup, async |cluster| {
-        let initial = voters(1..=3);
-        cluster.agree_many("before ", 5, &initial).await?;
-        cluster.change(&initial, voters_only(3..=5)).await?;
-        let new = voters(3..=5);
+        let initial_voters = voters(1..=3);
+        cluster.agree_many("before ", 5, &initial_voters).await?;
+        cluster.change(&initial_voters, voters_only(3..=5)).await?;
+        let new_voters = voters(3..=5);
         for (round, to) in [5, 4, 3, 5].into_iter().enumerate() {
-            transfer_leadership(&cluster, &new, Server(to)).await?;
-            cluster.agree(format!("round {round}").as_bytes(), &new).await?;
+            transfer_leadership(&cluster, &new_voters, Server(to)).await?;
+            cluster.agree(format!("round {round}").as_bytes(), &new_voters).await?;
         }
         check_no_leader_among(&cluster, voters(1..=2))?;
         // s3 is the only initial voter that remains.
-        transfer_leadership(&cluster, &new, Server(3)).await?;
-        cluster.agree(b"s3 leads", &new).await?;
-        let (leader, _) = cluster.await_leader(&new, MAX_ELECTION_MS).await?;
+        transfer_leadership(&cluster, &new_voters, Server(3)).await?;
+        cluster.agree(b"s3 leads", &new_voters).await?;
+        let (leader, _) = cluster.await_leader(&new_voters, MAX_ELECTION_MS).await?;
         let answer = cluster.transfer_to_any(leader).await?;
-        let (now, _) = cluster.await_leader(&new, MAX_ELECTION_MS).await?;
-        if answer.is_err() || now == leader {
+        let (new_leader, _) = cluster.await_leader(&new_voters, MAX_ELECTION_MS).await?;
+        if answer.is_err() || new_leader == leader {
             return Err(unmet(
                 "thesis §3.10",
                 format!(
                     "{leader} was asked to transfer leadership to any other voter. The result was \
-                    {answer:?}, and {now} is the leader."
+                    {answer:?}, and {new_leader} is the leader."
                 ),
                 "All other voters are running and have the complete log, so one of them should be the leader.",
-                cluster.last_records(&new),
+                cluster.last_records(&new_voters),
             ));
         }
         // The leader gives up on a server that is down, even if the current voters are not the initial ones.
         cluster.crash(Server(1));
-        let (leader, _) = cluster.await_leader(&new, MAX_ELECTION_MS).await?;
+        let (leader, _) = cluster.await_leader(&new_voters, MAX_ELECTION_MS).await?;
         let target = voters_only([1, 3, 4, 5].map(Server));
         if cluster.request_change(leader, target).await?.is_ok() {
             return Err(unmet(
@@ -72,7 +72,7 @@ pub(super) fn new_leaders(seed: u64) -> Run {
                 cluster.last_records(&[leader]),
             ));
         }
-        cluster.agree(b"without s1", &new).await?;
+        cluster.agree(b"without s1", &new_voters).await?;
         cluster.start_server(Server(1));
         bad_timing::only_one_joint_majority(&cluster).await
     })
@@ -106,15 +106,15 @@ pub(super) fn large_snapshot(seed: u64) -> Run {
         ..membership_setup("lab4a_22_long_snapshot", 3, 4)
     };
     simulate(seed, setup, async |cluster| {
-        let initial = voters(1..=3);
-        for voter in &initial {
+        let initial_voters = voters(1..=3);
+        for voter in &initial_voters {
             for (from, to) in [(*voter, Server(4)), (Server(4), *voter)] {
                 cluster.sim.link(from.into(), to.into(), |link| link.delay_ns = 20_000_000..=20_000_000);
             }
         }
-        let (leader, _) = cluster.await_leader(&initial, MAX_ELECTION_MS).await?;
+        let (leader, _) = cluster.await_leader(&initial_voters, MAX_ELECTION_MS).await?;
         cluster.propose_all(leader, &"before".repeat(300), 50).await;
-        cluster.agree(b"before", &initial).await?;
+        cluster.agree(b"before", &initial_voters).await?;
         // The server crashes after it has received part of the snapshot.
         let crash = async {
             cluster.sleep_ms(PARTIAL_SNAPSHOT_MS).await;
@@ -138,7 +138,7 @@ pub(super) fn large_snapshot(seed: u64) -> Run {
         // The previous change may not be complete yet.
         while matches!(answer, Ok(Err(ChangeError::Busy))) {
             cluster.sleep_ms(50).await;
-            let (leader, _) = cluster.await_leader(&initial, MAX_ELECTION_MS).await?;
+            let (leader, _) = cluster.await_leader(&initial_voters, MAX_ELECTION_MS).await?;
             answer = cluster.request_change(leader, voters_only(1..=4)).await;
         }
         check_joined(&cluster, leader, answer)?;
@@ -155,7 +155,7 @@ pub(super) fn reelected_during_change(seed: u64) -> Run {
         cluster.crash(Server(3));
         for round in 0..4 {
             let (leader, _) = cluster.await_leader(&first_two, MAX_ELECTION_MS).await?;
-            let cut = async {
+            let disconnect = async {
                 cluster.sleep_ms(20).await;
                 cluster.isolate(leader);
                 // Only this server has these commands, so no other server can be elected later.
@@ -172,7 +172,7 @@ pub(super) fn reelected_during_change(seed: u64) -> Run {
                     cluster.request_transfer(leader, Server(3 - leader.0)).await
                 }
             };
-            let (answer, ()) = tokio::join!(change, cut);
+            let (answer, ()) = tokio::join!(change, disconnect);
             let _ = answer?;
             cluster.agree(format!("after {round}").as_bytes(), &first_two).await?;
         }
@@ -182,9 +182,9 @@ pub(super) fn reelected_during_change(seed: u64) -> Run {
 
 pub(super) fn join_during_transfer(seed: u64) -> Run {
     simulate(seed, membership_setup("lab4a_27_join_during_transfer", 3, 4), async |cluster| {
-        let initial = voters(1..=3);
-        cluster.agree_many("before ", 3, &initial).await?;
-        let (leader, _) = cluster.await_leader(&initial, MAX_ELECTION_MS).await?;
+        let initial_voters = voters(1..=3);
+        cluster.agree_many("before ", 3, &initial_voters).await?;
+        let (leader, _) = cluster.await_leader(&initial_voters, MAX_ELECTION_MS).await?;
         let crashed = cluster.others(&[leader, Server(4)])[0];
         cluster.crash(crashed);
         // The leadership transfer fails while s4 joins. Either request may be refused because of the other.
@@ -194,7 +194,8 @@ pub(super) fn join_during_transfer(seed: u64) -> Run {
         };
         let (change, transfer) = tokio::join!(cluster.request_change(leader, voters_only(1..=4)), transfer);
         let (_, _) = (change?, transfer?);
-        let running: Vec<Server> = initial.iter().copied().filter(|server| *server != crashed).collect();
+        let running: Vec<Server> =
+            initial_voters.iter().copied().filter(|server| *server != crashed).collect();
         cluster.change(&running, voters_only(1..=4)).await?;
         cluster.agree(b"after", &running).await
     })
@@ -202,11 +203,11 @@ pub(super) fn join_during_transfer(seed: u64) -> Run {
 
 pub(super) fn learner_stays(seed: u64) -> Run {
     simulate(seed, membership_setup("lab4a_28_learner_stays", 3, 5), async |cluster| {
-        let initial = voters(1..=3);
-        cluster.change(&initial, voters_only(1..=3).with_learners([Server(4)])).await?;
+        let initial_voters = voters(1..=3);
+        cluster.change(&initial_voters, voters_only(1..=3).with_learners([Server(4)])).await?;
         cluster.agree(b"s4 learns", &voters(1..=4)).await?;
         cluster.crash(Server(5));
-        let (leader, _) = cluster.await_leader(&initial, MAX_ELECTION_MS).await?;
+        let (leader, _) = cluster.await_leader(&initial_voters, MAX_ELECTION_MS).await?;
         // The leader is disconnected after it has started to add s5.
         let crash = async {
             cluster.sleep_ms(100).await;
@@ -245,21 +246,21 @@ pub(super) fn leader_leaves_lossy(seed: u64) -> Run {
 
 pub(super) fn very_slow_new_server(seed: u64) -> Run {
     simulate(seed, membership_setup("lab4a_25_very_slow_new_server", 3, 4), async |cluster| {
-        let initial = voters(1..=3);
-        for voter in &initial {
+        let initial_voters = voters(1..=3);
+        for voter in &initial_voters {
             for (from, to) in [(*voter, Server(4)), (Server(4), *voter)] {
                 cluster.sim.link(from.into(), to.into(), |link| link.delay_ns = 400_000_000..=450_000_000);
             }
         }
-        cluster.agree_many("before ", 5, &initial).await?;
-        let (leader, _) = cluster.await_leader(&initial, MAX_ELECTION_MS).await?;
+        cluster.agree_many("before ", 5, &initial_voters).await?;
+        let (leader, _) = cluster.await_leader(&initial_voters, MAX_ELECTION_MS).await?;
         // Each round takes longer than an election timeout. The change must end, whether or not the server becomes a
         // voter.
         let clients = crate::clients::Clients::with_delay(&cluster, 1, 300);
         let answer = cluster.request_change(leader, voters_only(1..=4)).await?;
         clients.stop();
         let now = if answer.is_ok() { voters_only(1..=4) } else { voters_only(1..=3) };
-        cluster.await_members(&initial, now).await?;
-        cluster.agree(b"after", &initial).await
+        cluster.await_members(&initial_voters, now).await?;
+        cluster.agree(b"after", &initial_voters).await
     })
 }

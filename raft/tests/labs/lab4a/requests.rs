@@ -53,9 +53,9 @@ async fn expect_refusal(
 
 pub(super) fn invalid_requests(seed: u64) -> Run {
     simulate(seed, membership_setup("lab4a_13_invalid_requests", 3, 4), async |cluster| {
-        let initial = voters(1..=3);
-        cluster.agree(b"before", &initial).await?;
-        let (leader, term) = cluster.await_leader(&initial, MAX_ELECTION_MS).await?;
+        let initial_voters = voters(1..=3);
+        cluster.agree(b"before", &initial_voters).await?;
+        let (leader, term) = cluster.await_leader(&initial_voters, MAX_ELECTION_MS).await?;
         let follower = Server(1 + leader.0 % 3);
         let change = cluster.request_change(follower, voters_only(1..=4));
         expect_refusal(&cluster, follower, "to change the membership while it was a follower", change)
@@ -68,8 +68,8 @@ pub(super) fn invalid_requests(seed: u64) -> Run {
             .await?;
         // A transfer from the leader to itself has no effect, whatever the answer is.
         let _ = cluster.request_transfer(leader, leader).await?;
-        cluster.expect_stable_leader(&initial, (leader, term), 1_000).await?;
-        cluster.await_members(&initial, voters_only(1..=3)).await?;
+        cluster.expect_stable_leader(&initial_voters, (leader, term), 1_000).await?;
+        cluster.await_members(&initial_voters, voters_only(1..=3)).await?;
 
         // Two concurrent transfers: one may be refused, but both must get a response.
         let last = Server(1 + (leader.0 + 1) % 3);
@@ -81,20 +81,20 @@ pub(super) fn invalid_requests(seed: u64) -> Run {
         let (first, second) = tokio::join!(cluster.request_transfer(leader, last), second);
         let (_, second) = (first?, second?);
         cluster.rejoin(last);
-        let (now, _) = cluster.await_leader(&initial, MAX_ELECTION_MS).await?;
-        if second.is_ok() && now != follower {
+        let (new_leader, _) = cluster.await_leader(&initial_voters, MAX_ELECTION_MS).await?;
+        if second.is_ok() && new_leader != follower {
             return Err(unmet(
                 "thesis §3.10",
                 format!(
                     "During a leadership transfer to {last}, {leader} reported that {follower} was the \
-                     leader, but the leader was {now}."
+                     leader, but the leader was {new_leader}."
                 ),
                 "It may refuse a second transfer or carry it out, but should not report success for a transfer that \
                  did not happen.",
                 cluster.last_records(&[leader, follower]),
             ));
         }
-        let leader = now;
+        let leader = new_leader;
 
         // A disconnected leader cannot know that its change is committed.
         cluster.isolate(leader);
@@ -109,7 +109,7 @@ pub(super) fn invalid_requests(seed: u64) -> Run {
         }
         cluster.rejoin(leader);
         cluster.change(&cluster.all(), voters_only(1..=3)).await?;
-        cluster.agree(b"after", &initial).await
+        cluster.agree(b"after", &initial_voters).await
     })
 }
 
@@ -126,13 +126,13 @@ pub(super) fn transfer_to_any(seed: u64) -> Run {
             cluster.crash(crashed);
             cluster.agree_many(&format!("{crashed} misses this {round} "), 3, &[leader, running]).await?;
             let answer = cluster.transfer_to_any(leader).await?;
-            let (now, _) = cluster.await_leader(&[leader, running], MAX_TRANSFER_MS).await?;
-            if answer.is_err() || now != running {
+            let (new_leader, _) = cluster.await_leader(&[leader, running], MAX_TRANSFER_MS).await?;
+            if answer.is_err() || new_leader != running {
                 return Err(unmet(
                     "thesis §3.10",
                     format!(
                         "{leader} was asked to transfer leadership to any other voter while {crashed} was \
-                         down. The result was {answer:?}, and {now} is the leader."
+                         down. The result was {answer:?}, and {new_leader} is the leader."
                     ),
                     format!(
                         "{leader} should have transferred leadership to {running}, which had a more complete \
@@ -169,9 +169,9 @@ pub(super) fn duplicate_messages(seed: u64) -> Run {
 
 pub(super) fn one_new_server_down(seed: u64) -> Run {
     simulate(seed, membership_setup("lab4a_16_one_new_server_down", 3, 5), async |cluster| {
-        let initial = voters(1..=3);
-        cluster.agree_many("before ", 5, &initial).await?;
-        let (leader, _) = cluster.await_leader(&initial, MAX_ELECTION_MS).await?;
+        let initial_voters = voters(1..=3);
+        cluster.agree_many("before ", 5, &initial_voters).await?;
+        let (leader, _) = cluster.await_leader(&initial_voters, MAX_ELECTION_MS).await?;
         let crashed = Server(4 + (cluster.sim.seed() % 2) as u8);
         cluster.crash(crashed);
         let clients = Clients::start(&cluster, 2);
@@ -188,16 +188,16 @@ pub(super) fn one_new_server_down(seed: u64) -> Run {
                 cluster.last_records(&[leader]),
             ));
         }
-        cluster.await_members(&initial, voters_only(1..=3)).await?;
-        cluster.agree(b"after", &initial).await
+        cluster.await_members(&initial_voters, voters_only(1..=3)).await?;
+        cluster.agree(b"after", &initial_voters).await
     })
 }
 
 pub(super) fn slow_new_servers(seed: u64) -> Run {
     simulate(seed, membership_setup("lab4a_17_slow_new_servers", 3, 5), async |cluster| {
-        let initial = voters(1..=3);
+        let initial_voters = voters(1..=3);
         let slow_servers = voters(4..=5);
-        for (local, slow_servers) in initial
+        for (local, slow_servers) in initial_voters
             .iter()
             .flat_map(|local| slow_servers.iter().map(move |slow_servers| (*local, *slow_servers)))
         {
@@ -209,28 +209,28 @@ pub(super) fn slow_new_servers(seed: u64) -> Run {
         }
         // The first round is slow for the new servers, and later rounds are fast. This must hold even for a leader that
         // sends one entry at a time or ignores late replies.
-        let (leader, _) = cluster.await_leader(&initial, MAX_ELECTION_MS).await?;
+        let (leader, _) = cluster.await_leader(&initial_voters, MAX_ELECTION_MS).await?;
         cluster.propose_all(leader, &"before".repeat(300), 60).await;
-        cluster.agree(b"before", &initial).await?;
+        cluster.agree(b"before", &initial_voters).await?;
         let clients = Clients::with_delay(&cluster, 2, 300);
-        cluster.change(&initial, voters_only(3..=5)).await?;
+        cluster.change(&initial_voters, voters_only(3..=5)).await?;
         clients.stop();
-        let new = voters(3..=5);
-        cluster.agree(b"after", &new).await?;
-        cluster.await_convergence(&new, MAX_ELECTION_MS).await?;
-        let elected = cluster.await_leader(&new, MAX_ELECTION_MS).await?;
-        cluster.expect_stable_leader(&new, elected, 3_000).await?;
+        let new_voters = voters(3..=5);
+        cluster.agree(b"after", &new_voters).await?;
+        cluster.await_convergence(&new_voters, MAX_ELECTION_MS).await?;
+        let elected = cluster.await_leader(&new_voters, MAX_ELECTION_MS).await?;
+        cluster.expect_stable_leader(&new_voters, elected, 3_000).await?;
         check_no_leader_among(&cluster, voters(1..=2))?;
-        bad_timing::always_one_entry_behind(&cluster, &new, Server(1)).await
+        bad_timing::always_one_entry_behind(&cluster, &new_voters, Server(1)).await
     })
 }
 
 pub(super) fn learner(seed: u64) -> Run {
     simulate(seed, membership_setup("lab4a_18_learner", 3, 5), async |cluster| {
-        let initial = voters(1..=3);
-        cluster.agree_many("before ", 5, &initial).await?;
+        let initial_voters = voters(1..=3);
+        cluster.agree_many("before ", 5, &initial_voters).await?;
         let with_learner = |voters: Membership| voters.with_learners([Server(4)]);
-        cluster.change(&initial, with_learner(voters_only(1..=3))).await?;
+        cluster.change(&initial_voters, with_learner(voters_only(1..=3))).await?;
         cluster.agree(b"s4 learns", &voters(1..=4)).await?;
         // The learner remains a learner while other servers join and leave.
         for target in [voters([1, 2, 3, 5]), voters([1, 2, 5])] {
@@ -275,12 +275,12 @@ pub(super) fn reads(seed: u64) -> Run {
     simulate(seed, membership_setup("lab4a_19_reads", 3, 5), async |cluster| {
         cluster.agree_many("before ", 5, &voters(1..=3)).await?;
         cluster.change(&voters(1..=3), voters_only(3..=5)).await?;
-        let new = voters(3..=5);
-        cluster.agree(b"after", &new).await?;
-        let (leader, _) = cluster.await_leader(&new, MAX_ELECTION_MS).await?;
-        let others: Vec<Server> = new.iter().copied().filter(|server| *server != leader).collect();
+        let new_voters = voters(3..=5);
+        cluster.agree(b"after", &new_voters).await?;
+        let (leader, _) = cluster.await_leader(&new_voters, MAX_ELECTION_MS).await?;
+        let others: Vec<Server> = new_voters.iter().copied().filter(|server| *server != leader).collect();
         // Former members must not count, whether they are reachable or not.
-        for (cut, may_read, reason) in [
+        for (isolated, may_read, reason) in [
             (voters(1..=2), true, "Only non-voters were disconnected, so a quorum can confirm the leader."),
             (
                 others,
@@ -289,7 +289,7 @@ pub(super) fn reads(seed: u64) -> Run {
             ),
         ] {
             cluster.sim.heal_all(&cluster.all());
-            cut.iter().for_each(|server| cluster.isolate(*server));
+            isolated.iter().for_each(|server| cluster.isolate(*server));
             let is_read = confirms_read(&cluster, leader, 1 + u32::from(may_read)).await;
             if is_read != may_read {
                 let action =
@@ -298,28 +298,28 @@ pub(super) fn reads(seed: u64) -> Run {
                     "thesis §6.4",
                     format!(
                         "The voters are s3, s4 and s5. While {} were disconnected, {leader} {action}.",
-                        list(&cut)
+                        list(&isolated)
                     ),
                     reason,
                     cluster.last_records(&[leader]),
                 ));
             }
         }
-        check_reads_during_change(&cluster, &new).await
+        check_reads_during_change(&cluster, &new_voters).await
     })
 }
 
 /// Returns whether the leader confirms a read by this client in time.
 async fn confirms_read(cluster: &Cluster, leader: Server, client: u32) -> bool {
     let Some(raft) = cluster.raft(leader) else { return false };
-    let answer = Rc::new(Cell::new(false));
-    let reply = answer.clone();
+    let confirmed = Rc::new(Cell::new(false));
+    let reply = confirmed.clone();
     cluster
         .sim
         .start(Node::Client(client))
         .spawn(Box::pin(async move { reply.set(raft.read().await.is_ok()) }));
     cluster.sleep_ms(READ_TIMEOUT_MS).await;
-    answer.get()
+    confirmed.get()
 }
 
 /// Replaces the leader's two followers with s1 and s2 while those followers are disconnected.
@@ -329,14 +329,14 @@ async fn check_reads_during_change(cluster: &Cluster, old: &[Server]) -> Scenari
     cluster.change(old, voters_only(old.iter().copied()).with_learners(voters(1..=2))).await?;
     cluster.agree(b"s1 and s2 learn", &servers).await?;
     let (leader, _) = cluster.await_leader(old, MAX_ELECTION_MS).await?;
-    let new = [Server(1), Server(2), leader];
+    let new_voters = [Server(1), Server(2), leader];
     let followers = cluster.others(&[Server(1), Server(2), leader]);
-    cluster.sim.partition(&servers, &[&new, &followers]);
+    cluster.sim.partition(&servers, &[&new_voters, &followers]);
     let read = async {
         cluster.sleep_ms(50).await;
         confirms_read(cluster, leader, 3).await
     };
-    let (answer, is_read) = tokio::join!(cluster.request_change(leader, voters_only(new)), read);
+    let (answer, is_read) = tokio::join!(cluster.request_change(leader, voters_only(new_voters)), read);
     let _ = answer?;
     if !is_read {
         return Ok(());

@@ -11,7 +11,7 @@ pub(super) fn transfer(seed: u64) -> Run {
     simulate(seed, membership_setup("lab4a_07_transfer", 3, 3), async |cluster| {
         let servers = cluster.all();
         cluster.agree(b"before", &servers).await?;
-        let mut longest = 0;
+        let mut max_elapsed_ms = 0;
         for round in 0..9u8 {
             let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
             let to = Server(1 + (leader.0 + round % 2) % 3);
@@ -21,13 +21,13 @@ pub(super) fn transfer(seed: u64) -> Run {
             let count = 5;
             cluster.propose_all(leader, &name, count).await;
             let result = cluster.request_transfer(leader, to).await?;
-            let (now, _) = cluster.await_leader(&servers, MAX_TRANSFER_MS).await?;
-            if result.is_err() || now != to {
+            let (new_leader, _) = cluster.await_leader(&servers, MAX_TRANSFER_MS).await?;
+            if result.is_err() || new_leader != to {
                 return Err(unmet(
                     "thesis §3.10",
                     format!(
                         "{leader} was asked to transfer leadership to {to}, which was reachable, but the \
-                         result was {result:?}, and {now} is the leader."
+                         result was {result:?}, and {new_leader} is the leader."
                     ),
                     format!("{leader} should have sent {to} a TimeoutNow message."),
                     cluster.last_records(&[leader, to]),
@@ -45,11 +45,11 @@ pub(super) fn transfer(seed: u64) -> Run {
                     cluster.last_records(&[leader, to]),
                 ));
             }
-            longest = longest.max((cluster.sim.now() - start).as_millis() as u64);
+            max_elapsed_ms = max_elapsed_ms.max((cluster.sim.now() - start).as_millis() as u64);
         }
         record_measurement(
             "virtual ms until a command is delivered during a leadership transfer",
-            longest,
+            max_elapsed_ms,
             MAX_TRANSFER_MS,
         );
         Ok(())
@@ -67,8 +67,8 @@ pub(super) fn transfer_to_unreachable(seed: u64) -> Run {
         cluster.agree(b"missed", &rest).await?;
         let transfer = cluster.request_transfer(leader, lagging);
         let start = cluster.sim.now();
-        let waiting = cluster.propose(leader, b"waits for the outcome");
-        let (result, proposal) = tokio::join!(transfer, waiting);
+        let pending_proposal = cluster.propose(leader, b"waits for the outcome");
+        let (result, proposal) = tokio::join!(transfer, pending_proposal);
         let result = result?;
         let elapsed = cluster.sim.now() - start;
         if result.is_ok() || proposal.is_none() || elapsed > Duration::from_millis(MAX_TRANSFER_MS) {
@@ -91,13 +91,13 @@ pub(super) fn transfer_to_unreachable(seed: u64) -> Run {
         cluster.rejoin(lagging);
         // The server is reachable again, but is missing an entry.
         let result = cluster.request_transfer(leader, lagging).await?;
-        let (now, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
-        if result.is_ok() && now != lagging {
+        let (new_leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
+        if result.is_ok() && new_leader != lagging {
             return Err(unmet(
                 "thesis §3.10",
                 format!(
                     "{leader} transferred leadership to {lagging}, which was missing an entry, and now \
-                    {now} is the leader."
+                    {new_leader} is the leader."
                 ),
                 format!("{leader} should have sent {lagging} the missing entry before TimeoutNow."),
                 cluster.last_records(&[leader, lagging]),

@@ -22,11 +22,11 @@ impl World {
         (granted, term): (bool, Option<Term>),
         reason: &str,
     ) -> ScenarioResult {
-        let newest = self.packets.iter().rev().find_map(|packet| match &packet.message {
+        let last_reply = self.packets.iter().rev().find_map(|packet| match &packet.message {
             Message::Reply(_, rep) if packet.matches(link) => Some(rep),
             _ => None,
         });
-        let did_grant = match newest {
+        let did_grant = match last_reply {
             Some(Rep::PreVote(rep) | Rep::Vote(rep)) => rep.granted,
             Some(Rep::Append(rep)) => rep.success,
             Some(Rep::Install(rep)) => rep.installed,
@@ -37,7 +37,7 @@ impl World {
                 return Ok(());
             }
         };
-        if let Some((rep, term)) = newest.zip(term).filter(|(rep, term)| rep.term() != *term) {
+        if let Some((rep, term)) = last_reply.zip(term).filter(|(rep, term)| rep.term() != *term) {
             let message = format!(
                 "{} replied to the {} from {} with term {}, but its own term is {term}.",
                 link.from,
@@ -50,14 +50,14 @@ impl World {
         if did_grant == granted {
             return Ok(());
         }
-        let grants = matches!(newest, Some(Rep::PreVote(_) | Rep::Vote(_)));
-        let (actual, expected_verb) = match (did_grant, grants) {
+        let is_vote_reply = matches!(last_reply, Some(Rep::PreVote(_) | Rep::Vote(_)));
+        let (actual, expected_verb) = match (did_grant, is_vote_reply) {
             (true, true) => ("granted", "refused"),
             (true, false) => ("accepted", "rejected"),
             (false, true) => ("refused", "granted"),
             (false, false) => ("rejected", "accepted"),
         };
-        let request = newest.map_or("message", request_name);
+        let request = last_reply.map_or("message", request_name);
         let message = format!("{} {actual} the {request} from {}", link.from, link.to);
         let expected = format!("{} should have {expected_verb} it.", link.from);
         let (message, reason) = match reason {
@@ -66,7 +66,7 @@ impl World {
         };
         let unmet = self.unmet(message, reason, link.from, "its reply");
         // A server that acknowledges entries it does not have is wrongly counted towards their majority.
-        Err(if did_grant && !grants { unmet.losing_data() } else { unmet })
+        Err(if did_grant && !is_vote_reply { unmet.losing_data() } else { unmet })
     }
 
     /// Checks the last log entry in a candidate's most recent request.
@@ -77,11 +77,11 @@ impl World {
         last: (Index, Term),
         reason: &str,
     ) -> ScenarioResult {
-        let newest = self.packets.iter().rev().find_map(|packet| match &packet.message {
+        let last_request = self.packets.iter().rev().find_map(|packet| match &packet.message {
             Message::Request(Req::PreVote(args) | Req::Vote(args)) if packet.matches(link) => Some(args),
             _ => None,
         });
-        let Some(args) = newest else { return Err(self.no_such_message(text, link.from, link.to)) };
+        let Some(args) = last_request else { return Err(self.no_such_message(text, link.from, link.to)) };
         if (args.last_index, args.last_term) == last {
             return Ok(());
         }

@@ -22,7 +22,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// The first line of an incomplete script.
-const INCOMPLETE: &str = "# This run cannot be converted completely. The script contains the first";
+const INCOMPLETE_HEADER: &str = "# This run cannot be converted completely. The script contains the first";
 /// The maximum number of steps. Longer scripts make the `cargo labs step` page slow.
 const MAX_STEPS: usize = 6_000;
 
@@ -52,7 +52,7 @@ pub(crate) fn from_run(
     setup.voters = config.voters.len() as u8;
     let lines: Rc<RefCell<Vec<String>>> = Rc::default();
     let durability = config.durability;
-    let to = lines.clone();
+    let shared_lines = lines.clone();
     let recording = recording.to_vec();
     let header = head.clone();
     let config = setup.config();
@@ -62,13 +62,15 @@ pub(crate) fn from_run(
         for (index, (input, _)) in recording.iter().enumerate() {
             builder.position = index;
             if builder.is_lost(&world, input) {
-                to.borrow_mut().insert(0, format!("{INCOMPLETE} {index} of {} events.", recording.len()));
+                shared_lines
+                    .borrow_mut()
+                    .insert(0, format!("{INCOMPLETE_HEADER} {index} of {} events.", recording.len()));
                 break;
             }
             for line in [builder.line(&world, input), None] {
                 // A crash is added after everything the server did before crashing.
                 let Some(line) = line.or_else(|| builder.crash(&world, index)) else { continue };
-                to.borrow_mut().push(line.clone());
+                shared_lines.borrow_mut().push(line.clone());
                 // The script language supports everything that this module writes.
                 let parsed =
                     Script::parse(&format!("{header}{line}\n")).unwrap_or_else(|error| panic!("{error}"));
@@ -77,8 +79,8 @@ pub(crate) fn from_run(
                     world.play(&step.text, &step.step).await?;
                 }
             }
-            to.borrow_mut().extend(builder.drop_lost(&mut world));
-            if to.borrow().len() > MAX_STEPS {
+            shared_lines.borrow_mut().extend(builder.drop_lost(&mut world));
+            if shared_lines.borrow().len() > MAX_STEPS {
                 break;
             }
         }
@@ -95,8 +97,9 @@ pub(crate) fn from_run(
 }
 
 fn preamble(servers: usize, config: &Config) -> String {
-    let names = |count: usize| (1..=count).map(|number| format!("s{number}")).collect::<Vec<_>>().join(" ");
-    let mut head = format!("servers {0}\nreal {0}\n", names(servers));
+    let server_names =
+        |count: usize| (1..=count).map(|number| format!("s{number}")).collect::<Vec<_>>().join(" ");
+    let mut head = format!("servers {0}\nreal {0}\n", server_names(servers));
     if config.replicate {
         head.push_str("replicate\n");
     }
@@ -104,7 +107,7 @@ fn preamble(servers: usize, config: &Config) -> String {
         head.push_str("durable\n");
     }
     if config.members {
-        head.push_str(&format!("voters {}\n", names(config.voters.len())));
+        head.push_str(&format!("voters {}\n", server_names(config.voters.len())));
     }
     head + &format!("max_entries {}\nmax_chunk {}\n", config.max_entries, config.max_chunk)
 }
@@ -169,11 +172,11 @@ impl ScriptBuilder {
     fn new(recording: &[RecordedStep], durability: Durability) -> ScriptBuilder {
         let mut failures_left = BTreeMap::new();
         let mut crashes = BTreeMap::new();
-        let mut last: BTreeMap<Server, usize> = BTreeMap::new();
+        let mut last_positions: BTreeMap<Server, usize> = BTreeMap::new();
         for (index, (input, _)) in recording.iter().enumerate() {
             let me = match input {
                 RecordedInput::Start(me, saved) => {
-                    if let Some(before) = last.get(me) {
+                    if let Some(before) = last_positions.get(me) {
                         crashes.insert(*before, (*me, (**saved).clone()));
                     }
                     *me
@@ -185,7 +188,7 @@ impl ScriptBuilder {
                     *me
                 }
             };
-            last.insert(me, index);
+            last_positions.insert(me, index);
         }
         ScriptBuilder {
             position: 0,
@@ -283,12 +286,12 @@ impl ScriptBuilder {
             let call = call_of(packet);
             let must_fail = self.pending_failures.get(&call).is_some_and(|left| *left > 0);
             let has_late_packet = || world.packets.iter().any(|other| other.late && call_of(other) == call);
-            let awaited = if !packet.late && (must_fail || has_late_packet()) {
+            let is_awaited = if !packet.late && (must_fail || has_late_packet()) {
                 must_fail || self.required_copies.arrives_after(self.position, &key)
             } else {
                 count_in_flight(world, &key) <= self.required_copies.count_after(self.position, &key)
             };
-            if awaited {
+            if is_awaited {
                 index += 1;
             } else {
                 lines.push(format!("drop {}", message_name(world, packet)));
@@ -306,9 +309,9 @@ pub(super) fn message_name(world: &World, packet: &Packet) -> String {
         (other.from, other.to) == (packet.from, packet.to)
             && Topic::from_request(other.message.request()) == topic
     };
-    let before =
+    let earlier_count =
         world.packets.iter().take_while(|other| !std::ptr::eq(*other, packet)).filter(has_same_key).count();
-    let ordinal = if before == 0 { String::new() } else { format!(" {}", before + 1) };
+    let ordinal = if earlier_count == 0 { String::new() } else { format!(" {}", earlier_count + 1) };
     format!("{}->{} {}{ordinal}", packet.from, packet.to, topic.word())
 }
 

@@ -66,12 +66,13 @@ impl World {
 
     /// Explains why the candidate was not elected.
     fn election_failure(&self, candidate: Server, others: &[Server]) -> Expectation {
-        let end = |server: Server| {
+        let log_end_of = |server: Server| {
             let state = self.real[&server].core.state();
             (state.last_term, state.last_index)
         };
         let electorate = self.real[&candidate].core.membership().electorate(self.mode);
-        let more_up_to_date_server = others.iter().find(|server| end(**server) > end(candidate));
+        let more_up_to_date_server =
+            others.iter().find(|server| log_end_of(**server) > log_end_of(candidate));
         let voters = others.iter().copied().chain([candidate]).collect();
         let is_cut = |voter: &Server| {
             [(*voter, candidate), (candidate, *voter)].iter().any(|link| self.cuts.contains(link))
@@ -148,13 +149,13 @@ impl World {
 }
 
 fn describe_voters(members: &Membership) -> String {
-    let names = |servers: &BTreeSet<Server>| list(&servers.iter().copied().collect::<Vec<_>>());
+    let format_names = |servers: &BTreeSet<Server>| list(&servers.iter().copied().collect::<Vec<_>>());
     if members.is_joint() {
         return format!(
             "{} and, until the change is complete, {}",
-            names(members.voters()),
-            names(members.outgoing())
+            format_names(members.voters()),
+            format_names(members.outgoing())
         );
     }
-    names(members.voters())
+    format_names(members.voters())
 }

@@ -210,12 +210,9 @@ fn log_mismatch(
 fn answer_mismatch(server: Server, real: &RealServer, expected: &Expected) -> Option<Mismatch> {
     let expected =
         expected.answered.as_ref().filter(|expected| real.proposal_answer.as_ref() != Some(expected))?;
-    let answered = real.proposal_answer.as_ref().map_or_else(|| "nothing".to_owned(), describe_answer);
+    let actual = real.proposal_answer.as_ref().map_or_else(|| "nothing".to_owned(), describe_answer);
     mismatch(
-        format!(
-            "{server} answered the last proposal with {answered}, not with {}.",
-            describe_answer(expected)
-        ),
+        format!("{server} answered the last proposal with {actual}, not with {}.", describe_answer(expected)),
         format!("{server} should answer with {} (§5.3).", describe_answer(expected)),
     )
 }

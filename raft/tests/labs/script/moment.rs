@@ -106,7 +106,7 @@ impl Moment {
                 .map(|(_, line)| line.clone())
                 .collect(),
         };
-        let message = |packet: &Packet| {
+        let capture_message = |packet: &Packet| {
             let (title, fields) = describe_message(&packet.message);
             MessageMoment {
                 id: packet.stamp.map(|stamp| stamp.to_string()),
@@ -123,7 +123,7 @@ impl Moment {
         Moment {
             t_ns: world.sim.now().as_nanos() as u64,
             servers: world.servers.iter().map(server).collect(),
-            messages: world.packets.iter().map(message).collect(),
+            messages: world.packets.iter().map(capture_message).collect(),
             unanswered: world
                 .real
                 .iter()
@@ -145,35 +145,35 @@ fn is_orphan(world: &World, packet: &Packet) -> bool {
 }
 
 fn unanswered_calls(world: &World, from: Server, real: &RealServer) -> Vec<CallMoment> {
-    let lost = real.awaited_calls.iter().filter(|call| !world.can_be_answered(call));
+    let lost_calls = real.awaited_calls.iter().filter(|call| !world.can_be_answered(call));
     let capture_call = |call: &OpenCall| CallMoment {
         from: from.to_string(),
         to: call.to.to_string(),
         link: call.link(from, &real.awaited_calls),
         title: describe_request(&call.req).0,
     };
-    lost.map(capture_call).collect()
+    lost_calls.map(capture_call).collect()
 }
 
 fn state(world: &World, real: &RealServer) -> ServerState {
     let state = real.core.state();
     let log = real.core.log();
-    let name = |server: Option<Server>| server.map(|server| server.to_string());
-    let disk = |saved: &Saved| DiskMoment {
+    let name_of = |server: Option<Server>| server.map(|server| server.to_string());
+    let capture_disk = |saved: &Saved| DiskMoment {
         term: saved.hard.term,
-        vote: name(saved.hard.vote),
+        vote: name_of(saved.hard.vote),
         snapshot: saved.log.base().0,
         last: saved.log.last_index(),
     };
     ServerState {
         role: role_word(state.role),
         term: state.term,
-        vote: name(state.voted_for),
-        leader: name(state.leader_id),
+        vote: name_of(state.voted_for),
+        leader: name_of(state.leader_id),
         commit: state.commit_index,
         snapshot: log.base().0,
         log: log.entries().iter().map(|entry| (entry.term, describe_entry(entry))).collect(),
-        disk: (world.config.durability == Durability::Real).then(|| disk(&real.disk)),
+        disk: (world.config.durability == Durability::Real).then(|| capture_disk(&real.disk)),
         unsynced: real.unsynced(),
         timers: real.timers.iter().copied().map(timer_word).collect(),
         members: world.config.members.then(|| describe_members(real.core.membership())),
@@ -198,15 +198,15 @@ fn describe_entry(entry: &Entry) -> String {
 }
 
 fn describe_members(members: &Membership) -> String {
-    let names = |servers: &std::collections::BTreeSet<Server>| {
+    let format_names = |servers: &std::collections::BTreeSet<Server>| {
         servers.iter().map(Server::to_string).collect::<Vec<_>>().join(" ")
     };
-    let mut text = format!("voters {}", names(members.voters()));
+    let mut text = format!("voters {}", format_names(members.voters()));
     if members.is_joint() {
-        text.push_str(&format!(", old voters {}", names(members.outgoing())));
+        text.push_str(&format!(", old voters {}", format_names(members.outgoing())));
     }
     if !members.learners().is_empty() {
-        text.push_str(&format!(", learners {}", names(members.learners())));
+        text.push_str(&format!(", learners {}", format_names(members.learners())));
     }
     text
 }
@@ -222,7 +222,7 @@ fn describe_message(message: &Message) -> (&'static str, MessageFields) {
 }
 
 fn describe_request(req: &Req) -> (&'static str, MessageFields) {
-    let at = |index: u64, term: u64| {
+    let describe_position = |index: u64, term: u64| {
         if index == 0 { "none".to_owned() } else { format!("{index} of term {term}") }
     };
     match req {
@@ -235,7 +235,7 @@ fn describe_request(req: &Req) -> (&'static str, MessageFields) {
             let fields = vec![
                 ("term", args.term.to_string()),
                 ("candidate", args.candidate.to_string()),
-                ("last entry", at(args.last_index, args.last_term)),
+                ("last entry", describe_position(args.last_index, args.last_term)),
             ];
             (title, fields)
         }
@@ -248,7 +248,7 @@ fn describe_request(req: &Req) -> (&'static str, MessageFields) {
             let fields = vec![
                 ("term", args.term.to_string()),
                 ("leader", args.leader.to_string()),
-                ("previous entry", at(args.prev_index, args.prev_term)),
+                ("previous entry", describe_position(args.prev_index, args.prev_term)),
                 ("entries", if entries.is_empty() { "none".to_owned() } else { entries.join(", ") }),
                 ("commit index", args.commit.to_string()),
             ];
@@ -258,7 +258,7 @@ fn describe_request(req: &Req) -> (&'static str, MessageFields) {
             let fields = vec![
                 ("term", args.term.to_string()),
                 ("leader", args.leader.to_string()),
-                ("last entry covered", at(args.last_index, args.last_term)),
+                ("last entry covered", describe_position(args.last_index, args.last_term)),
                 ("bytes", format!("{} at offset {}", args.data.len(), args.offset)),
                 ("last chunk", yes_or_no(args.done)),
             ];

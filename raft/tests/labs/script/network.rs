@@ -28,8 +28,9 @@ impl OpenCall {
         let topic = Topic::from_request(&self.req);
         let is_same_kind =
             |other: &&OpenCall| other.to == self.to && Topic::from_request(&other.req) == topic;
-        let before = calls.iter().take_while(|other| other.stamp != self.stamp).filter(is_same_kind).count();
-        let ordinal = if before == 0 { String::new() } else { format!(" {}", before + 1) };
+        let earlier_count =
+            calls.iter().take_while(|other| other.stamp != self.stamp).filter(is_same_kind).count();
+        let ordinal = if earlier_count == 0 { String::new() } else { format!(" {}", earlier_count + 1) };
         format!("{from}->{} {}{ordinal}", self.to, topic.word())
     }
 }

@@ -36,7 +36,7 @@ fn figure_2_name(name: &str) -> Option<&'static str> {
 /// Calls `visit` for each number in a value's `Debug` output, passing the names of all enclosing fields and keys.
 fn for_each_number(text: &str, mut visit: impl FnMut(&[&str], u64)) {
     let mut names = vec![""];
-    let mut from = 0;
+    let mut start = 0;
     let mut quoted = false;
     let mut escaped = false;
     for (offset, c) in text.char_indices() {
@@ -45,7 +45,7 @@ fn for_each_number(text: &str, mut visit: impl FnMut(&[&str], u64)) {
             escaped = quoted && c == '\\' && !escaped;
             continue;
         }
-        let word = text[from..offset].trim();
+        let word = text[start..offset].trim();
         match c {
             ':' => *names.last_mut().expect("there is an open bracket") = word,
             '{' | '(' | '[' => names.push(""),
@@ -62,6 +62,6 @@ fn for_each_number(text: &str, mut visit: impl FnMut(&[&str], u64)) {
             }
             _ => continue,
         }
-        from = offset + 1;
+        start = offset + 1;
     }
 }

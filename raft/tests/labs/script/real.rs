@@ -84,11 +84,11 @@ impl RealServer {
         });
         let observer = Observer::new(me).with_members(&Membership::of(config.voters.iter().copied()));
         observer.started(core.state(), &disk, &effects, host.recorder());
-        let (release, unsynced, timers, armed, calls, awaited) = Default::default();
+        let (release, unsynced, timers, armed, calls, awaited_calls) = Default::default();
         let sim = sim.clone();
         let partially_synced = 0;
-        let answered = None;
-        let settled = None;
+        let proposal_answer = None;
+        let change_answer = None;
         let last_leader = None;
         let mut real = RealServer {
             me,
@@ -105,10 +105,10 @@ impl RealServer {
             timers,
             armed,
             last_leader,
-            proposal_answer: answered,
-            change_answer: settled,
+            proposal_answer,
+            change_answer,
             calls,
-            awaited_calls: awaited,
+            awaited_calls,
         };
         real.perform(effects, packets);
         real

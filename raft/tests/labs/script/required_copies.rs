@@ -16,7 +16,7 @@ pub(super) struct RequiredCopies(BTreeMap<MessageKey, Vec<(usize, usize)>>);
 
 impl RequiredCopies {
     pub(super) fn from_recording(recording: &[RecordedStep], durability: Durability) -> RequiredCopies {
-        let mut moves: BTreeMap<MessageKey, Vec<(usize, bool)>> = BTreeMap::new();
+        let mut events: BTreeMap<MessageKey, Vec<(usize, bool)>> = BTreeMap::new();
         let mut senders: BTreeMap<Server, Sender> = BTreeMap::new();
         for (index, (input, effects)) in recording.iter().enumerate() {
             let me = match input {
@@ -26,7 +26,7 @@ impl RequiredCopies {
                 }
                 RecordedInput::Input(me, input) => {
                     if let Some(key) = arriving_message(*me, input) {
-                        moves.entry(key).or_default().push((index, true));
+                        events.entry(key).or_default().push((index, true));
                     }
                     *me
                 }
@@ -36,17 +36,17 @@ impl RequiredCopies {
                 sender.handle_input(input);
             }
             for (to, message) in sender.released_messages(effects, durability) {
-                moves.entry(key(me, to, &message)).or_default().push((index, false));
+                events.entry(key(me, to, &message)).or_default().push((index, false));
             }
         }
-        RequiredCopies(moves.into_iter().map(|(key, moves)| (key, count_copies(&moves))).collect())
+        RequiredCopies(events.into_iter().map(|(key, events)| (key, count_copies(&events))).collect())
     }
 
     /// Returns how many copies of a message must be in flight after the event at this position.
     pub(super) fn count_after(&self, index: usize, key: &MessageKey) -> usize {
-        let Some(moves) = self.0.get(key) else { return 0 };
-        let next = moves.partition_point(|(at, _)| *at <= index);
-        moves.get(next).map_or(0, |(_, needed)| *needed)
+        let Some(counts) = self.0.get(key) else { return 0 };
+        let next = counts.partition_point(|(at, _)| *at <= index);
+        counts.get(next).map_or(0, |(_, needed)| *needed)
     }
 
     /// Returns whether a message arrives again after this position.
@@ -57,10 +57,10 @@ impl RequiredCopies {
 }
 
 /// Counts backwards from the end: each arrival needs one more copy, and each send provides one.
-fn count_copies(moves: &[(usize, bool)]) -> Vec<(usize, usize)> {
+fn count_copies(events: &[(usize, bool)]) -> Vec<(usize, usize)> {
     let mut needed = 0_usize;
     let mut counts = Vec::new();
-    for (index, is_arrival) in moves.iter().rev() {
+    for (index, is_arrival) in events.iter().rev() {
         needed = if *is_arrival { needed + 1 } else { needed.saturating_sub(1) };
         counts.push((*index, needed));
     }
@@ -93,7 +93,7 @@ impl Sender {
     }
 
     fn released_messages(&mut self, effects: &[Effect], durability: Durability) -> Vec<(Server, Message)> {
-        let mut free = Vec::new();
+        let mut released = Vec::new();
         for effect in effects {
             if let Effect::Write(write) = effect {
                 let number = self.release.wrote();
@@ -104,17 +104,17 @@ impl Sender {
                     self.writes.push_back((number, storage::durable(&self.image)));
                 }
             } else {
-                free.extend(self.release.offer(effect.clone()));
+                released.extend(self.release.offer(effect.clone()));
             }
         }
-        free.extend(std::iter::from_fn(|| self.release.pop()));
-        let message = |effect| match effect {
+        released.extend(std::iter::from_fn(|| self.release.pop()));
+        let to_message = |effect| match effect {
             Effect::Send { to, req, .. } => Some((to, Message::Request(req))),
             Effect::Reply { call, rep } => {
                 self.requests.remove(&call).map(|(from, req)| (from, Message::Reply(req, rep)))
             }
             _ => None,
         };
-        free.into_iter().filter_map(message).collect()
+        released.into_iter().filter_map(to_message).collect()
     }
 }

@@ -93,10 +93,11 @@ impl ScriptedLog {
 
     /// Appends missing entries and replaces conflicting ones.
     fn merge_entries(&mut self, args: &AppendArgs) -> Option<Change> {
-        let new = args.entries.iter().zip(args.prev_index + 1..);
+        let new_entries = args.entries.iter().zip(args.prev_index + 1..);
         let (_, from) =
-            new.clone().find(|(entry, index)| self.entries.term_at(*index) != Some(entry.term))?;
-        let entries = new.filter(|(_, index)| *index >= from).map(|(entry, _)| entry.clone()).collect();
+            new_entries.clone().find(|(entry, index)| self.entries.term_at(*index) != Some(entry.term))?;
+        let entries =
+            new_entries.filter(|(_, index)| *index >= from).map(|(entry, _)| entry.clone()).collect();
         let change = Change { from, entries };
         self.entries.rewrite(&change);
         Some(change)
@@ -122,8 +123,8 @@ impl ScriptedLog {
         if self.announced.0 != args.term {
             self.announced = (args.term, BTreeMap::new());
         }
-        let new = args.entries.iter().map(|entry| entry.term).zip(args.prev_index + 1..);
-        for (term, index) in [(args.prev_term, args.prev_index)].into_iter().chain(new) {
+        let new_entries = args.entries.iter().map(|entry| entry.term).zip(args.prev_index + 1..);
+        for (term, index) in [(args.prev_term, args.prev_index)].into_iter().chain(new_entries) {
             let before = *self.announced.1.entry(index).or_insert(term);
             assert!(
                 before == term,

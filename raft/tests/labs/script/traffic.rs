@@ -75,7 +75,7 @@ impl World {
         is_match: impl Fn(&Packet) -> bool,
         is_done: impl Fn(&World) -> bool,
     ) -> ScenarioResult {
-        let mut refused = None;
+        let mut last_rejection = None;
         for _ in 0..MAX_DELIVERIES {
             let is_arrival = |Packet { to, message, .. }: &Packet| {
                 self.real.contains_key(to) || self.scripted.contains_key(to) && message.is_replication()
@@ -86,11 +86,11 @@ impl World {
             if let Message::Reply(Req::Append(args), Rep::Append(AppendReply { success: false, .. })) =
                 &packet.message
             {
-                refused = Some((packet.to, packet.from, args.prev_index));
+                last_rejection = Some((packet.to, packet.from, args.prev_index));
             }
             self.deliver(packet);
         }
-        Err(self.endless_exchange(refused))
+        Err(self.endless_exchange(last_rejection))
     }
 
     /// Creates the failure for an endless exchange. `refused` describes the last rejected AppendEntries message: its

@@ -121,7 +121,7 @@ impl World {
     pub(super) async fn new(sim: Sim, script: &Script, config: Config, source: &'static str) -> World {
         let (real, scripted, packets, cuts, disks) = Default::default();
         let servers = script.servers.clone();
-        let watch = script
+        let monitor = script
             .invariants
             .then(|| PropertyMonitor::new(&script.disks, script.committed, script.voters.is_some()));
         let mode = script.mode;
@@ -135,7 +135,7 @@ impl World {
             packets,
             cuts,
             next_call: 0,
-            monitor: watch,
+            monitor,
             mode,
             disks,
         };
@@ -247,8 +247,8 @@ impl World {
 
     pub(super) fn timeout(&mut self, server: Server, timer: Timer) -> ScenarioResult {
         self.require_running(server)?;
-        let set = self.real.get_mut(&server).is_some_and(|real| real.timers.remove(&timer));
-        if set {
+        let was_armed = self.real.get_mut(&server).is_some_and(|real| real.timers.remove(&timer));
+        if was_armed {
             self.step(server, Input::Timer(timer), None);
             return Ok(());
         }
@@ -308,13 +308,16 @@ impl World {
     }
 
     fn check_properties(&mut self) -> ScenarioResult {
-        let Some(watch) = &mut self.monitor else { return Ok(()) };
-        let view = |(server, real): (&Server, &RealServer)| {
+        let Some(monitor) = &mut self.monitor else { return Ok(()) };
+        let to_view = |(server, real): (&Server, &RealServer)| {
             (*server, View::from_core(&*real.core, &real.disk, &self.config))
         };
-        let Err((server, broken)) = watch.update(self.real.iter().map(view).collect()) else { return Ok(()) };
-        let message = format!("{}.", broken.description());
-        Err(unmet(broken.source, message, broken.requirement(), self.witness(server, "here")).losing_data())
+        let Err((server, violation)) = monitor.update(self.real.iter().map(to_view).collect()) else {
+            return Ok(());
+        };
+        let message = format!("{}.", violation.description());
+        Err(unmet(violation.source, message, violation.requirement(), self.witness(server, "here"))
+            .losing_data())
     }
 
     /// Returns the position of a message among those in flight.

@@ -34,18 +34,18 @@ fn data_readable_after_a_failed_sync_is_rewritten_before_use() {
 
 #[test]
 fn every_sync_fails_after_a_failed_one() {
-    let failing_log = || {
+    let open_failing_log = || {
         let disk = TestDisk::new(1);
         let (log, _) = open_log(&disk, &options()).expect("an empty disk opens");
         disk.state().fail_sync = true;
         (disk, log)
     };
-    let (disk, log) = failing_log();
+    let (disk, log) = open_failing_log();
     let results = log.sync_each_and_close(&[entry(1, 10), entry(2, 10), entry(3, 10)]);
     let errors: Vec<_> =
         results.into_iter().map(|result| result.expect_err("the disk failed").to_string()).collect();
     assert_eq!(errors, ["input/output error"; 3]);
-    let (before_failure, mut log) = failing_log();
+    let (before_failure, mut log) = open_failing_log();
     log.write(&entry(1, 10));
     log.sync().expect_err("the disk fails");
     assert_eq!(disk.state().changes, before_failure.state().changes, "the log wrote after the failure");
@@ -58,12 +58,12 @@ fn rejecting_writes_at_low_space_prevents_a_full_disk() {
     let options = Options { reserve_bytes: Some(30_000), ..options() };
     let (mut wal, _) = open_log(&disk, &options).expect("an empty disk opens");
     let mut index = 0;
-    let mut refused = 0;
+    let mut rejected_count = 0;
     let mut snap = 0;
     for _ in 0..2000 {
         wal.maintain().expect("the disk has space for the required files");
         if wal.space().low {
-            refused += 1;
+            rejected_count += 1;
             // The service takes snapshots, which free disk space.
             if index > snap {
                 snap = index;
@@ -83,7 +83,7 @@ fn rejecting_writes_at_low_space_prevents_a_full_disk() {
         wal.sync().expect("the disk has space");
         wal.rotate().expect("the disk has space");
     }
-    assert!((10..1000).contains(&refused), "writes were rejected {refused} times");
+    assert!((10..1000).contains(&rejected_count), "writes were rejected {rejected_count} times");
 }
 
 #[test]
@@ -207,8 +207,8 @@ fn a_nearly_full_disk_keeps_only_one_readable_snapshot() {
         let (disk, names) = two_snapshots();
         let (mut wal, _) = open_log(&disk, &options()).expect("the log opens");
         wal.maintain().expect("the disk works");
-        let file_names = |disk: &TestDisk| disk.names().expect("the file names can be read");
-        let before = file_names(&disk).len();
+        let list_files = |disk: &TestDisk| disk.names().expect("the file names can be read");
+        let before = list_files(&disk).len();
         if damaged {
             disk.flip(&names[1], 5000, 3);
         }
@@ -218,8 +218,8 @@ fn a_nearly_full_disk_keeps_only_one_readable_snapshot() {
             // The first call detects that the disk is nearly full.
             wal.maintain().expect("the disk works");
         }
-        assert_eq!(file_names(&disk).contains(&names[0]), damaged, "{:?}", file_names(&disk));
-        assert_eq!(file_names(&disk).len() == before, damaged, "{:?}", file_names(&disk));
+        assert_eq!(list_files(&disk).contains(&names[0]), damaged, "{:?}", list_files(&disk));
+        assert_eq!(list_files(&disk).len() == before, damaged, "{:?}", list_files(&disk));
         drop(wal);
         let (_, saved) = open_log(&disk, &options()).expect("one snapshot is valid");
         assert_eq!((saved.log.base().0, saved.log.last_index()), (if damaged { 30 } else { 60 }, 90));

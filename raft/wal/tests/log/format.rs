@@ -49,8 +49,8 @@ fn records_round_trip() {
         records.iter().for_each(|record| record.encode(&mut bytes));
         assert_eq!(Records(&bytes).collect::<Result<Vec<_>, _>>().as_ref(), Ok(&records));
         // A truncated batch produces an error or fewer records, but never a panic.
-        let part = Records(&bytes[..random.random_range(0..bytes.len())]).flatten().count();
-        assert!(part < records.len());
+        let decoded_count = Records(&bytes[..random.random_range(0..bytes.len())]).flatten().count();
+        assert!(decoded_count < records.len());
         // Records with a valid checksum may still be inconsistent.
         let mut replay = Replay::default();
         if records.into_iter().try_for_each(|record| replay.apply(record)).is_ok() {
@@ -61,17 +61,28 @@ fn records_round_trip() {
 
 #[test]
 fn inconsistent_records_are_rejected() {
-    let entry = |index| Record::Entry { index, term: 1, command: None };
-    let starts = |index| Record::SegmentStart { index, term: 1 };
-    let refused = |records: &[Record<'_>]| {
+    let entry_at = |index| Record::Entry { index, term: 1, command: None };
+    let start_at = |index| Record::SegmentStart { index, term: 1 };
+    let first_rejected = |records: &[Record<'_>]| {
         let mut replay = Replay::default();
         records.iter().position(|record| replay.apply(record.clone()).is_err())
     };
-    assert_eq!(refused(&[starts(5), entry(6), entry(7), entry(6), entry(3), entry(4), starts(4)]), None);
-    assert_eq!(refused(&[starts(5), entry(6), entry(8)]), Some(2));
-    assert_eq!(refused(&[starts(5), entry(6), Record::Truncate { from: 8 }]), Some(2));
-    assert_eq!(refused(&[starts(5), entry(6), starts(7)]), Some(2));
-    assert_eq!(refused(&[starts(5), entry(0)]), Some(1));
+    assert_eq!(
+        first_rejected(&[
+            start_at(5),
+            entry_at(6),
+            entry_at(7),
+            entry_at(6),
+            entry_at(3),
+            entry_at(4),
+            start_at(4)
+        ]),
+        None
+    );
+    assert_eq!(first_rejected(&[start_at(5), entry_at(6), entry_at(8)]), Some(2));
+    assert_eq!(first_rejected(&[start_at(5), entry_at(6), Record::Truncate { from: 8 }]), Some(2));
+    assert_eq!(first_rejected(&[start_at(5), entry_at(6), start_at(7)]), Some(2));
+    assert_eq!(first_rejected(&[start_at(5), entry_at(0)]), Some(1));
 }
 
 #[test]

@@ -53,8 +53,8 @@ fn a_restarted_server_recovers_its_data() {
             }
         }
         let upto = first + 400;
-        let state = |out: &mut dyn std::io::Write| out.write_all(b"the state");
-        let descriptor = wal.snapshots().write(upto, 1, state).expect("the disk works");
+        let write_state = |out: &mut dyn std::io::Write| out.write_all(b"the state");
+        let descriptor = wal.snapshots().write(upto, 1, write_state).expect("the disk works");
         wal.write(Write::Snapshot(descriptor.to_snap()));
         wal.write(Write::Compact { upto });
         wal.committed(first + 499);
@@ -71,17 +71,17 @@ fn a_restarted_server_recovers_its_data() {
 fn a_reader_returns_only_committed_and_stored_entries() {
     let folder = tempfile::tempdir().expect("the disk has space");
     let mut wal = open(folder.path());
-    let last = |wal: &Wal| wal.reader().read().expect("the directory can be read").log.last_index();
+    let last_index_of = |wal: &Wal| wal.reader().read().expect("the directory can be read").log.last_index();
     for index in 1..=10 {
         wal.write(entry(index));
     }
     sync(&mut wal).expect("the disk works");
-    assert_eq!(last(&wal), 0);
+    assert_eq!(last_index_of(&wal), 0);
     // Another leader has replaced the last entries, but the change is not on disk yet.
     let entries = vec![Entry { term: 2, command: None }; 4];
     wal.write(Write::Log(Change { from: 7, entries }));
     wal.committed(8);
-    assert_eq!(last(&wal), 0);
+    assert_eq!(last_index_of(&wal), 0);
     sync(&mut wal).expect("the disk works");
     let saved = wal.reader().read().expect("the directory can be read");
     assert_eq!((saved.log.last_index(), saved.log.last_term()), (8, 2));
@@ -181,10 +181,11 @@ fn damage_to_the_last_record_is_detected_after_the_log_was_idle() {
     let mut wal = open(&path);
     wal.write(entry(1));
     sync(&mut wal).expect("the disk works");
-    let batches = || raft_wal::inspect(&path).expect("it is a server's data directory").segments[0].batches;
+    let count_batches =
+        || raft_wal::inspect(&path).expect("it is a server's data directory").segments[0].batches;
     // There are three batches: the summary, the entry, and the marker proving that both are durable.
     let start = Instant::now();
-    while batches() < 3 {
+    while count_batches() < 3 {
         assert!(
             start.elapsed() < Duration::from_secs(30),
             "the log was idle but did not write a batch as \

@@ -37,18 +37,18 @@ fn a_flipped_bit_is_detected_or_harmless() {
         let (disk, expected) = closed_disk(seed);
         for name in disk.names().expect("the file names can be read") {
             let length = disk.bytes(&name).len();
-            for byte in (seed as usize % 7..length).step_by(7) {
+            for offset in (seed as usize % 7..length).step_by(7) {
                 let copy = disk.copy(seed);
-                copy.flip(&name, byte, (byte % 8) as u8);
+                copy.flip(&name, offset, (offset % 8) as u8);
                 match open_log(&copy, &options()) {
                     Err(_) => detected += 1,
                     Ok((_, saved)) => {
                         assert!(
                             is_equivalent(saved, &expected),
-                            "seed {seed}: the damage to byte {byte} of \
+                            "seed {seed}: the damage to byte {offset} of \
                             {name} was not detected"
                         );
-                        assert_ne!(name, "identity", "byte {byte} has no effect");
+                        assert_ne!(name, "identity", "byte {offset} has no effect");
                         harmless += 1;
                     }
                 }
@@ -93,16 +93,16 @@ fn a_damaged_snapshot_is_rejected() {
     let write = |wal: &raft_wal::SteppedLog| wal.snapshots.write(9, 2, |out| out.write_all(&state));
     let descriptor = write(&wal).expect("the disk works");
     let file = disk.open(&descriptor.file_name()).expect("it exists");
-    let chunk = 64 * 1024 + 4;
-    let head = 4096;
+    let chunk_len = 64 * 1024 + 4;
+    let header_len = 4096;
 
     // Swap two chunks, each of which is valid on its own.
-    let chunks = file.read_at(head, 2 * chunk).expect("it exists");
-    let (first, second) = chunks.split_at(chunk as usize);
-    file.write_at(head, &[second, first].concat()).expect("the disk has space");
+    let chunks = file.read_at(header_len, 2 * chunk_len).expect("it exists");
+    let (first, second) = chunks.split_at(chunk_len as usize);
+    file.write_at(header_len, &[second, first].concat()).expect("the disk has space");
     let error = wal.snapshots.read(&descriptor).expect_err("the chunks are swapped").to_string();
     assert!(error.contains("checksum mismatch in the snapshot data"), "{error}");
-    file.write_at(head, &chunks).expect("the disk has space");
+    file.write_at(header_len, &chunks).expect("the disk has space");
     assert_eq!(wal.snapshots.read(&descriptor).expect("the file is restored"), state);
 
     // The bytes between the header and the first chunk must be zero.
@@ -112,7 +112,7 @@ fn a_damaged_snapshot_is_rejected() {
     disk.flip(&descriptor.file_name(), 2000, 0);
 
     // Part of the snapshot can be read without verifying the rest.
-    disk.flip(&descriptor.file_name(), (head + chunk + 5) as usize, 0);
+    disk.flip(&descriptor.file_name(), (header_len + chunk_len + 5) as usize, 0);
     wal.snapshots.chunk(&descriptor, 0, 1000).expect("this part is undamaged");
     let error =
         wal.snapshots.chunk(&descriptor, 65_000, 1000).expect_err("the range includes the damaged chunk");

@@ -71,8 +71,11 @@ impl TestServer {
         let commit = wal.committed().max(saved.log.base().0);
         let mut committed = BTreeMap::new();
         if let Some(before) = before {
-            let possible = before.possible_states.iter().cloned().map(normalize).collect::<Vec<_>>();
-            assert!(possible.contains(&saved), "recovered\n{saved:?}\nbut expected one of\n{possible:#?}");
+            let possible_states = before.possible_states.iter().cloned().map(normalize).collect::<Vec<_>>();
+            assert!(
+                possible_states.contains(&saved),
+                "recovered\n{saved:?}\nbut expected one of\n{possible_states:#?}"
+            );
             committed = before.committed.clone();
             committed.retain(|index, _| *index <= commit);
             for (index, entry) in committed.range(saved.log.base().0 + 1..) {
@@ -93,9 +96,9 @@ impl TestServer {
         }
         let term = saved.hard.term.max(saved.log.last_term()).max(1);
         let now = saved.clone();
-        let possible = vec![saved];
+        let possible_states = vec![saved];
         let random = Pcg64Mcg::seed_from_u64(seed);
-        Ok(TestServer { wal, random, current: now, possible_states: possible, committed, commit, term })
+        Ok(TestServer { wal, random, current: now, possible_states, committed, commit, term })
     }
 
     fn write(&mut self, write: Write) {

@@ -40,9 +40,10 @@ impl Clients {
                     .or_insert_with(|| Invocation { at: record.at, call: KvCall::clone(call) });
             }
             Event::Return { op, .. } => {
-                if let Some(work) = self.last_operations.get_mut(&op.client_id).filter(|work| work.op == *op)
+                if let Some(last_op) =
+                    self.last_operations.get_mut(&op.client_id).filter(|last_op| last_op.op == *op)
                 {
-                    work.returned.get_or_insert(record.at);
+                    last_op.returned.get_or_insert(record.at);
                 }
             }
             Event::Executed { index, operation, op, .. } => {

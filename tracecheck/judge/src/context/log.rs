@@ -141,19 +141,20 @@ impl Log {
 
     /// Replaces the log with `entries`, starting at index `from` (at least 1). Returns the replaced entries.
     pub(crate) fn write(&mut self, from: Index, entries: &[Slot]) -> Vec<Slot> {
-        let before = from.saturating_sub(1);
+        let prev_index = from.saturating_sub(1);
         let mut replaced = Vec::new();
-        if before > self.last() {
+        if prev_index > self.last() {
             // The trace does not contain the entries in between.
             let snapshot = self.snapshot;
-            *self = Log { snapshot, base: before, base_term: None, unknown: before, slots: Vec::new() };
-        } else if before < self.base {
-            self.base_term = self.term_at(before);
-            self.base = before;
-            self.unknown = self.unknown.min(before);
+            *self =
+                Log { snapshot, base: prev_index, base_term: None, unknown: prev_index, slots: Vec::new() };
+        } else if prev_index < self.base {
+            self.base_term = self.term_at(prev_index);
+            self.base = prev_index;
+            self.unknown = self.unknown.min(prev_index);
             replaced = std::mem::take(&mut self.slots);
-        } else if before < self.last() {
-            let count = usize::try_from(before - self.base).unwrap_or(usize::MAX);
+        } else if prev_index < self.last() {
+            let count = usize::try_from(prev_index - self.base).unwrap_or(usize::MAX);
             replaced = self.slots.split_off(count.min(self.slots.len()));
         }
         self.slots.extend_from_slice(entries);
@@ -185,13 +186,13 @@ impl Log {
     }
 }
 
-/// Returns the index and term of the last entry in each run of equal terms. The entries start after index `before`.
+/// Returns the index and term of the last entry in each run of equal terms. The entries start after index `prev_index`.
 pub(super) fn last_of_each_term<T>(
-    before: Index,
+    prev_index: Index,
     entries: &[T],
     term: impl Fn(&T) -> Term + Copy,
 ) -> impl Iterator<Item = (Index, Term)> {
-    let mut last = before;
+    let mut last = prev_index;
     entries.chunk_by(move |entry, next| term(entry) == term(next)).map(move |run| {
         last = last.saturating_add(run.len() as Index);
         (last, term(&run[0]))

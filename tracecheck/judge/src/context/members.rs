@@ -70,14 +70,17 @@ impl Members {
         if self.entries.is_empty() {
             return;
         }
-        let covered = || {
+        let find_in_snapshot = || {
             let from_snapshot = self.entries.get(&log.snapshot).map(|members| (log.snapshot.0, members));
-            let committed = || self.committed.range(..=log.snapshot.0).next_back();
+            let find_committed = || self.committed.range(..=log.snapshot.0).next_back();
             from_snapshot.or_else(|| {
-                committed().and_then(|(index, term)| Some((*index, self.entries.get(&(*index, *term))?)))
+                find_committed().and_then(|(index, term)| Some((*index, self.entries.get(&(*index, *term))?)))
             })
         };
-        let now = log.latest(&self.entries).or_else(covered).map(|(index, members)| (index, members.clone()));
+        let now = log
+            .latest(&self.entries)
+            .or_else(find_in_snapshot)
+            .map(|(index, members)| (index, members.clone()));
         self.servers.get_mut(server).current = now;
     }
 

@@ -75,8 +75,8 @@ impl Summary {
     fn has_same_log(&self, other: &Summary) -> bool {
         let (index, term) = self.last;
         let (other_index, other_term) = other.last;
-        let terms = term.is_none() || other_term.is_none() || term == other_term;
-        index == other_index && terms && self.snapshot == other.snapshot
+        let terms_match = term.is_none() || other_term.is_none() || term == other_term;
+        index == other_index && terms_match && self.snapshot == other.snapshot
     }
 }
 
@@ -176,17 +176,23 @@ impl Replica {
     }
 
     /// Starts a new incarnation with this state. A later `Restored` record may provide more detail about its log.
-    pub(crate) fn begin_incarnation(&mut self, real: bool, state: Option<State>, at: Stamp, first: bool) {
+    pub(crate) fn begin_incarnation(
+        &mut self,
+        real_disks: bool,
+        state: Option<State>,
+        at: Stamp,
+        is_first: bool,
+    ) {
         let image = std::mem::take(&mut self.disk);
         let pending = std::mem::take(&mut self.pending);
         let old_disk = OldDisk { image, at: self.disk_at, pending, is_known: self.is_disk_known };
-        self.old_disk = (!first).then(|| Box::new(old_disk));
+        self.old_disk = (!is_first).then(|| Box::new(old_disk));
         self.written = state.map_or_else(Image::default, |state| Image {
             vote: (state.term, state.voted_for),
             log: Log::unknown(state.last_index, state.last_term),
         });
-        (self.has_real_disk, self.is_disk_known, self.disk_at) = (real, state.is_some(), Some(at));
-        self.disk = if real { self.written.clone() } else { Image::default() };
+        (self.has_real_disk, self.is_disk_known, self.disk_at) = (real_disks, state.is_some(), Some(at));
+        self.disk = if real_disks { self.written.clone() } else { Image::default() };
         self.replaced = None;
         self.unsent_confirms.clear();
         self.leader_updates = LeaderUpdates::default();

@@ -27,19 +27,20 @@ impl Explanation {
         operations.drain(..hidden);
         needed.drain(..hidden);
         let cells: Vec<[String; 4]> = operations.iter().map(|operation| cells(operation)).collect();
-        let longest = |column: usize| cells.iter().map(|row| cells::width(&row[column])).max().unwrap_or(0);
-        let sizes: Vec<usize> = (0..4).map(longest).collect();
-        let spaces = sizes.iter().filter(|size| **size > 0).count() * 2 + 2;
+        let max_width_of =
+            |column: usize| cells.iter().map(|row| cells::width(&row[column])).max().unwrap_or(0);
+        let widths: Vec<usize> = (0..4).map(max_width_of).collect();
+        let padding = widths.iter().filter(|size| **size > 0).count() * 2 + 2;
         // If the lines are too long, the call and the result share the space left by the other columns.
-        let available = width.saturating_sub(sizes[0] + sizes[3] + spaces + MIN_BAR_WIDTH).max(16);
-        let answer = sizes[2].min((available / 3).max(available.saturating_sub(sizes[1])));
-        let call = sizes[1].min(available.saturating_sub(answer));
-        let used = sizes[0] + sizes[3] + answer + call + spaces;
+        let available = width.saturating_sub(widths[0] + widths[3] + padding + MIN_BAR_WIDTH).max(16);
+        let answer_width = widths[2].min((available / 3).max(available.saturating_sub(widths[1])));
+        let call_width = widths[1].min(available.saturating_sub(answer_width));
+        let used = widths[0] + widths[3] + answer_width + call_width + padding;
         let scale = Scale::new(&operations, width.saturating_sub(used).clamp(MIN_BAR_WIDTH, 60));
         let mut text = if hidden > 0 { format!("  ({hidden} earlier operations)\n") } else { String::new() };
         for ((operation, row), needed) in operations.iter().zip(&cells).zip(needed) {
             let mut line = String::from(if needed { "> " } else { "  " });
-            for (cell, size) in row.iter().zip([sizes[0], call, answer, sizes[3]]) {
+            for (cell, size) in row.iter().zip([widths[0], call_width, answer_width, widths[3]]) {
                 if size > 0 {
                     line += &(pad(&ellipsize(cell, size), size) + "  ");
                 }

@@ -71,12 +71,12 @@ pub(super) fn explain(
         .filter(|index| relevant.binary_search(index).is_err())
         .filter_map(get)
         .collect();
-    let invoked = |index: u32| history.operations[index as usize].invoked;
-    sort_indexes(&mut relevant, &|left, right| invoked(left).cmp(&invoked(right)));
+    let invoked_at = |index: u32| history.operations[index as usize].invoked;
+    sort_indexes(&mut relevant, &|left, right| invoked_at(left).cmp(&invoked_at(right)));
     let position_of = |index: &u32| relevant.iter().position(|other| other == index);
     let operations: Vec<Operation> = relevant.iter().filter_map(get).collect();
-    let marked = distinct(core.needed.clone());
-    let needed: Vec<bool> = relevant.iter().map(|index| marked.binary_search(index).is_ok()).collect();
+    let sorted_needed = distinct(core.needed.clone());
+    let needed: Vec<bool> = relevant.iter().map(|index| sorted_needed.binary_search(index).is_ok()).collect();
     let left: Vec<usize> = left_out.iter().filter_map(position_of).collect();
     let could_find = valid_results(history, &mut shrinker, &core, (&operations, &hidden), &left);
     let case = Case {
@@ -148,7 +148,7 @@ const MAX_CANDIDATES: usize = 4;
 
 /// Returns the operations to omit (just one, if possible) and a valid order of the rest.
 fn closest_order(history: &History, shrinker: &Shrinker<'_>, core: &ConflictSet) -> (Vec<u32>, Vec<u32>) {
-    let after = |first: Option<u32>, subset: &[u32]| {
+    let search_from = |first: Option<u32>, subset: &[u32]| {
         let problem = shrinker.problem(subset, first);
         let numbers: Vec<u32> = problem.steps.iter().map(|step| step.index).collect();
         let outcome = search(problem, Strategy::Depth, &mut MAX_STEPS.clone());
@@ -162,8 +162,8 @@ fn closest_order(history: &History, shrinker: &Shrinker<'_>, core: &ConflictSet)
     };
     let first_values = shrinker.initial_values();
     let order = |subset: &[u32]| {
-        let mut orders = first_values.iter().rev().map(|first| after(*first, subset));
-        orders.find(Result::is_ok).unwrap_or_else(|| after(first_values[0], subset))
+        let mut orders = first_values.iter().rev().map(|first| search_from(*first, subset));
+        orders.find(Result::is_ok).unwrap_or_else(|| search_from(first_values[0], subset))
     };
     let mut candidates = core.needed.clone();
     candidates.reverse();

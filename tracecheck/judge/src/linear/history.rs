@@ -78,7 +78,7 @@ pub(crate) enum OutcomeKind {
 
 /// An operation with an interned key and values.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct CompactOperation {
+pub(crate) struct InternedOperation {
     pub(crate) client: u64,
     pub(crate) invoked: u64,
     /// `u64::MAX` if the operation never returned or its outcome is unknown, because it can still take effect later.
@@ -102,7 +102,7 @@ pub(crate) const EMPTY: u32 = 0;
 /// The operations of a run.
 #[derive(Clone, Debug)]
 pub struct History {
-    pub(crate) operations: Vec<CompactOperation>,
+    pub(crate) operations: Vec<InternedOperation>,
     keys: Interner,
     values: Interner,
     /// The initial value of every key.
@@ -252,16 +252,18 @@ impl History {
     pub fn get(&self, index: usize) -> Option<Operation> {
         let operation = self.operations.get(index)?;
         let key = self.key(operation.key).to_owned();
-        let value = |number: u32| self.value(number).to_owned();
+        let value_of = |number: u32| self.value(number).to_owned();
         let call = match operation.kind {
             Kind::Get => KvCall::Get { key },
-            Kind::Put => KvCall::Put { key, value: value(operation.written) },
-            Kind::Append => KvCall::Append { key, value: value(operation.written) },
-            Kind::Cas => KvCall::Cas { key, from: value(operation.observed), to: value(operation.written) },
+            Kind::Put => KvCall::Put { key, value: value_of(operation.written) },
+            Kind::Append => KvCall::Append { key, value: value_of(operation.written) },
+            Kind::Cas => {
+                KvCall::Cas { key, from: value_of(operation.observed), to: value_of(operation.written) }
+            }
             Kind::Delete => KvCall::Delete { key },
         };
         let outcome = match (operation.outcome_kind, operation.kind) {
-            (OutcomeKind::Done, Kind::Get) => KvOutcome::Value { value: value(operation.observed) },
+            (OutcomeKind::Done, Kind::Get) => KvOutcome::Value { value: value_of(operation.observed) },
             (OutcomeKind::Done, _) => KvOutcome::Done {},
             (OutcomeKind::Swapped, _) => KvOutcome::Swapped { swapped: true },
             (OutcomeKind::NotSwapped, _) => KvOutcome::Swapped { swapped: false },
@@ -269,7 +271,7 @@ impl History {
             (OutcomeKind::Unknown, _) => KvOutcome::Unknown {},
         };
         let returned = (operation.returned != u64::MAX).then_some(operation.returned);
-        let CompactOperation { client, invoked, invoked_at, returned_at, .. } = *operation;
+        let InternedOperation { client, invoked, invoked_at, returned_at, .. } = *operation;
         Some(Operation { client, call, outcome, invoked, returned, invoked_at, returned_at })
     }
 
@@ -289,21 +291,21 @@ impl History {
         self.values.0.len()
     }
 
-    fn compact(&mut self, client: u64, call: &KvCall, invoked: u64, at: u64) -> CompactOperation {
+    fn compact(&mut self, client: u64, call: &KvCall, invoked: u64, at: u64) -> InternedOperation {
         let key = self.keys.intern(call.key());
-        let mut number = |value: &str| self.values.intern(value);
+        let mut intern = |value: &str| self.values.intern(value);
         let (kind, observed, written) = match call {
             KvCall::Get { .. } => (Kind::Get, EMPTY, EMPTY),
-            KvCall::Put { value, .. } => (Kind::Put, EMPTY, number(value)),
-            KvCall::Append { value, .. } => (Kind::Append, EMPTY, number(value)),
-            KvCall::Cas { from, to, .. } => (Kind::Cas, number(from), number(to)),
+            KvCall::Put { value, .. } => (Kind::Put, EMPTY, intern(value)),
+            KvCall::Append { value, .. } => (Kind::Append, EMPTY, intern(value)),
+            KvCall::Cas { from, to, .. } => (Kind::Cas, intern(from), intern(to)),
             KvCall::Delete { .. } => (Kind::Delete, EMPTY, EMPTY),
         };
         let returned = u64::MAX;
         let ended = u64::MAX;
         let returned_at = 0;
         let outcome_kind = OutcomeKind::Unknown;
-        CompactOperation {
+        InternedOperation {
             client,
             invoked,
             returned,
@@ -320,7 +322,7 @@ impl History {
 
     fn set_outcome(
         &mut self,
-        operation: &mut CompactOperation,
+        operation: &mut InternedOperation,
         outcome: &KvOutcome,
         now: u64,
         at: u64,

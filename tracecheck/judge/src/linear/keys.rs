@@ -1,6 +1,6 @@
 //! The operations of a history, grouped by key.
 
-use super::history::{CompactOperation, EMPTY, History, Kind, OutcomeKind};
+use super::history::{EMPTY, History, InternedOperation, Kind, OutcomeKind};
 
 /// The parts of an operation that the zone algorithm needs.
 #[derive(Clone, Copy, Debug)]
@@ -24,7 +24,7 @@ pub(super) enum Action {
 }
 
 impl KeyOperation {
-    fn new(index: u32, operation: &CompactOperation, initial: u32) -> KeyOperation {
+    fn new(index: u32, operation: &InternedOperation, initial: u32) -> KeyOperation {
         let (action, value) = match (operation.kind, operation.outcome_kind) {
             (_, OutcomeKind::Failed) | (Kind::Get, OutcomeKind::Unknown) => (Action::Nothing, EMPTY),
             (Kind::Get, _) => (Action::Get, operation.observed),

@@ -80,7 +80,7 @@ pub fn check(history: &History, budget: Budget) -> Verdict {
     let keys = Keys::new(history);
     let mut zones = Zones::default();
     let mut by_zones = 0;
-    let mut unknown = None;
+    let mut unknown_reason = None;
     for (key, operations) in (0_u32..).zip(keys.iter()) {
         let zone_verdict = zones.judge(history, operations);
         if zone_verdict == ZoneVerdict::Linearizable {
@@ -88,19 +88,19 @@ pub fn check(history: &History, budget: Budget) -> Verdict {
             continue;
         }
         let indexes: Vec<u32> = operations.iter().map(|operation| operation.index).collect();
-        let violation = |witnesses: &[u32]| {
+        let to_violation = |witnesses: &[u32]| {
             let explanation = explain::explain(history, key, (&indexes, witnesses), budget.explaining);
             Verdict::Violation(Box::new(explanation))
         };
         if let ZoneVerdict::Violation(witnesses) = zone_verdict {
-            return violation(&witnesses);
+            return to_violation(&witnesses);
         }
         let problem = Problem::new(history, indexes.iter().map(|index| (*index, Mode::AsRecorded)));
         let strategy = budget.depth_first.map_or(Strategy::Breadth, Strategy::Both);
         let name = escape_control(history.key(key));
         let reason = match search::search(problem, strategy, &mut budget.steps.clone()) {
             Outcome::Found(_) => continue,
-            Outcome::NoOrder(..) => return violation(&indexes),
+            Outcome::NoOrder(..) => return to_violation(&indexes),
             Outcome::OutOfSteps => {
                 format!(
                     "the operations on {name} could not be checked within {} steps; increase the limit",
@@ -112,9 +112,9 @@ pub fn check(history: &History, budget: Budget) -> Verdict {
                  across more keys"
             ),
         };
-        unknown.get_or_insert(reason);
+        unknown_reason.get_or_insert(reason);
     }
-    match unknown {
+    match unknown_reason {
         Some(reason) => Verdict::Unknown(reason),
         None => Verdict::Linearizable { operations: history.len(), keys: keys.len(), by_zones },
     }

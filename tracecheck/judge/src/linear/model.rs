@@ -3,7 +3,7 @@
 //! Irrelevant operations are removed: gets without a result, failed operations, and writes with an unknown outcome
 //! whose value cannot have been observed.
 
-use super::history::{CompactOperation, EMPTY, History, Kind, OutcomeKind};
+use super::history::{EMPTY, History, InternedOperation, Kind, OutcomeKind};
 use super::step::{Effect, NEVER, Step, UNOBSERVABLE};
 use super::values::Values;
 
@@ -31,14 +31,14 @@ impl<'a> Problem<'a> {
         Problem::with_initial_value(history, Some(history.initial), indexes)
     }
 
-    /// Creates a problem from a subset of the operations. `first` is the key's initial value, or `None` for a value
+    /// Creates a problem from a subset of the operations. `initial_value` is the key's initial value, or `None` for a value
     /// that no operation observes.
     pub(crate) fn with_initial_value(
         history: &'a History,
-        first: Option<u32>,
+        initial_value: Option<u32>,
         indexes: impl Iterator<Item = (u32, Mode)>,
     ) -> Problem<'a> {
-        let mut operations: Vec<(u32, CompactOperation)> = Vec::new();
+        let mut operations: Vec<(u32, InternedOperation)> = Vec::new();
         for (index, mode) in indexes {
             let mut operation = history.operations[index as usize];
             if mode == Mode::OutcomeForgotten && operation.outcome_kind != OutcomeKind::Failed {
@@ -51,12 +51,16 @@ impl<'a> Problem<'a> {
         let has_appends = operations.iter().any(|(_, operation)| operation.kind == Kind::Append);
         let has_failed_cas =
             operations.iter().any(|(_, operation)| operation.outcome_kind == OutcomeKind::NotSwapped);
-        let observes = |operation: &CompactOperation| matches!(operation.kind, Kind::Get | Kind::Cas);
+        let observes = |operation: &InternedOperation| matches!(operation.kind, Kind::Get | Kind::Cas);
         let observed = operations.iter().filter(|(_, operation)| observes(operation));
-        let mut values =
-            Values::new(history, first, observed.map(|(_, operation)| operation.observed), has_appends);
+        let mut values = Values::new(
+            history,
+            initial_value,
+            observed.map(|(_, operation)| operation.observed),
+            has_appends,
+        );
         operations.iter().for_each(|(_, operation)| values.add_written(operation.written));
-        first.into_iter().for_each(|first| values.add_written(first));
+        initial_value.into_iter().for_each(|initial_value| values.add_written(initial_value));
         operations.retain(|(_, operation)| {
             let is_useless = operation.kind != Kind::Append
                 && !has_failed_cas
@@ -79,7 +83,7 @@ impl<'a> Problem<'a> {
 }
 
 /// Whether an operation could have had an effect, or has a result that depends on the key's value.
-fn is_relevant(operation: &CompactOperation) -> bool {
+fn is_relevant(operation: &InternedOperation) -> bool {
     match (operation.kind, operation.outcome_kind) {
         (_, OutcomeKind::Failed) | (Kind::Get, OutcomeKind::Unknown) => false,
         (Kind::Cas, OutcomeKind::Unknown) => operation.observed != operation.written,
@@ -88,22 +92,22 @@ fn is_relevant(operation: &CompactOperation) -> bool {
     }
 }
 
-fn effect(operation: &CompactOperation, values: &Values<'_>) -> Effect {
-    let observed = || values.symbol(operation.observed);
-    let written = || values.symbol(operation.written);
+fn effect(operation: &InternedOperation, values: &Values<'_>) -> Effect {
+    let observed_symbol = || values.symbol(operation.observed);
+    let written_symbol = || values.symbol(operation.written);
     match (operation.kind, operation.outcome_kind) {
-        (Kind::Get, _) => Effect::Read(observed()),
-        (Kind::Put | Kind::Delete, _) => Effect::Write(written()),
+        (Kind::Get, _) => Effect::Read(observed_symbol()),
+        (Kind::Put | Kind::Delete, _) => Effect::Write(written_symbol()),
         (Kind::Append, _) => Effect::Append(operation.written),
-        (Kind::Cas, OutcomeKind::NotSwapped) => Effect::ReadOther(observed()),
-        (Kind::Cas, _) if operation.observed == operation.written => Effect::Read(observed()),
-        (Kind::Cas, _) => Effect::Swap(observed(), written()),
+        (Kind::Cas, OutcomeKind::NotSwapped) => Effect::ReadOther(observed_symbol()),
+        (Kind::Cas, _) if operation.observed == operation.written => Effect::Read(observed_symbol()),
+        (Kind::Cas, _) => Effect::Swap(observed_symbol(), written_symbol()),
     }
 }
 
 /// Converts times to ranks. If an invocation and a return have the same time, the two operations are concurrent, so the
 /// invocation comes first.
-fn steps(operations: &[(u32, CompactOperation)], values: &Values<'_>) -> Vec<Step> {
+fn steps(operations: &[(u32, InternedOperation)], values: &Values<'_>) -> Vec<Step> {
     let mut events: Vec<(u64, bool, usize)> = Vec::with_capacity(operations.len() * 2);
     for (position, (_, operation)) in operations.iter().enumerate() {
         events.push((operation.invoked, false, position));

@@ -9,14 +9,16 @@ use super::search::{Outcome, Strategy, search};
 /// `steps` steps. Operations that had no effect, or need not have had one, may be omitted.
 pub fn orders(history: &History, steps: u64) -> Vec<Option<Vec<usize>>> {
     let keys = Keys::new(history);
-    let order = |operations: &[KeyOperation]| {
+    let find_order = |operations: &[KeyOperation]| {
         let indexes = operations.iter().map(|operation| (operation.index, Mode::AsRecorded));
         let problem = Problem::new(history, indexes);
         let numbers: Vec<usize> = problem.steps.iter().map(|step| step.index as usize).collect();
         match search(problem, Strategy::Depth, &mut steps.clone()) {
-            Outcome::Found(Some(order)) => Some(order.iter().map(|step| numbers[*step as usize]).collect()),
+            Outcome::Found(Some(find_order)) => {
+                Some(find_order.iter().map(|step| numbers[*step as usize]).collect())
+            }
             _ => None,
         }
     };
-    keys.iter().map(order).collect()
+    keys.iter().map(find_order).collect()
 }

@@ -30,9 +30,9 @@ pub(super) fn quote(value: &str) -> String {
     if chars.len() <= MAX_VALUE_CHARS {
         return format!("{value:?}");
     }
-    let part = |chars: &[char]| chars.iter().collect::<String>();
-    let head = part(&chars[..MAX_VALUE_CHARS / 2]);
-    let tail = part(&chars[chars.len() - MAX_VALUE_CHARS / 2..]);
+    let to_text = |chars: &[char]| chars.iter().collect::<String>();
+    let head = to_text(&chars[..MAX_VALUE_CHARS / 2]);
+    let tail = to_text(&chars[chars.len() - MAX_VALUE_CHARS / 2..]);
     format!("{:?}", format!("{head}…{tail}"))
 }
 
@@ -193,15 +193,15 @@ let first = self::operation_name(first);
 fn stale_read(case: &Case<'_>, operation: &Operation) -> Option<String> {
     let value = observed_value(operation)?;
     let claim = describe_result(case, operation);
-    let ends = |other: &Operation| matches!(&other.call, KvCall::Append { value: text, .. } if value.ends_with(text.as_str()));
-    let appends = case.all().any(ends);
+    let appends_suffix = |other: &Operation| matches!(&other.call, KvCall::Append { value: text, .. } if value.ends_with(text.as_str()));
+    let has_append = case.all().any(appends_suffix);
     let writers: Vec<&Operation> = case.all().filter(|other| written_value(other) == Some(value)).collect();
     let overwriter = case.needed().find(|other| {
         let replaces = written_value(other).is_some_and(|left| left != value);
         replaces && precedes(other, operation) && writers.iter().all(|writer| precedes(writer, other))
     });
     let overwritten = format!("{} had been overwritten", quote(value));
-    if let Some(overwriter) = overwriter.filter(|_| !appends) {
+    if let Some(overwriter) = overwriter.filter(|_| !has_append) {
         let consequence = if value.is_empty() { String::new() } else { format!(", so {overwritten}") };
         return Some(format!(
             "{claim}, even though {} had returned before it was invoked{consequence}.",
@@ -220,7 +220,7 @@ fn stale_read(case: &Case<'_>, operation: &Operation) -> Option<String> {
     })?;
     let was_overwritten = !case.possible_values.is_empty()
         && case.possible_values.iter().all(|possible_text| possible_text != value);
-    (was_overwritten && writers.len() <= 1 && !appends).then(|| {
+    (was_overwritten && writers.len() <= 1 && !has_append).then(|| {
         let seen = observed_value(newer_read).map(quote).unwrap_or_default();
         let newer_read = operation_name(newer_read);
         format!(
@@ -255,19 +255,19 @@ fn lost_append(case: &Case<'_>, operation: &Operation) -> Option<String> {
 
 /// Describes two successful cas operations that replaced the same value, which was written only once.
 fn double_swap(case: &Case<'_>, operation: &Operation) -> Option<String> {
-    let observed = |operation: &Operation| match (&operation.call, &operation.outcome) {
+    let swapped_from = |operation: &Operation| match (&operation.call, &operation.outcome) {
         (KvCall::Cas { from, to, .. }, KvOutcome::Swapped { swapped: true }) if from != to => {
             Some(from.clone())
         }
         _ => None,
     };
-    let value = observed(operation)?;
+    let value = swapped_from(operation)?;
     let swaps: Vec<&Operation> =
-        case.needed().filter(|other| observed(other).as_ref() == Some(&value)).collect();
+        case.needed().filter(|other| swapped_from(other).as_ref() == Some(&value)).collect();
     let writers = case.all().filter(|other| written_value(other) == Some(value.as_str())).count();
-    let appends = case.all().any(|other| matches!(other.call, KvCall::Append { .. }));
+    let has_appends = case.all().any(|other| matches!(other.call, KvCall::Append { .. }));
     let [first, second] = swaps[..] else { return None };
-    (writers + usize::from(value == case.initial) == 1 && !appends).then(|| {
+    (writers + usize::from(value == case.initial) == 1 && !has_appends).then(|| {
         format!(
             "{} and {} both found {} in {}, but the key held that value only once, and whichever ran first would \
              have replaced it.",

@@ -12,7 +12,7 @@
 //!
 //! An inconclusive search never counts as proof that no valid order exists.
 
-use super::history::{CompactOperation, History, Kind};
+use super::history::{History, InternedOperation, Kind};
 use super::model::{Mode, Problem};
 use super::search::{Outcome, Strategy, search};
 use super::step::Step;
@@ -61,7 +61,7 @@ impl<'a> Shrinker<'a> {
         Shrinker { history, all: operations, cutoff: 0, steps, is_inconclusive: false, stuck_operation: 0 }
     }
 
-    fn operation(&self, index: u32) -> &'a CompactOperation {
+    fn operation(&self, index: u32) -> &'a InternedOperation {
         &self.history.operations[index as usize]
     }
 
@@ -71,14 +71,14 @@ impl<'a> Shrinker<'a> {
         let mut sorted = subset.to_vec();
         sorted.sort_unstable();
         let end = subset.iter().map(|index| self.operation(*index).returned).max().unwrap_or(0);
-        let counts = |index: &&u32| {
+        let is_relevant = |index: &&u32| {
             let operation = self.operation(**index);
             operation.returned > self.cutoff && operation.invoked <= end
         };
-        let mode = |index: &u32| {
+        let mode_of = |index: &u32| {
             if sorted.binary_search(index).is_ok() { Mode::AsRecorded } else { Mode::OutcomeForgotten }
         };
-        let selected = self.all.iter().filter(counts).map(|index| (*index, mode(index)));
+        let selected = self.all.iter().filter(is_relevant).map(|index| (*index, mode_of(index)));
         Problem::with_initial_value(self.history, first, selected)
     }
 
@@ -114,8 +114,8 @@ impl<'a> Shrinker<'a> {
         let allowed = (STEPS_PER_SET + STEPS_PER_OPERATION * returned.len() as u64).min(self.steps / weight);
         let mut steps = allowed;
         let outcome = search(problem, Strategy::Both(500), &mut steps);
-        let work = (allowed - steps) * weight + self.all.len() as u64 / 8;
-        self.steps = self.steps.saturating_sub(work);
+        let cost = (allowed - steps) * weight + self.all.len() as u64 / 8;
+        self.steps = self.steps.saturating_sub(cost);
         self.is_inconclusive |= matches!(outcome, Outcome::OutOfSteps | Outcome::TooWide(_));
         if let Outcome::NoOrder(_, stuck) = outcome {
             self.stuck_operation = stuck;
@@ -161,9 +161,10 @@ impl<'a> Shrinker<'a> {
 
     /// Minimizes a set that has no valid order.
     pub(super) fn shrink(&mut self, from: &[u32]) -> ConflictSet {
-        let ends = |index: &u32| (self.history.operations[*index as usize].returned, *index);
-        let mut needed: Vec<u32> = from.iter().copied().filter(|index| ends(index).0 != u64::MAX).collect();
-        sort_indexes(&mut needed, &|left, right| ends(&left).cmp(&ends(&right)));
+        let return_key = |index: &u32| (self.history.operations[*index as usize].returned, *index);
+        let mut needed: Vec<u32> =
+            from.iter().copied().filter(|index| return_key(index).0 != u64::MAX).collect();
+        sort_indexes(&mut needed, &|left, right| return_key(&left).cmp(&return_key(&right)));
         if self.steps == 0 {
             return ConflictSet { needed, forgotten: Vec::new(), minimal: false, prefix: Vec::new() };
         }
@@ -219,8 +220,8 @@ impl<'a> Shrinker<'a> {
     /// Looks for a short suffix that has no valid order regardless of the key's previous value, and moves the cutoff to
     /// its start.
     fn find_invalid_suffix(&mut self, returned: &[u32]) -> Option<Vec<u32>> {
-        let appends = || self.all.iter().any(|index| self.operation(*index).kind == Kind::Append);
-        if returned.len() <= SMALL_SET_SIZE || appends() {
+        let has_appends = || self.all.iter().any(|index| self.operation(*index).kind == Kind::Append);
+        if returned.len() <= SMALL_SET_SIZE || has_appends() {
             return None;
         }
         let mut count = SMALL_SET_SIZE / 2;
@@ -238,13 +239,13 @@ impl<'a> Shrinker<'a> {
         None
     }
 
-    /// Returns the lowest count for which `part` returns a set without a valid order.
-    fn min_invalid_count(&mut self, count: usize, part: impl Fn(usize) -> Vec<u32>) -> usize {
+    /// Returns the lowest count for which `subset_of` returns a set without a valid order.
+    fn min_invalid_count(&mut self, count: usize, subset_of: impl Fn(usize) -> Vec<u32>) -> usize {
         let mut low = 0;
         let mut high = count;
         while low + 1 < high {
             let middle = low.midpoint(high);
-            if self.has_no_order(&part(middle)) {
+            if self.has_no_order(&subset_of(middle)) {
                 high = middle;
             } else {
                 low = middle;

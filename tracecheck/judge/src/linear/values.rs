@@ -256,9 +256,9 @@ impl<'a> Values<'a> {
     /// `length` bytes.
     fn range(&self, from: u32, to: u32, length: usize, text: &str) -> (u32, u32) {
         let part = &self.observed[from as usize..to as usize];
-        let rest = |number: &u32| &self.history.value(*number).as_bytes()[length..];
-        let start = part.partition_point(|number| rest(number) < text.as_bytes());
-        let count = part[start..].partition_point(|number| rest(number).starts_with(text.as_bytes()));
+        let suffix_of = |number: &u32| &self.history.value(*number).as_bytes()[length..];
+        let start = part.partition_point(|number| suffix_of(number) < text.as_bytes());
+        let count = part[start..].partition_point(|number| suffix_of(number).starts_with(text.as_bytes()));
         (from + start as u32, from + (start + count) as u32)
     }
 

@@ -127,10 +127,10 @@ impl Zones {
             }
         }
         self.forward_zones.sort_unstable();
-        let conflict = |a: u32, b: u32| Some(self.witnesses(&[a, b]));
+        let conflict_between = |a: u32, b: u32| Some(self.witnesses(&[a, b]));
         for pair in self.forward_zones.windows(2) {
             if pair[1].0 < pair[0].1 {
-                return conflict(pair[0].2, pair[1].2);
+                return conflict_between(pair[0].2, pair[1].2);
             }
         }
         for (number, cluster) in (0_u32..).zip(&self.clusters) {
@@ -148,7 +148,7 @@ impl Zones {
                 && first < to
                 && other != number
             {
-                return conflict(other, number);
+                return conflict_between(other, number);
             }
         }
         None

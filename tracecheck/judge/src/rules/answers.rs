@@ -119,10 +119,16 @@ impl SafeResponses {
         self.fail(cx, response.failure(cx, &reason, witness, expected), tally);
     }
 
-    fn judge_get(&mut self, cx: &Context, response: &Response<'_>, invoked: &Invocation, tally: &mut Tally) {
+    fn judge_get(
+        &mut self,
+        cx: &Context,
+        response: &Response<'_>,
+        invocation: &Invocation,
+        tally: &mut Tally,
+    ) {
         let is_safe = self.is_relayed(cx, response) || response.is_committed(cx);
         let failure =
-            if is_safe { None } else { self.reads.judge(cx, response.server, invoked.at, response.at) };
+            if is_safe { None } else { self.reads.judge(cx, response.server, invocation.at, response.at) };
         match failure {
             None => {
                 self.get_responses
@@ -181,8 +187,8 @@ impl Rule for SafeResponses {
             self.get_responses.entry(op).or_default().push((at, outcome.clone()));
         } else if !is_get {
             self.judge_put(cx, &response, tally);
-        } else if let Some(invoked) = cx.clients.invocation(op) {
-            self.judge_get(cx, &response, invoked, tally);
+        } else if let Some(invocation) = cx.clients.invocation(op) {
+            self.judge_get(cx, &response, invocation, tally);
         } else {
             tally.unknown(|| format!("the trace does not show when {op} was invoked"));
         }

@@ -57,7 +57,7 @@ impl SyncBeforeSend {
     ) -> Option<UnsyncedData> {
         let Event::Send { kind, term, votes_for, match_index, .. } = record.event else { return None };
         let replica = cx.replica(server);
-        let pending =
+        let find_pending =
             |is_match: &dyn Fn(&Write) -> bool| replica.and_then(|replica| replica.pending_write(is_match));
         // A pre-vote is not binding. A granted pre-vote carries the candidate's term, which the voter does not adopt.
         if disk.term < term && kind != Kind::PreVoteReply {
@@ -66,7 +66,7 @@ impl SyncBeforeSend {
                 message_name(kind),
                 disk.term
             );
-            let write = pending(&|write| matches!(write, Write::Vote((written, _)) if *written >= term));
+            let write = find_pending(&|write| matches!(write, Write::Vote((written, _)) if *written >= term));
             return Some(UnsyncedData { text, required: format!("term {term}"), write });
         }
         // The disk already has a later term. A vote in the earlier term cannot be repeated, and entries acknowledged in
@@ -85,15 +85,15 @@ impl SyncBeforeSend {
             } else {
                 format!("sent its vote for {candidate} in term {term} before {on_disk}")
             };
-            let write = pending(&|write| *write == Write::Vote((term, Some(candidate))));
+            let write = find_pending(&|write| *write == Write::Vote((term, Some(candidate))));
             return Some(UnsyncedData {
                 text,
                 required: format!("the vote for {candidate} in term {term}"),
                 write,
             });
         }
-        let is_pending = |upto: Index| {
-            pending(&|write| match write {
+        let find_covering_write = |upto: Index| {
+            find_pending(&|write| match write {
                 Write::Entries { from, slots } => (*from..from + slots.len() as Index).contains(&upto),
                 Write::Snapshot { index, .. } => *index >= upto,
                 Write::Vote(_) | Write::Compact { .. } => false,
@@ -107,7 +107,7 @@ impl SyncBeforeSend {
             return Some(UnsyncedData {
                 text,
                 required: format!("the snapshot up to entry {upto}"),
-                write: is_pending(upto),
+                write: find_covering_write(upto),
             });
         }
         let matched = match_index.filter(|_| kind.is_reply())?;
@@ -119,7 +119,7 @@ impl SyncBeforeSend {
             return Some(UnsyncedData {
                 text,
                 required: format!("entry {matched}"),
-                write: is_pending(matched),
+                write: find_covering_write(matched),
             });
         }
         // The disk has enough entries, but the entry at this index must be the acknowledged one, not an older one that
@@ -134,7 +134,7 @@ impl SyncBeforeSend {
         Some(UnsyncedData {
             text,
             required: format!("entry {matched} of term {confirmed}"),
-            write: is_pending(matched),
+            write: find_covering_write(matched),
         })
     }
 
@@ -176,8 +176,8 @@ impl Rule for SyncBeforeSend {
             return tally.met();
         };
         let answered = view.and_then(|view| view.answered).filter(|_| kind.is_reply());
-        let after = write.filter(|write| answered.is_some_and(|answered| *write > answered));
-        let expected = match (write, after) {
+        let late_write = write.filter(|write| answered.is_some_and(|answered| *write > answered));
+        let expected = match (write, late_write) {
             (_, Some(_)) => format!(
                 "{server} should have written {required} before replying: a reply waits only for the writes that \
                  precede it."
@@ -191,7 +191,7 @@ impl Rule for SyncBeforeSend {
         };
         let failure = Failure::new(format!("{server} {text}."), expected)
             .shown_by(disk.at, "the last known state of its disk")
-            .shown_by_all(after.map(|at| (at, "written after the reply")))
+            .shown_by_all(late_write.map(|at| (at, "written after the reply")))
             .shown_by(record.at, format!("the message to {to} is sent"));
         tally.fail_unless_missing(cx.describe_missing_from(server), "a Durable", failure);
     }

@@ -242,7 +242,7 @@ fn repeated_write_failure(
 impl Executions {
     fn judge_execution(&mut self, cx: &Context, execution: &Execution<'_>, tally: &mut Tally) {
         let progress = self.servers.get_mut(execution.server);
-        let done = std::mem::replace(&mut progress.last_executed, execution.index);
+        let last_executed = std::mem::replace(&mut progress.last_executed, execution.index);
         let failure =
             check_apply_order(cx, progress, execution.server, (execution.index, execution.operation));
         self.has_service = true;
@@ -250,9 +250,9 @@ impl Executions {
         if failure.is_none() && self.replay.entry(index).is_none() {
             // A service executes its entries in order, so nothing lies between two consecutive executions. Before its
             // first execution, only the commits can show that nothing is missing.
-            let can_skip_gap = done > 0 || cx.has_scripted_server();
+            let can_skip_gap = last_executed > 0 || cx.has_scripted_server();
             let is_known = self.replay.catch_up_to(cx, index.saturating_sub(1))
-                || (can_skip_gap && self.replay.catch_up_to(cx, done));
+                || (can_skip_gap && self.replay.catch_up_to(cx, last_executed));
             if !is_known || self.replay.upto() >= index {
                 return tally
                     .unknown(|| format!("the trace does not show what was executed before entry {index}"));
@@ -288,13 +288,13 @@ impl Executions {
         at: Stamp,
         tally: &mut Tally,
     ) {
-        let &mut Progress { inc, last_executed: done, restored, .. } = self.servers.get_mut(server);
+        let &mut Progress { inc, last_executed, restored, .. } = self.servers.get_mut(server);
         let Some(invoked) = cx.clients.invocation(op) else { return };
         let call = &invoked.call;
         // Without execution records, there is nothing to compare against.
         if !self.has_service
             || self.replay.ever_had_value(call.key(), value)
-            || !self.replay.catch_up_to(cx, done)
+            || !self.replay.catch_up_to(cx, last_executed)
         {
             return;
         }
@@ -333,13 +333,13 @@ impl Executions {
         at: Stamp,
         tally: &mut Tally,
     ) {
-        let done = self.servers.get_mut(server).last_executed;
-        if !self.replay.catch_up_to(cx, index.max(done)) {
+        let last_executed = self.servers.get_mut(server).last_executed;
+        if !self.replay.catch_up_to(cx, index.max(last_executed)) {
             return report_unknown_history(index, tally);
         }
         let failure = (self.replay.digest(index) != digest).then(|| {
-            let candidates = [done, index + 1, index.saturating_sub(1)];
-            let actual_index = candidates.into_iter().find(|other| *other <= done && self.replay.digest(*other) == digest);
+            let candidates = [last_executed, index + 1, index.saturating_sub(1)];
+            let actual_index = candidates.into_iter().find(|other| *other <= last_executed && self.replay.digest(*other) == digest);
             let contents_text = match actual_index {
                 Some(other) => format!("but it contains the state after entry {other}"),
                 None if digest == state_digest(&BTreeMap::new()) => {

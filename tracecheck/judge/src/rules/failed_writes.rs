@@ -104,10 +104,10 @@ impl FailedWrites {
             }
             Event::KvSend { to, .. } => {
                 let last = write.reports.iter().rfind(|report| report.reporter == reporter);
-                let open = requests
+                let open_request = requests
                     .iter_mut()
                     .find(|request| (request.from, request.to) == (*to, reporter) && !request.answered);
-                if let (Some(request), Some(report)) = (open, last) {
+                if let (Some(request), Some(report)) = (open_request, last) {
                     request.unknown = !report.failed;
                 }
             }
@@ -131,13 +131,20 @@ impl Write {
         let returned = self.reports.iter().find(|report| is_client(report.reporter, op))?;
         // Check the client first: regardless of what the servers reported, the client must not report a failure if any
         // server may have accepted the operation.
-        let failed = || std::iter::once(returned).chain(self.reports.iter().filter(|report| report.failed));
-        let unresolved = failed().find_map(|report| Some((report, Some(self.unresolved_request(report)?))));
-        let proposed = || failed().find(|report| report.was_coordinator).map(|report| (report, None));
+        let failure_reports =
+            || std::iter::once(returned).chain(self.reports.iter().filter(|report| report.failed));
+        let unresolved =
+            failure_reports().find_map(|report| Some((report, Some(self.unresolved_request(report)?))));
+        let find_coordinator_report =
+            || failure_reports().find(|report| report.was_coordinator).map(|report| (report, None));
         // A node may report a failure if every server that it contacted reported a failure.
-        let server =
-            || failed().find(|report| report.reporter.server().is_some()).map(|report| (report, None));
-        let (report, request) = unresolved.or_else(proposed).or_else(server).unwrap_or((returned, None));
+        let find_server_report = || {
+            failure_reports().find(|report| report.reporter.server().is_some()).map(|report| (report, None))
+        };
+        let (report, request) = unresolved
+            .or_else(find_coordinator_report)
+            .or_else(find_server_report)
+            .unwrap_or((returned, None));
         let reason = match request {
             Some(SentRequest { to, answered: true, .. }) => {
                 format!("{to} had responded that the outcome is unknown")

@@ -105,9 +105,9 @@ struct Step<'a> {
 
 impl Step<'_> {
     /// Judges a Recvd or FwdRecvd: at least as many requests must have arrived from the sender as were recorded.
-    fn check_arrival(&self, handled: &mut OperationState, sender: Node) -> Option<Failure> {
+    fn check_arrival(&self, state: &mut OperationState, sender: Node) -> Option<Failure> {
         let Step { server, op, action, .. } = self;
-        let requests = handled.requests(sender);
+        let requests = state.requests(sender);
         requests.recorded += 1;
         if requests.recorded <= requests.arrived {
             return None;
@@ -129,9 +129,9 @@ impl Step<'_> {
     }
 
     /// Judges an outgoing response: the request and the result must have been recorded.
-    fn check_response(&self, handled: &mut OperationState, to: Node) -> Option<Failure> {
+    fn check_response(&self, state: &mut OperationState, to: Node) -> Option<Failure> {
         let Step { server, op, name, .. } = self;
-        let requests = handled.requests(to);
+        let requests = state.requests(to);
         requests.answered += 1;
         let arrival = requests.last_arrival.map(|at| (at, "the request arrives"));
         if requests.answered > requests.recorded {
@@ -145,14 +145,14 @@ impl Step<'_> {
             );
             return Some(failure.shown_by_all(arrival));
         }
-        self.check_result_recorded(handled, to)
+        self.check_result_recorded(state, to)
     }
 
     /// Judges an outgoing response: a result must have been recorded.
-    fn check_result_recorded(&self, handled: &mut OperationState, to: Node) -> Option<Failure> {
+    fn check_result_recorded(&self, state: &mut OperationState, to: Node) -> Option<Failure> {
         let Step { server, op, name, .. } = self;
-        let arrival = handled.requests(to).last_arrival.map(|at| (at, "the request arrives"));
-        (!handled.has_result).then(|| {
+        let arrival = state.requests(to).last_arrival.map(|at| (at, "the request arrives"));
+        (!state.has_result).then(|| {
             let failure = Failure::new(
                 format!("{server} responded to {to} for {op} without recording {name}Result."),
                 format!("{server} should have recorded {name}Result before sending the response."),
@@ -162,9 +162,9 @@ impl Step<'_> {
     }
 
     /// Judges a Fwd or Result: the server must have recorded the arrival of the operation.
-    fn check_arrival_recorded(&self, handled: &OperationState) -> Option<Failure> {
+    fn check_arrival_recorded(&self, state: &OperationState) -> Option<Failure> {
         let Step { server, op, action, .. } = self;
-        (!handled.was_received()).then(|| {
+        (!state.was_received()).then(|| {
             Failure::new(
                 format!(
                     "{server} recorded {action} for {op}, but had not recorded the arrival of a request \
@@ -176,9 +176,9 @@ impl Step<'_> {
     }
 
     /// Judges a message that forwards the operation: the server must have recorded a Fwd to that receiver.
-    fn check_forward(&self, handled: &OperationState, to: Node) -> Option<Failure> {
+    fn check_forward(&self, state: &OperationState, to: Node) -> Option<Failure> {
         let Step { server, op, name, .. } = self;
-        let recorded = to.server().is_some_and(|to| handled.forwarded.contains(&to));
+        let recorded = to.server().is_some_and(|to| state.forwarded.contains(&to));
         (!recorded).then(|| {
             Failure::new(
                 format!("{server} forwarded {op} to {to} without recording {name}Fwd to {to}."),
@@ -203,10 +203,10 @@ impl RequestHandling {
         if incarnation.number != record.at.inc {
             *incarnation = Incarnation { number: record.at.inc, operations: FxHashMap::default() };
         }
-        let handled = incarnation.operations.entry(op).or_default();
+        let state = incarnation.operations.entry(op).or_default();
         let failure = match record.event {
             Event::KvRecv { kind: KvKind::Request | KvKind::Forward, from, .. } => {
-                let requests = handled.requests(from);
+                let requests = state.requests(from);
                 requests.arrived += 1;
                 requests.last_arrival = Some(record.at);
                 return (false, None);
@@ -214,29 +214,29 @@ impl RequestHandling {
             Event::PutRecvd { .. } | Event::GetRecvd { .. } => {
                 let client = Node::Client(op.client_id);
                 if is_from_real_cluster(step.record) && is_own_operation(server, op) {
-                    handled.requests(client).arrived += 1;
+                    state.requests(client).arrived += 1;
                 }
-                step.check_arrival(handled, client)
+                step.check_arrival(state, client)
             }
             Event::PutFwdRecvd { from, .. } | Event::GetFwdRecvd { from, .. } => {
-                step.check_arrival(handled, from.into())
+                step.check_arrival(state, from.into())
             }
             Event::PutFwd { to, .. } | Event::GetFwd { to, .. } => {
-                if !handled.forwarded.contains(&to) {
-                    handled.forwarded.push(to);
+                if !state.forwarded.contains(&to) {
+                    state.forwarded.push(to);
                 }
-                step.check_arrival_recorded(handled)
+                step.check_arrival_recorded(state)
             }
             Event::PutResult { .. } | Event::GetResult { .. } => {
-                handled.has_result = true;
-                step.check_arrival_recorded(handled)
+                state.has_result = true;
+                step.check_arrival_recorded(state)
             }
-            Event::KvSend { kind: KvKind::Forward, to, .. } => step.check_forward(handled, to),
+            Event::KvSend { kind: KvKind::Forward, to, .. } => step.check_forward(state, to),
             Event::KvSend { kind: KvKind::Reply | KvKind::ForwardReply, to, .. } => {
                 if self.only_results {
-                    return (true, step.check_result_recorded(handled, to));
+                    return (true, step.check_result_recorded(state, to));
                 }
-                step.check_response(handled, to)
+                step.check_response(state, to)
             }
             _ => return (false, None),
         };
@@ -305,8 +305,8 @@ impl Rule for RequestHandling {
             _ => {}
         }
         let (Some(server), Some(op)) = (cx.judged(record), op_of(&record.event)) else { return };
-        let invoked = cx.clients.invocation(op);
-        let is_get = invoked.map(|invoked| invoked.call.is_get());
+        let invocation = cx.clients.invocation(op);
+        let is_get = invocation.map(|invocation| invocation.call.is_get());
         let named_get = is_get_event(&record.event);
         let name = match is_get.or(named_get) {
             Some(true) => "Get",
@@ -316,13 +316,13 @@ impl Rule for RequestHandling {
         let action = record.event.action().name();
         let (is_applicable, mut problem) = self.judge_step(&Step { server, op, action, name, record });
         let is_misnamed = named_get.zip(is_get).is_some_and(|(is_named_get, is_get)| is_named_get != is_get);
-        if let Some(invoked) = invoked.filter(|_| is_misnamed) {
+        if let Some(invocation) = invocation.filter(|_| is_misnamed) {
             let expected_action = action.replacen(if name == "Get" { "Put" } else { "Get" }, name, 1);
             let failure = Failure::new(
-                format!("{server} recorded {action} for {op}, which is `{}`.", invoked.call),
+                format!("{server} recorded {action} for {op}, which is `{}`.", invocation.call),
                 format!("{server} should have recorded {expected_action}."),
             );
-            problem = Some(failure.shown_by(invoked.at, "the operation is invoked"));
+            problem = Some(failure.shown_by(invocation.at, "the operation is invoked"));
         }
         match problem {
             Some(failure) => {

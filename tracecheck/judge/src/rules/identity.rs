@@ -79,16 +79,16 @@ impl OperationIds {
 fn judge_client(cx: &Context, op: Op, client: u32, action: impl Display, record: &Record, tally: &mut Tally) {
     let node = record.at.node;
     let at = record.at;
-    let work = cx.clients.last_operation(client);
+    let last_op = cx.clients.last_operation(client);
     // The context already includes the Return that is being judged.
     let is_in_progress =
-        |work: &LastOperation| work.op == op && work.returned.is_none_or(|returned| returned == at);
-    if work.as_ref().is_some_and(is_in_progress) {
+        |last_op: &LastOperation| last_op.op == op && last_op.returned.is_none_or(|returned| returned == at);
+    if last_op.as_ref().is_some_and(is_in_progress) {
         return tally.met();
     }
     let expected_message =
         |op: Op| format!("{node} should not have sent anything more for {op} after the operation returned.");
-    let failure = match work {
+    let failure = match last_op {
         None => Failure::new(
             format!("{node} {action} {op} before any operation had been invoked on it."),
             format!("{node} should have waited until an operation was invoked."),
@@ -117,7 +117,7 @@ fn judge_client(cx: &Context, op: Op, client: u32, action: impl Display, record:
 fn judge_reference(cx: &Context, op: Op, executed: Option<&KvCall>, record: &Record, tally: &mut Tally) {
     let node = record.at.node;
     let at = record.at;
-    let Some(invoked) = cx.clients.invocation(op) else {
+    let Some(invocation) = cx.clients.invocation(op) else {
         // A scripted peer can refer to any operation, and other servers will pass it on. Programs that use a real
         // cluster are not required to write a trace.
         let is_untraced = is_from_real_cluster(record) && cx.clients.last_operation(op.client_id).is_none();
@@ -144,12 +144,13 @@ fn judge_reference(cx: &Context, op: Op, executed: Option<&KvCall>, record: &Rec
             failure,
         );
     };
-    if let Some(call) = executed.filter(|call| **call != invoked.call) {
+    if let Some(call) = executed.filter(|call| **call != invocation.call) {
         let failure = Failure::new(
-            format!("{node} executed {op} as `{call}`, but the client had sent `{}`.", invoked.call),
-            format!("{node} should have executed `{}`.", invoked.call),
+            format!("{node} executed {op} as `{call}`, but the client had sent `{}`.", invocation.call),
+            format!("{node} should have executed `{}`.", invocation.call),
         );
-        return tally.fail(failure.shown_by(invoked.at, "the operation is invoked").shown_by(at, "executed"));
+        return tally
+            .fail(failure.shown_by(invocation.at, "the operation is invoked").shown_by(at, "executed"));
     }
     tally.met();
 }

@@ -36,7 +36,7 @@ struct AppendedConfiguration<'a> {
     index: Index,
     new: Configuration,
     /// The index of the previous configuration's entry; 0 for the initial configuration.
-    before: Index,
+    old_index: Index,
     old: &'a Configuration,
 }
 
@@ -58,7 +58,7 @@ fn appended_configuration<'a>(cx: &'a Context, record: &Record) -> Option<Append
     }
     let new = Configuration::from_sets(voters, voters_outgoing, learners);
     let (before, old) = cx.members.configuration_of(leader);
-    Some(AppendedConfiguration { leader, state, log, index, new, before, old })
+    Some(AppendedConfiguration { leader, state, log, index, new, old_index: before, old })
 }
 
 fn format_servers(servers: &ServerSet) -> String {
@@ -126,7 +126,7 @@ struct OneChangeAtATime;
 
 impl Rule for OneChangeAtATime {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let Some(AppendedConfiguration { leader: server, state, index, before, .. }) =
+        let Some(AppendedConfiguration { leader: server, state, index, old_index: before, .. }) =
             appended_configuration(cx, record)
         else {
             return;
@@ -223,8 +223,8 @@ impl Rule for UsesLatestConfiguration {
             return;
         }
         let (index, latest) = cx.members.configuration_of(server);
-        let counts = reported.last.as_ref().map_or(cx.members.initial(), |(configuration, _)| configuration);
-        if counts == latest {
+        let active = reported.last.as_ref().map_or(cx.members.initial(), |(configuration, _)| configuration);
+        if active == latest {
             reported.index = index;
             if is_config_change {
                 tally.met();
@@ -232,7 +232,7 @@ impl Rule for UsesLatestConfiguration {
             return;
         }
         // If the voters are the same, the configurations differ in some other way.
-        let has_other_voters = counts.voters != latest.voters;
+        let has_other_voters = active.voters != latest.voters;
         let describe = |configuration: &Configuration| match (has_other_voters, configuration.is_joint()) {
             (true, _) => format_servers(&configuration.voters),
             (false, false) => {
@@ -265,7 +265,7 @@ impl Rule for UsesLatestConfiguration {
             format!(
                 "{server} uses a configuration with the voters {}, but the latest one in its log is \
                  {origin}, with the voters {}.",
-                describe(counts),
+                describe(active),
                 describe(latest)
             ),
             expected,
@@ -415,8 +415,8 @@ impl Rule for LearnersCatchUp {
             let log_ends = log_ends
                 .iter()
                 .filter(|log_end| log_end.position <= seen && log_end.matches_leader(log, now, before));
-            let longest = log_ends.max_by_key(|log_end| log_end.index);
-            let upto = longest.map_or(0, |log_end| log_end.index);
+            let highest = log_ends.max_by_key(|log_end| log_end.index);
+            let upto = highest.map_or(0, |log_end| log_end.index);
             if upto >= before {
                 tally.met();
                 continue;
@@ -433,7 +433,7 @@ impl Rule for LearnersCatchUp {
                 ),
                 format!("{leader} should have waited until {promoted} had entry {before}."),
             );
-            let failure = failure.shown_by_all(longest.map(|longest| (longest.at, format!("has {actual}"))));
+            let failure = failure.shown_by_all(highest.map(|highest| (highest.at, format!("has {actual}"))));
             let failure = failure.shown_by(record.at, format!("entry {index}: {promoted} becomes a voter"));
             tally.fail_unless_missing(
                 cx.missing(),

@@ -128,8 +128,8 @@ impl Reads {
         invoked_at: Stamp,
         at: Stamp,
     ) -> Option<UnsafeRead> {
-        let position = |server: Server| Some((server, cx.order.first_after(invoked_at, server.into())?));
-        let invoked = InvokePositions(cx.servers_seen().filter_map(position).collect());
+        let position_of = |server: Server| Some((server, cx.order.first_after(invoked_at, server.into())?));
+        let invoked = InvokePositions(cx.servers_seen().filter_map(position_of).collect());
         let mut closest_attempt: Option<(u32, UnsafeRead)> = None;
         for coordinator in cx.servers_seen() {
             let Some(history) = self.servers.get(coordinator) else { continue };
@@ -246,14 +246,14 @@ fn explain_unconfirmed(
 ) -> Option<(String, String)> {
     let is_confirmation =
         |(from, sent): &&(Server, Position)| invoked.position(*from).is_some_and(|first| *sent >= first);
-    let confirmed = || point.replies.iter().filter(is_confirmation).map(|(from, _)| *from);
+    let confirming_servers = || point.replies.iter().filter(is_confirmation).map(|(from, _)| *from);
     let mut followers = ServerSet::from_slice(&[me]);
-    confirmed().for_each(|from| followers.insert(from));
+    confirming_servers().for_each(|from| followers.insert(from));
     // A confirmation stays valid if the members change before the response.
     point.configuration.as_deref().unwrap_or(cx.members.initial()).shortfall(&followers)?;
     let shortfall = cx.members.shortfall(me, &followers)?;
     let names: Vec<String> = std::iter::once(me)
-        .chain(confirmed())
+        .chain(confirming_servers())
         .filter(|from| shortfall.counts(*from))
         .map(|from| from.to_string())
         .collect();

@@ -43,32 +43,32 @@ struct Restarts {
 /// Compares two disks and returns the first difference, as a description of each side.
 fn difference(before: &Image, actual: &Image) -> Option<(String, String)> {
     if before.vote != actual.vote {
-        let vote =
+        let describe_vote =
             |image: &Image| format!("term {} and votedFor {}", image.vote.0, server_or_none(image.vote.1));
-        return Some((vote(before), vote(actual)));
+        return Some((describe_vote(before), describe_vote(actual)));
     }
     if before.log.snapshot != actual.log.snapshot {
-        let snapshot = |image: &Image| match image.log.snapshot {
+        let describe_snapshot = |image: &Image| match image.log.snapshot {
             (0, _) => "no snapshot".to_owned(),
             (index, term) => format!("a snapshot up to entry {index} of term {term}"),
         };
-        return Some((snapshot(before), snapshot(actual)));
+        return Some((describe_snapshot(before), describe_snapshot(actual)));
     }
     let from = before.log.base().max(before.log.snapshot.0);
-    let other = actual.log.base().max(actual.log.snapshot.0);
+    let actual_from = actual.log.base().max(actual.log.snapshot.0);
     let old = before.log.after(from);
-    let new = actual.log.after(other);
+    let new = actual.log.after(actual_from);
     // Empty logs are equal, regardless of where a snapshot or compaction ended.
-    if old == new && (from == other || old.is_empty()) {
+    if old == new && (from == actual_from || old.is_empty()) {
         return None;
     }
-    let common_len = old.iter().zip(new).take_while(|(a, b)| a == b && from == other).count() as Index;
-    let index = from.min(other).saturating_add(common_len).saturating_add(1);
-    let entry = |image: &Image| match image.log.term_at(index) {
+    let common_len = old.iter().zip(new).take_while(|(a, b)| a == b && from == actual_from).count() as Index;
+    let index = from.min(actual_from).saturating_add(common_len).saturating_add(1);
+    let describe_entry = |image: &Image| match image.log.term_at(index) {
         Some(term) if index <= image.log.last() => format!("entry {index} of term {term}"),
         _ => format!("no entry {index}"),
     };
-    Some((entry(before), entry(actual)))
+    Some((describe_entry(before), describe_entry(actual)))
 }
 
 /// Checks that a disk could have these contents after a restart: everything up to its last sync, possibly followed by a

@@ -36,7 +36,7 @@ log in one write and storing the snapshot in a later one.",
 struct ValidSnapshots {
     servers: PerServer<SnapshotProgress>,
     /// Entries up to this index were committed before the trace started, so their commits are not recorded.
-    precommitted: Index,
+    initial_commit_index: Index,
 }
 
 /// The progress of one incarnation of a server.
@@ -54,7 +54,7 @@ impl ValidSnapshots {
         let is_scripted =
             matches!(cx.step(server).trigger, Trigger::Message { from, .. } if !cx.is_judged(from));
         let committed = cx.commits.committed_before(index, at, &cx.order);
-        if committed || index <= self.precommitted || is_scripted || cx.has_scripted_server() {
+        if committed || index <= self.initial_commit_index || is_scripted || cx.has_scripted_server() {
             return None;
         }
         let failure = Failure::new(
@@ -139,12 +139,13 @@ impl Rule for ValidSnapshots {
         }
         let failure = match record.event {
             Event::ServerStart { .. } if at.inc == 1 => {
-                self.precommitted = self.precommitted.max(record.state.map_or(0, |state| state.commit_index));
+                self.initial_commit_index =
+                    self.initial_commit_index.max(record.state.map_or(0, |state| state.commit_index));
                 return;
             }
             Event::Restored { snap_index, .. } => {
                 if at.inc == 1 {
-                    self.precommitted = self.precommitted.max(snap_index);
+                    self.initial_commit_index = self.initial_commit_index.max(snap_index);
                 }
                 self.servers.get_mut(server).written = Some((snap_index, at)).filter(|_| snap_index > 0);
                 return;
@@ -231,7 +232,7 @@ impl IdenticalSnapshots {
             .get(&digest)
             .filter(|(snapshot_index, _)| *snapshot_index != index)
             .copied();
-        let wrong_term = |message: String, expected_term: Term, at: Stamp, note: String| {
+        let wrong_term_failure = |message: String, expected_term: Term, at: Stamp, note: String| {
             let expected = format!(
                 "{server} should have used term {expected_term}, the term of entry {index}, for the snapshot."
             );
@@ -255,7 +256,7 @@ impl IdenticalSnapshots {
                      term {first_term}.",
                     at.node
                 );
-                wrong_term(message, first_term, at, format!("has term {first_term}"))
+                wrong_term_failure(message, first_term, at, format!("has term {first_term}"))
             }
             Some(_) => None,
             None => {
@@ -269,7 +270,7 @@ impl IdenticalSnapshots {
                     "{server} has a snapshot up to entry {index} with term {term}, but entry {index} was \
                      committed with term {expected}."
                 );
-                wrong_term(message, expected, commit.at, format!("entry {index} of term {expected}"))
+                wrong_term_failure(message, expected, commit.at, format!("entry {index} of term {expected}"))
             }
         }
     }

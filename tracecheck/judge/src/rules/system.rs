@@ -50,11 +50,11 @@ impl Readiness {
     fn check_all_joined(&self, cx: &Context) -> Option<Failure> {
         let expected =
             "The controller should have waited until every server had reported that it had joined.";
-        let counts = |server: &Server| {
+        let is_required = |server: &Server| {
             let started = self.started.get(*server).is_some_and(|started| *started);
             cx.is_judged(*server) && (started || cx.members.is_voter(*server, *server))
         };
-        for server in cx.all_servers.iter().copied().filter(counts) {
+        for server in cx.all_servers.iter().copied().filter(is_required) {
             let joined = self.joined.get(server).copied().flatten();
             let Some(report) = self.join_reports.get(server).copied().flatten() else {
                 let message = format!(

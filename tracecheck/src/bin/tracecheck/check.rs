@@ -201,19 +201,19 @@ fn print_summary(report: &Report, out: &mut Output) -> anyhow::Result<()> {
 }
 
 fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
-    let Some(judged) = &report.judgement else {
+    let Some(judgement) = &report.judgement else {
         return out.line(&format!("{}: {}", report.path, report.status.label()));
     };
-    let Header { run, servers, .. } = &judged.header;
+    let Header { run, servers, .. } = &judgement.header;
     out.line(&format!("{}: {}", report.path, report.status.label().to_uppercase()))?;
     out.line(&format!(
         "  run {}, seed {}, {} servers, {} records",
         run.name,
         run.seed,
         servers.len(),
-        judged.records
+        judgement.records
     ))?;
-    for (info, verdict) in judged.verdicts.iter() {
+    for (info, verdict) in judgement.verdicts.iter() {
         let (number, text) = match verdict {
             Verdict::Pass(met_count) => (met_count.to_string(), info.sentence),
             Verdict::Vacuous => ("0".to_owned(), info.sentence),
@@ -228,12 +228,12 @@ fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
             out.line(&format!("{head}{}", shorten(text, max_width)))?;
         }
     }
-    for violation in judged.verdicts.failed() {
-        let location = judged.location(violation).map(|location| report.file_and_line(location));
+    for violation in judgement.verdicts.failed() {
+        let location = judgement.location(violation).map(|location| report.file_and_line(location));
         let location = location.map_or(report.path.clone(), |(path, line)| format!("{path}, line {line}"));
         out.line(&format!("\n{location}:"))?;
         let options = ColumnOptions { color: out.color, width: out.width, ..ColumnOptions::default() };
-        let lookup = |at: Stamp| judged.witnesses.get(&at).map(|(_, record)| record);
+        let lookup = |at: Stamp| judgement.witnesses.get(&at).map(|(_, record)| record);
         out.text(&explain_violation_with(violation, lookup, &options))?;
     }
     Ok(())
@@ -250,13 +250,14 @@ fn shorten(text: &str, max_width: usize) -> String {
 
 fn as_json(report: &Report) -> serde_json::Value {
     let mut value = json!({ "file": report.path, "overall": report.status.label(), "problem": report.problem, "notes": report.notes });
-    let Some(judged) = &report.judgement else { return value };
+    let Some(judgement) = &report.judgement else { return value };
     let witness = |witness: &tracecheck::Witness| {
-        let location = judged.witnesses.get(&witness.at).map(|(location, _)| report.file_and_line(*location));
+        let location =
+            judgement.witnesses.get(&witness.at).map(|(location, _)| report.file_and_line(*location));
         let (file, line) = location.unzip();
         json!({ "at": witness.at, "file": file, "line": line, "note": witness.note })
     };
-    let rule = |(info, verdict): (&tracecheck::RuleInfo, &Verdict)| match verdict {
+    let rule_json = |(info, verdict): (&tracecheck::RuleInfo, &Verdict)| match verdict {
         Verdict::Pass(met_count) => json!({ "rule": info.id, "verdict": "pass", "obligations": met_count }),
         Verdict::Vacuous => json!({ "rule": info.id, "verdict": "vacuous", "obligations": 0 }),
         Verdict::Unknown(reason) => json!({ "rule": info.id, "verdict": "unknown", "sentence": reason }),
@@ -265,13 +266,13 @@ fn as_json(report: &Report) -> serde_json::Value {
             "verdict": "fail",
             "sentence": violation.sentence,
             "expected": violation.expected,
-            "file": judged.location(violation).map(|location| report.file_and_line(location).0),
-            "line": judged.location(violation).map(|location| report.file_and_line(location).1),
+            "file": judgement.location(violation).map(|location| report.file_and_line(location).0),
+            "line": judgement.location(violation).map(|location| report.file_and_line(location).1),
             "witnesses": violation.witnesses.iter().map(witness).collect::<Vec<_>>(),
         }),
     };
-    value["run"] = json!({ "name": judged.header.run.name, "seed": judged.header.run.seed });
-    value["records"] = json!(judged.records);
-    value["rules"] = judged.verdicts.iter().map(rule).collect();
+    value["run"] = json!({ "name": judgement.header.run.name, "seed": judgement.header.run.seed });
+    value["records"] = json!(judgement.records);
+    value["rules"] = judgement.verdicts.iter().map(rule_json).collect();
     value
 }

@@ -129,13 +129,13 @@ impl Files {
     /// Whether this file has records left and the files from its node's earlier incarnations are exhausted.
     fn is_ready(&self, index: usize) -> bool {
         let file = &self.files[index];
-        let earlier = |other: &File| match (other.first, file.first) {
+        let is_earlier = |other: &File| match (other.first, file.first) {
             (Some((node, inc)), Some((own_node, own_inc))) => {
                 node == own_node && inc < own_inc && other.next.is_some()
             }
             _ => false,
         };
-        file.next.is_some() && !self.files.iter().any(earlier)
+        file.next.is_some() && !self.files.iter().any(is_earlier)
     }
 }
 

@@ -194,13 +194,13 @@ fn client_names_note(explanation: &Explanation, loaded: &Loaded) -> Option<Strin
 /// Suggests where an unexpected value came from: a failed operation, or an initial value that would make the history
 /// linearizable.
 fn value_origin_note(explanation: &Explanation, loaded: &mut Loaded, args: &Args) -> Option<String> {
-    let observed = |operation: &Operation| match (&operation.call, &operation.outcome) {
+    let observed_value = |operation: &Operation| match (&operation.call, &operation.outcome) {
         (_, KvOutcome::Value { value }) => Some(value.clone()),
         (KvCall::Cas { from, .. }, KvOutcome::Swapped { swapped: true }) => Some(from.clone()),
         _ => None,
     };
     let needed = explanation.operations.iter().zip(&explanation.needed).filter(|(_, needed)| **needed);
-    let values: BTreeSet<String> = needed.filter_map(|(operation, _)| observed(operation)).collect();
+    let values: BTreeSet<String> = needed.filter_map(|(operation, _)| observed_value(operation)).collect();
     let budget = Budget { steps: args.budget, explaining: 0, ..Budget::default() };
     // Each value requires another check of the whole history.
     if args.initial.is_some() || !explanation.minimal || values.len() > 3 {

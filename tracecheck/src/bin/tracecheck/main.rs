@@ -104,8 +104,8 @@ impl Status {
 
     /// Returns the worse of two statuses, in the order 1, 2, 3, 0.
     fn worst(self, other: Status) -> Status {
-        let severity = |status: Status| (status.code() + 3) % 4;
-        if severity(self) <= severity(other) { self } else { other }
+        let severity_of = |status: Status| (status.code() + 3) % 4;
+        if severity_of(self) <= severity_of(other) { self } else { other }
     }
 
     fn label(self) -> &'static str {
@@ -121,7 +121,7 @@ impl Status {
 fn main() -> ExitCode {
     let cli = Cli::parse_from(std::env::args_os().flat_map(input::expand));
     let mut out = Output::new(cli.color);
-    let done = match &cli.command {
+    let result = match &cli.command {
         Command::Check(args) => check::run(args, &mut out),
         Command::View(args) => view::run(args, &mut out),
         Command::Linearizable(args) => linearizable::run(args, &mut out),
@@ -132,7 +132,7 @@ fn main() -> ExitCode {
         Command::Rules => explain::list(&mut out),
         Command::Explain { id } => explain::run(id, &mut out),
     };
-    let status = done.and_then(|status| out.flush().map(|()| status)).unwrap_or_else(|error| {
+    let status = result.and_then(|status| out.flush().map(|()| status)).unwrap_or_else(|error| {
         output::print_error(&format!("{error:#}"));
         Status::Unreadable
     });

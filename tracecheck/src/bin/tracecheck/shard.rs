@@ -24,13 +24,13 @@ fn parse_shard(text: &str) -> anyhow::Result<Shard> {
 }
 
 pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
-    let failed = |(problem, status): (String, Status)| {
+    let report_error = |(problem, status): (String, Status)| {
         print_error(&problem);
         status
     };
     let mut files = match Files::single(&args.file) {
         Ok((_, files)) => files,
-        Err(problem) => return Ok(failed(problem)),
+        Err(problem) => return Ok(report_error(problem)),
     };
     let mut story = Story::new(args.shard, &[]);
     let mut sequencer = Sequencer::new();
@@ -39,7 +39,7 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
         match next {
             Ok((_, record)) => sequencer.push((), record, |(), record| story.push(&record)),
             Err(problem) => {
-                status = failed(problem);
+                status = report_error(problem);
                 break;
             }
         }

@@ -186,7 +186,7 @@ fn print_messages(stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
 }
 
 fn as_json(stats: &Stats) -> serde_json::Value {
-    let gap = |(from, to): Gap| json!({ "fromNs": from, "toNs": to });
+    let gap_json = |(from, to): Gap| json!({ "fromNs": from, "toNs": to });
     let reign = |reign: &Reign| {
         let Reign { server, term, from_ns, until_ns } = reign;
         json!({ "server": server, "term": term, "fromNs": from_ns, "untilNs": until_ns })
@@ -222,8 +222,8 @@ fn as_json(stats: &Stats) -> serde_json::Value {
             "installed": stats.count_of(Action::SnapshotInstalled),
         },
         "crashes": stats.count_of(Action::Crash),
-        "leaderless": gap(stats.leaderless()),
-        "commitless": gap(stats.longest_commit_gap()),
+        "leaderless": gap_json(stats.leaderless()),
+        "commitless": gap_json(stats.longest_commit_gap()),
         "operations": { "invoked": invoked, "answered": answered, "failed": failed, "unknown": unknown },
         "kvMessages": kv_messages.collect::<serde_json::Map<_, _>>(),
         "messages": messages.collect::<serde_json::Map<_, _>>(),

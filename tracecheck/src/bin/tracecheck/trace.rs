@@ -123,9 +123,9 @@ impl<'a> Trace<'a> {
         mut on_record: impl FnMut(Record),
     ) -> Result<Option<String>, InputError> {
         let mut sequencer = Sequencer::new();
-        let cut =
+        let truncation =
             self.for_each_record(|_, record| sequencer.push((), record, |(), record| on_record(record)))?;
         sequencer.finish(|(), record| on_record(record));
-        Ok(cut)
+        Ok(truncation)
     }
 }

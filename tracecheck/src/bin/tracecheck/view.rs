@@ -58,7 +58,7 @@ enum ExportFormat {
 
 pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     let target = output_path(&args.files, args.output.as_deref(), "html")?;
-    let (page, verdicts, cut) = match build_page(args) {
+    let (page, verdicts, truncation) = match build_page(args) {
         Ok(done) => done,
         Err((problem, status)) => {
             print_error(&problem);
@@ -77,8 +77,8 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     if let Some(omitted_note) = omitted_events_note(&page) {
         out.paragraph("", &omitted_note)?;
     }
-    if let Some(cut) = &cut {
-        print_error(&format!("{}: {cut}", args.files.join(" + ")));
+    if let Some(truncation) = &truncation {
+        print_error(&format!("{}: {truncation}", args.files.join(" + ")));
     }
     if args.open {
         let opened = open::that_detached(&target);
@@ -86,7 +86,7 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     } else {
         out.line("Open it in a browser, or use --open.")?;
     }
-    Ok(if cut.is_some() { Status::Unknown } else { Status::Pass })
+    Ok(if truncation.is_some() { Status::Unknown } else { Status::Pass })
 }
 
 /// Judges the trace, then reads it again for the page.
@@ -101,9 +101,9 @@ fn build_page(args: &Args) -> Result<(Page, Verdicts, Option<String>), InputErro
         }
     };
     let mut judge = trace.judge(&header);
-    let cut = trace.for_each_record(|line, record| judge.push(line, record))?;
+    let truncation = trace.for_each_record(|line, record| judge.push(line, record))?;
     trace.notes.borrow().iter().for_each(|note| print_error(note));
-    let (verdicts, found) = judge.finish(cut.is_some());
+    let (verdicts, found) = judge.finish(truncation.is_some());
     // The first violation may have caused the others.
     let mut violations: Vec<Violation> = found.into_iter().map(|found| found.violation).collect();
     for violation in verdicts.failed() {
@@ -113,7 +113,7 @@ fn build_page(args: &Args) -> Result<(Page, Verdicts, Option<String>), InputErro
     }
     let mut view = View::new(&header, verdicts.clone(), violations, options);
     trace.for_each_in_causal_order(|record| view.push(record))?;
-    Ok((view.page(trace.name(), cut.as_deref()), verdicts, cut))
+    Ok((view.page(trace.name(), truncation.as_deref()), verdicts, truncation))
 }
 
 /// Creates the page for a history in a third-party format.
@@ -159,7 +159,7 @@ pub(crate) fn export(args: &ExportArgs, out: &mut Output) -> anyhow::Result<Stat
     let mut log = BufWriter::new(File::create(&target).with_context(|| write_error_message(&target))?);
     let mut written = log.write_all(Shiviz::head().as_bytes());
     let (mut shiviz, mut records) = (Shiviz::default(), 0_u64);
-    let read = trace.for_each_in_causal_order(|record| {
+    let read_result = trace.for_each_in_causal_order(|record| {
         records += 1;
         if written.is_ok() {
             written = log.write_all(shiviz.record(&record).as_bytes());
@@ -172,12 +172,12 @@ pub(crate) fn export(args: &ExportArgs, out: &mut Output) -> anyhow::Result<Stat
         "Open the file in ShiViz. Its first line contains the regular expression for parsing it:",
     )?;
     out.line(&format!("  {PARSER}"))?;
-    Ok(report_truncation(&trace, read))
+    Ok(report_truncation(&trace, read_result))
 }
 
 fn export_spans(trace: &Trace<'_>, target: &Path, out: &mut Output) -> anyhow::Result<Status> {
     let mut spans = Spans::default();
-    let read = trace.for_each_in_causal_order(|record| spans.record(&record));
+    let read_result = trace.for_each_in_causal_order(|record| spans.record(&record));
     let (message, count) = spans.finish();
     fs::write(target, message).with_context(|| write_error_message(target))?;
     let display_path = target.display();
@@ -189,12 +189,12 @@ fn export_spans(trace: &Trace<'_>, target: &Path, out: &mut Output) -> anyhow::R
     out.line(&format!(
         "  curl -H 'content-type: application/json' --data-binary @{display_path} localhost:4318/v1/traces"
     ))?;
-    Ok(report_truncation(trace, read))
+    Ok(report_truncation(trace, read_result))
 }
 
 /// Prints a message if the trace is incomplete.
-fn report_truncation(trace: &Trace<'_>, read: Result<Option<String>, (String, Status)>) -> Status {
-    let cut = match read {
+fn report_truncation(trace: &Trace<'_>, read_result: Result<Option<String>, (String, Status)>) -> Status {
+    let cut = match read_result {
         Ok(cut) => cut.map(|cut| (format!("{}: {cut}", trace.name()), Status::Unknown)),
         Err(input_error) => Some(input_error),
     };

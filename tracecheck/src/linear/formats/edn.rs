@@ -125,10 +125,10 @@ impl<'a> Parser<'a> {
     pub(super) fn skip(&mut self) -> Result<(), EdnError> {
         loop {
             let rest = self.rest();
-            let left = rest.trim_start_matches(|c: char| c.is_whitespace() || c == ',' || c == '\u{feff}');
-            self.offset += rest.len() - left.len();
-            if left.starts_with(';') || left.starts_with("#!") {
-                self.offset += left.find('\n').unwrap_or(left.len());
+            let trimmed = rest.trim_start_matches(|c: char| c.is_whitespace() || c == ',' || c == '\u{feff}');
+            self.offset += rest.len() - trimmed.len();
+            if trimmed.starts_with(';') || trimmed.starts_with("#!") {
+                self.offset += trimmed.find('\n').unwrap_or(trimmed.len());
             } else if self.eat("#_") {
                 self.value()?;
             } else {
@@ -308,7 +308,8 @@ impl<'a> Parser<'a> {
         let first = self.rest().chars().next().ok_or(EdnError::UnexpectedEnd)?;
         self.offset += first.len_utf8();
         let name = format!("{first}{}", self.word());
-        let code = || u32::from_str_radix(name.strip_prefix('u')?, 16).ok().and_then(char::from_u32);
+        let parse_code_point =
+            || u32::from_str_radix(name.strip_prefix('u')?, 16).ok().and_then(char::from_u32);
         let c = match name.as_str() {
             "newline" => '\n',
             "return" => '\r',
@@ -317,7 +318,7 @@ impl<'a> Parser<'a> {
             "backspace" => '\u{8}',
             "formfeed" => '\u{c}',
             _ if name.chars().count() == 1 => first,
-            _ => match code() {
+            _ => match parse_code_point() {
                 Some(c) => c,
                 None => return syntax_error(format!("has `\\{name}`, which is not a valid character")),
             },

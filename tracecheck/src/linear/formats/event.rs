@@ -98,8 +98,8 @@ fn parse_time(value: &Edn) -> Option<i128> {
         }
         _ => return None,
     };
-    let (seconds, part) = text.split_once('.').unwrap_or((&text, ""));
-    let part: i128 = format!("{part:0<9}").get(..9)?.parse().ok()?;
+    let (seconds, fraction) = text.split_once('.').unwrap_or((&text, ""));
+    let fraction: i128 = format!("{fraction:0<9}").get(..9)?.parse().ok()?;
     let seconds: i128 = seconds.parse().ok()?;
-    seconds.checked_mul(1_000_000_000)?.checked_add(part)
+    seconds.checked_mul(1_000_000_000)?.checked_add(fraction)
 }

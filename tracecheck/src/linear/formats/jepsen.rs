@@ -12,10 +12,10 @@ const LEVELS: [&str; 5] = ["INFO", "WARN", "ERROR", "DEBUG", "TRACE"];
 
 /// Whether a line is from a log rather than a plain history.
 pub(super) fn is_log_line(line: &str) -> bool {
-    let digits =
+    let has_digits =
         |range| line.get(range).is_some_and(|part: &str| part.bytes().all(|byte| byte.is_ascii_digit()));
     LEVELS.iter().any(|level| line.starts_with(level))
-        || digits(0..4) && line[4..].starts_with('-') && digits(5..7)
+        || has_digits(0..4) && line[4..].starts_with('-') && has_digits(5..7)
 }
 
 /// Splits a line at its event type and returns the parts before and after it.

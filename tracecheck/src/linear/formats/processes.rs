@@ -114,10 +114,10 @@ pub(super) struct Processes {
 impl Processes {
     /// Reads the events in two passes. The first pass determines the properties that depend on the whole history.
     pub(super) fn read(
-        events: impl Fn(EventSink<'_>) -> Result<Option<u64>, LoadError>,
+        read_events: impl Fn(EventSink<'_>) -> Result<Option<u64>, LoadError>,
     ) -> Result<(Processes, Option<u64>, bool), LoadError> {
         let mut properties = HistoryProperties::default();
-        let cut = events(&mut |line, event| {
+        let cut = read_events(&mut |line, event| {
             properties.add(line, &event);
             Ok(())
         })?;
@@ -134,7 +134,7 @@ impl Processes {
         let is_disordered = properties.needs_sorting()?;
         if is_disordered {
             let mut sorted = Vec::new();
-            events(&mut |line, event| {
+            read_events(&mut |line, event| {
                 sorted.push((line, event));
                 Ok(())
             })?;
@@ -148,7 +148,7 @@ impl Processes {
                 processes.add(line, event)?;
             }
         } else {
-            events(&mut |line, event| processes.add(line, event))?;
+            read_events(&mut |line, event| processes.add(line, event))?;
         }
         Ok((processes, cut, is_disordered))
     }
@@ -181,15 +181,15 @@ impl Processes {
             let key = key.unwrap_or_else(|| REGISTER.to_owned());
             let call = parse_call(line, &function, key.clone(), value)?;
             self.count += 1;
-            let waiting = PendingOperation { function, key, number: self.count };
-            if self.pending.insert(process, waiting).is_some() {
+            let operation = PendingOperation { function, key, number: self.count };
+            if self.pending.insert(process, operation).is_some() {
                 let problem = format!(
                     "invokes an operation on process {name}, whose previous operation is still pending"
                 );
                 return Err(fail(problem));
             }
-            let added = self.history.invoke(process, self.count, &call, line);
-            return added.map_err(|error| LoadError::from_history_error(line, &error));
+            let result = self.history.invoke(process, self.count, &call, line);
+            return result.map_err(|error| LoadError::from_history_error(line, &error));
         }
         let Some(invocation) = self.pending.remove(&process) else {
             let problem = format!(
@@ -221,17 +221,17 @@ impl Processes {
             Type::Ok if function == "cas" => KvOutcome::Swapped { swapped: true },
             Type::Ok => KvOutcome::Done {},
         };
-        let added = self.history.complete(process, invocation.number, &outcome, line);
-        added.map_err(|error| LoadError::from_history_error(line, &error))
+        let result = self.history.complete(process, invocation.number, &outcome, line);
+        result.map_err(|error| LoadError::from_history_error(line, &error))
     }
 }
 
 fn parse_call(line: u64, function: &str, key: String, value: Option<Edn>) -> Result<KvCall, LoadError> {
-    let text = |value: Option<Edn>| value.as_ref().map(Edn::text).unwrap_or_default();
+    let text_of = |value: Option<Edn>| value.as_ref().map(Edn::text).unwrap_or_default();
     Ok(match (function, value) {
         ("get" | "read", _) => KvCall::Get { key },
-        ("put" | "write", value) => KvCall::Put { key, value: text(value) },
-        ("append", value) => KvCall::Append { key, value: text(value) },
+        ("put" | "write", value) => KvCall::Put { key, value: text_of(value) },
+        ("append", value) => KvCall::Append { key, value: text_of(value) },
         ("delete", _) => KvCall::Delete { key },
         ("cas", Some(Edn::List(pair))) if pair.len() == 2 => {
             KvCall::Cas { key, from: pair[0].text(), to: pair[1].text() }

@@ -130,15 +130,15 @@ fn parse_entry(line: u64, text: &str) -> Result<(Moment, Option<Entry>), LoadErr
     let value: Value =
         serde_json::from_str(text).map_err(|error| LoadError::new(line, format!("is not JSON: {error}")))?;
     let Value::Object(mut fields) = value else { return Err(LoadError::new(line, "is not a JSON object")) };
-    let string = |name: &str| match fields.get(name) {
+    let string_field = |name: &str| match fields.get(name) {
         Some(Value::String(text)) => Ok(text.clone()),
         Some(Value::Number(number)) => Ok(number.to_string()),
         Some(_) => Err(LoadError::new(line, format!("has a {name} that is not a string"))),
         None => Err(LoadError::new(line, format!("has no {name}"))),
     };
-    let tracer = string("TracerIdentity")?;
-    let tag = string("Tag")?;
-    let trace = string("TraceID").unwrap_or_default();
+    let tracer = string_field("TracerIdentity")?;
+    let tag = string_field("Tag")?;
+    let trace = string_field("TraceID").unwrap_or_default();
     let Some(Value::Object(counts)) = fields.get("VectorClock") else {
         return Err(LoadError::new(line, "has no VectorClock, which is needed to order the events"));
     };
@@ -232,8 +232,8 @@ impl Clients {
                 _ => KvOutcome::Done {},
             };
             let client = self.client_numbers.get(&tracer).copied().unwrap_or(next);
-            let added = self.history.complete(client, number, &outcome, *line);
-            return added.map(|()| true).map_err(|error| LoadError::from_history_error(*line, &error));
+            let result = self.history.complete(client, number, &outcome, *line);
+            return result.map(|()| true).map_err(|error| LoadError::from_history_error(*line, &error));
         }
         let key = field(body, "Key").ok_or_else(|| fail("is an operation without a Key"))?;
         let value = || field(body, "Value").ok_or_else(|| fail("is a write without a Value"));
@@ -248,7 +248,7 @@ impl Clients {
         if self.pending.insert(pending_key, (*action, self.count)).is_some() {
             return Err(fail("starts an operation with the same tracer and OpId as a pending operation"));
         }
-        let added = self.history.invoke(client, self.count, &call, *line);
-        added.map(|()| true).map_err(|error| LoadError::from_history_error(*line, &error))
+        let result = self.history.invoke(client, self.count, &call, *line);
+        result.map(|()| true).map_err(|error| LoadError::from_history_error(*line, &error))
     }
 }

@@ -31,7 +31,7 @@ use std::time::{Duration, Instant};
 /// container.
 const USABLE_PERCENT: u64 = 90;
 /// The placeholder reason that every test starts with. It remains if the test never runs.
-const TIMED_OUT: &str = "The platform's time limit was reached before this test finished.";
+const TIMEOUT_REASON: &str = "The platform's time limit was reached before this test finished.";
 
 /// Runs the command.
 ///
@@ -77,11 +77,11 @@ fn invalid_bundle_error(root: &Path, reason: &str) -> CliError {
 /// Returns the sandbox that the instructor chose, or the strongest one that works in the platform's containers.
 fn sandbox(config: &BundleConfig) -> Result<Sandbox, CliError> {
     // At the `chroot` level the compiler can read every file, but here there is no solution and no other submission.
-    let best = || {
+    let find_best = || {
         Sandbox::best()
             .or_else(|error| Sandbox::at(Level::Chroot).map_err(|last| anyhow!("{error:#}; {last:#}")))
     };
-    config.sandbox.map_or_else(best, Sandbox::at).map_err(|error| {
+    config.sandbox.map_or_else(find_best, Sandbox::at).map_err(|error| {
         CliError::failed(format!(
             "cannot isolate students' programs on this machine: {error:#}. If the platform offers no other \
              machine, rebuild the bundle with `--sandbox none`. Students' programs then run with time and \
@@ -130,7 +130,7 @@ impl LiveResults {
 
     /// Records why the remaining tests cannot be graded.
     fn give_up(&mut self, reason: &str) {
-        let pending = self.results().filter(|result| result.reason.as_deref() == Some(TIMED_OUT));
+        let pending = self.results().filter(|result| result.reason.as_deref() == Some(TIMEOUT_REASON));
         pending.for_each(|result| {
             result.reason = Some(format!("The kit or the platform's machine failed: {reason}"))
         });
@@ -162,8 +162,10 @@ impl LiveResults {
 /// Replaces the file atomically, because the platform may read it at any moment.
 fn write(path: &Path, results: Option<String>) {
     let Some(results) = results else { return };
-    let part = path.with_extension("part");
-    if let Err(error) = std::fs::write(&part, results).and_then(|()| std::fs::rename(&part, path)) {
+    let partial_path = path.with_extension("part");
+    if let Err(error) =
+        std::fs::write(&partial_path, results).and_then(|()| std::fs::rename(&partial_path, path))
+    {
         say!("error: cannot write {}: {error}", path.display());
     }
 }
@@ -197,9 +199,9 @@ fn grade(
     let lock = || live_results.lock().expect("no thread panics while it holds the lock");
     lock().write();
     let shared_results = live_results.clone();
-    let end = started_at + Duration::from_secs(config.seconds * USABLE_PERCENT / 100);
+    let deadline = started_at + Duration::from_secs(config.seconds * USABLE_PERCENT / 100);
     std::thread::spawn(move || {
-        std::thread::sleep(end.saturating_duration_since(Instant::now()));
+        std::thread::sleep(deadline.saturating_duration_since(Instant::now()));
         // Nothing else is written while this thread holds the lock.
         if let Ok(live_results) = shared_results.lock() {
             live_results.write();
@@ -237,7 +239,7 @@ fn initial_results(
         let notes = submission.notes.clone();
         let part = PartResult { conditions, files, notes, results: Vec::new(), ceiling: None };
         let part = student.parts.entry(test.part.clone()).or_insert(part);
-        part.results.push(TestResult::not_passed(test, Status::NotGraded, TIMED_OUT));
+        part.results.push(TestResult::not_passed(test, Status::NotGraded, TIMEOUT_REASON));
     }
     student
 }

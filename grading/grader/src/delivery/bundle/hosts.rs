@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use xxhash_rust::xxh3::xxh3_128;
 
-const DEBIAN: &str = "debian:bookworm-slim";
+const DEBIAN_IMAGE: &str = "debian:bookworm-slim";
 /// Autolab runs jobs as this user, who must be able to build submissions.
 const AUTOLAB_SETUP: &str = " && chmod -R a+rX /opt/raftlab && chown -R autograde /opt/raftlab/target";
 /// Classroom 50's own steps run in the same container.
@@ -79,28 +79,28 @@ pub fn error_results(config: &BundleConfig, reason: &str) -> Option<String> {
         Host::Prairielearn => Some(other_formats::prairielearn_ungraded(reason).to_string()),
         Host::Autolab => Some(format!(
             "{}\n{}",
-            platforms::NOT_GRADED,
+            platforms::NOT_GRADED_MESSAGE,
             other_formats::autolab_ungraded(config.parts.keys())
         )),
     }
 }
 
-/// Returns the files of the bundle. `grader` comes from [`super::tree::files`], and `image` names its container image.
+/// Returns the files of the bundle. `grader_files` comes from [`super::tree::files`], and `image` names its container image.
 ///
 /// # Errors
 /// Returns an error if an archive cannot be created.
-pub fn files(grader: Files, bundle_config: &BundleConfig, image: &str) -> std::io::Result<Files> {
-    let config = grader.get(CONFIG_FILE).cloned().unwrap_or_default();
+pub fn files(grader_files: Files, bundle_config: &BundleConfig, image: &str) -> std::io::Result<Files> {
+    let config = grader_files.get(CONFIG_FILE).cloned().unwrap_or_default();
     let pretty_json = |value: Value| format!("{value:#}\n").into_bytes();
     let (base, setup, platform_files) = match bundle_config.host {
-        Host::Gradescope => return Ok(grader),
+        Host::Gradescope => return Ok(grader_files),
         Host::Classroom50 => {
             let platform_files = vec![
                 ("autograder/autograder.py", include_bytes!("hosts/autograder.py").to_vec()),
                 ("autograder/bundle.json", config),
                 ("runtime.json", pretty_json(json!({ "container": { "image": image, "user": "root" } }))),
             ];
-            (DEBIAN, CLASSROOM50_SETUP, platform_files)
+            (DEBIAN_IMAGE, CLASSROOM50_SETUP, platform_files)
         }
         Host::Prairielearn => {
             let platform_files = vec![
@@ -108,7 +108,7 @@ pub fn files(grader: Files, bundle_config: &BundleConfig, image: &str) -> std::i
                 ("question/question.html", include_bytes!("hosts/question.html").to_vec()),
                 ("question/tests/bundle.json", config),
             ];
-            (DEBIAN, "", platform_files)
+            (DEBIAN_IMAGE, "", platform_files)
         }
         Host::Autolab => {
             let platform_files = vec![
@@ -119,7 +119,7 @@ pub fn files(grader: Files, bundle_config: &BundleConfig, image: &str) -> std::i
         }
     };
     let dockerfile = include_str!("hosts/Dockerfile").replace("@BASE@", base).replace("@THEN@", setup);
-    let image = grader.into_iter().chain([("Dockerfile".to_owned(), dockerfile.into_bytes())]);
+    let image = grader_files.into_iter().chain([("Dockerfile".to_owned(), dockerfile.into_bytes())]);
     let image = image.map(|(path, bytes)| (format!("image/{path}"), bytes));
     Ok(image.chain(platform_files.into_iter().map(|(path, bytes)| (path.to_owned(), bytes))).collect())
 }

@@ -30,9 +30,9 @@ pub fn member<'a>(
         .into_iter()
         .flatten()
         .filter_map(|user| time(&user["assignment"]["due_date"]));
-    let extension = |due| Extension { scope: String::new(), length: Length::Until(due) };
+    let extension_until = |due| Extension { scope: String::new(), length: Length::Until(due) };
     let person = Person {
-        extensions: personal_due.filter(|due| Some(*due) > course_due).map(extension).collect(),
+        extensions: personal_due.filter(|due| Some(*due) > course_due).map(extension_until).collect(),
         ..Person::default()
     };
     let mut member = Member { id: id.to_owned(), submission: Some(id.to_owned()), ..Member::default() };

@@ -147,13 +147,13 @@ fn format_parts(config: &BundleConfig) -> String {
 
 /// Writes the archive. Files that start with `#!` are executable.
 pub(super) fn write(files: &Files, path: &Path) -> std::io::Result<()> {
-    let part = path.with_extension("part");
-    let mut archive = ZipWriter::new(File::create(&part)?);
+    let partial_path = path.with_extension("part");
+    let mut archive = ZipWriter::new(File::create(&partial_path)?);
     for (path, bytes) in files {
         let mode = if bytes.starts_with(b"#!") { 0o755 } else { 0o644 };
         archive.start_file(path.as_str(), SimpleFileOptions::default().unix_permissions(mode))?;
         archive.write_all(bytes)?;
     }
     archive.finish()?.sync_all()?;
-    std::fs::rename(&part, path)
+    std::fs::rename(&partial_path, path)
 }

@@ -15,7 +15,7 @@ use toml_edit::{Array, DocumentMut, Item, TableLike, Value};
 /// The packages that the grader needs in addition to the starter's.
 const PACKAGES: [&str; 2] = ["grading/grader", "labs/starter"];
 /// The folders of these packages that a bundle omits.
-const OMITTED: [&str; 2] = ["/tests/", "/hostile/"];
+const OMITTED_DIRS: [&str; 2] = ["/tests/", "/hostile/"];
 /// Test-only manifest sections, which a bundle omits.
 const TEST_ONLY_SECTIONS: [&str; 2] = ["test", "dev-dependencies"];
 /// A file that quotes the solution, and its replacement.
@@ -35,7 +35,7 @@ const RUN_SCRIPT: &str = include_str!("run_autograder");
 /// # Errors
 /// Returns an error if a course file cannot be read.
 pub fn files(kit: &Kit, bundle_config: &BundleConfig) -> Result<Files, CliError> {
-    let course = files::read_workspace(&kit.root)?;
+    let course_files = files::read_workspace(&kit.root)?;
     let mut tree: Files = kit
         .starter
         .iter()
@@ -45,26 +45,27 @@ pub fn files(kit: &Kit, bundle_config: &BundleConfig) -> Result<Files, CliError>
         // The source directories also contain files that the code includes.
         let is_inside = |package: &&str| {
             path.strip_prefix(*package).is_some_and(|rest| {
-                rest.starts_with('/') && !OMITTED.iter().any(|folder| rest.starts_with(folder))
+                rest.starts_with('/') && !OMITTED_DIRS.iter().any(|folder| rest.starts_with(folder))
             })
         };
-        PACKAGES.iter().any(is_inside) || path == crate::runner::kit::CORES || path == "Cargo.lock"
+        PACKAGES.iter().any(is_inside) || path == crate::runner::kit::CORES_PATH || path == "Cargo.lock"
     };
-    let grader_files = course.iter().filter(|(path, _)| is_grader_file(path));
+    let grader_files = course_files.iter().filter(|(path, _)| is_grader_file(path));
     tree.extend(grader_files.map(|(path, bytes)| (path.clone(), bytes.clone())));
     tree.insert(PLANTED_BUGS.0.to_owned(), PLANTED_BUGS.1.as_bytes().to_vec());
     tree.insert(INTERVIEW_TASKS.to_owned(), b"task = []\n".to_vec());
-    let mut used = BTreeSet::new();
+    let mut used_dependencies = BTreeSet::new();
     for package in PACKAGES {
         let path = format!("{package}/Cargo.toml");
-        let mut manifest = parse_manifest(&course, &path)?;
+        let mut manifest = parse_manifest(&course_files, &path)?;
         TEST_ONLY_SECTIONS.iter().for_each(|section| drop(manifest.remove(section)));
-        used.extend(dependencies(&manifest));
+        used_dependencies.extend(dependencies(&manifest));
         tree.insert(path, manifest.to_string().into_bytes());
     }
     tree.insert(
         "Cargo.toml".to_owned(),
-        workspace_manifest(kit, parse_manifest(&course, "Cargo.toml")?, &used).into_bytes(),
+        workspace_manifest(kit, parse_manifest(&course_files, "Cargo.toml")?, &used_dependencies)
+            .into_bytes(),
     );
     let config = serde_json::to_string_pretty(bundle_config).map_err(CliError::failed)?;
     tree.insert(CONFIG_FILE.to_owned(), format!("{config}\n").into_bytes());
@@ -91,14 +92,14 @@ fn dependencies(manifest: &DocumentMut) -> BTreeSet<String> {
 }
 
 /// Returns the grader's workspace manifest: the course manifest, trimmed to what these packages need.
-fn workspace_manifest(kit: &Kit, mut manifest: DocumentMut, used: &BTreeSet<String>) -> String {
+fn workspace_manifest(kit: &Kit, mut manifest: DocumentMut, used_dependencies: &BTreeSet<String>) -> String {
     let section = &mut manifest["workspace"];
     section["members"] = Item::Value(PACKAGES.into_iter().collect::<Array>().into());
     section.as_table_like_mut().map(|section| section.remove("default-members"));
     section["exclude"] = Item::Value([BUNDLED_STARTER_DIR].into_iter().collect::<Array>().into());
-    if let Some(shared) = section.get_mut("dependencies").and_then(Item::as_table_mut) {
-        shared.retain(|name, _| used.contains(name));
-        for (_, dependency) in shared.iter_mut() {
+    if let Some(shared_dependencies) = section.get_mut("dependencies").and_then(Item::as_table_mut) {
+        shared_dependencies.retain(|name, _| used_dependencies.contains(name));
+        for (_, dependency) in shared_dependencies.iter_mut() {
             let Some(path) = dependency.get_mut("path").and_then(Item::as_value_mut) else { continue };
             let relative_path = path.as_str().unwrap_or_default().to_owned();
             if !PACKAGES.contains(&relative_path.as_str()) {
@@ -108,12 +109,12 @@ fn workspace_manifest(kit: &Kit, mut manifest: DocumentMut, used: &BTreeSet<Stri
     }
     // Profile settings for students' crates would match no package here, and cargo would warn about them in every
     // build.
-    let students: BTreeSet<&str> =
+    let student_packages: BTreeSet<&str> =
         kit.student_files.files().into_iter().filter_map(|file| Some(file.split_once('/')?.0)).collect();
     let settings =
         manifest.get_mut("profile").and_then(|profiles| profiles.get_mut("dev")?.get_mut("package"));
     if let Some(settings) = settings.and_then(Item::as_table_mut) {
-        settings.retain(|package, _| !students.contains(package));
+        settings.retain(|package, _| !student_packages.contains(package));
     }
     manifest.to_string()
 }

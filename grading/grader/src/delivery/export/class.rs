@@ -56,8 +56,9 @@ pub fn markdown_table(gradebook: &Gradebook) -> String {
             (_, None) => String::new(),
             (_, Some(result)) => {
                 let reason = result.reason.as_deref().unwrap_or_default();
-                let first: String = reason.lines().next().unwrap_or_default().chars().take(200).collect();
-                format!("{}: {}", escape_markdown(&result.test), escape_markdown(&first))
+                let first_line: String =
+                    reason.lines().next().unwrap_or_default().chars().take(200).collect();
+                format!("{}: {}", escape_markdown(&result.test), escape_markdown(&first_line))
             }
         };
         let points = points.collect::<Vec<_>>().join(" | ");

@@ -16,35 +16,36 @@ pub(super) type ColumnAssignment = (usize, String);
 /// Returns an error if the column or part is unknown or ambiguous. The message lists the candidates.
 pub(super) fn choose(
     titles: &[(usize, String)],
-    graded: &[String],
+    graded_parts: &[String],
     requested: &[String],
 ) -> Result<Vec<ColumnAssignment>, CliError> {
-    let title_list = || titles.iter().map(|(_, title)| format!("`{title}`")).collect::<Vec<_>>().join(", ");
+    let format_titles =
+        || titles.iter().map(|(_, title)| format!("`{title}`")).collect::<Vec<_>>().join(", ");
     if requested.is_empty() {
-        let mut chosen: Vec<ColumnAssignment> = Vec::new();
+        let mut assignments: Vec<ColumnAssignment> = Vec::new();
         for (column, title) in titles {
             // `Lab 2b` matches lab2b, but not lab2.
-            let Some(part) = graded.iter().find(|part| mentions(title, part)) else { continue };
-            if let Some((other, _)) = chosen.iter().find(|(_, assigned)| assigned == part) {
+            let Some(part) = graded_parts.iter().find(|part| mentions(title, part)) else { continue };
+            if let Some((other, _)) = assignments.iter().find(|(_, assigned)| assigned == part) {
                 let other = titles.iter().find(|(column, _)| column == other).map_or("", |(_, title)| title);
                 return Err(CliError::usage(format!(
                     "both `{other}` and `{title}` match {part}. Select one with --column '{part}={title}'"
                 )));
             }
-            chosen.push((*column, part.clone()));
+            assignments.push((*column, part.clone()));
         }
-        if chosen.is_empty() {
-            let part = graded.first().map_or(TOTAL, String::as_str);
+        if assignments.is_empty() {
+            let part = graded_parts.first().map_or(TOTAL, String::as_str);
             return Err(CliError::usage(format!(
                 "no column matches {}. Select one, for example with --column '{part}=NAME'. The file \
                  contains {}",
-                graded.join(", "),
-                if titles.is_empty() { "no grade columns".to_owned() } else { title_list() }
+                graded_parts.join(", "),
+                if titles.is_empty() { "no grade columns".to_owned() } else { format_titles() }
             )));
         }
-        return Ok(chosen);
+        return Ok(assignments);
     }
-    let mut chosen = Vec::new();
+    let mut assignments = Vec::new();
     for pair in requested {
         let Some((part, title)) = pair.split_once('=') else {
             return Err(CliError::usage(format!(
@@ -53,37 +54,37 @@ pub(super) fn choose(
         };
         let part = part.trim();
         let title = title.trim();
-        if part != TOTAL && !graded.iter().any(|name| name == part) {
-            let known_parts: Vec<String> = graded.iter().cloned().chain([TOTAL.to_owned()]).collect();
+        if part != TOTAL && !graded_parts.iter().any(|name| name == part) {
+            let known_parts: Vec<String> = graded_parts.iter().cloned().chain([TOTAL.to_owned()]).collect();
             return Err(CliError::usage(suggest::unknown_prefix(part, &known_parts)));
         }
-        let matching_columns = |exact: bool| {
+        let find_columns = |exact: bool| {
             let is_match = |other: &str| {
                 if exact { other == title } else { other.to_lowercase().contains(&title.to_lowercase()) }
             };
             titles.iter().filter(|(_, other)| is_match(other)).map(|(column, _)| *column).collect::<Vec<_>>()
         };
-        let columns = [matching_columns(true), matching_columns(false)]
+        let columns = [find_columns(true), find_columns(false)]
             .into_iter()
             .find(|columns| !columns.is_empty())
             .unwrap_or_default();
         match columns[..] {
-            [column] => chosen.push((column, part.to_owned())),
+            [column] => assignments.push((column, part.to_owned())),
             [] => {
                 return Err(CliError::usage(format!(
                     "unknown column `{title}`; the file contains {}",
-                    title_list()
+                    format_titles()
                 )));
             }
             _ => {
                 return Err(CliError::usage(format!(
                     "several columns match `{title}`. Specify one of these full titles: {}",
-                    title_list()
+                    format_titles()
                 )));
             }
         }
     }
-    Ok(chosen)
+    Ok(assignments)
 }
 
 /// Returns whether a title contains this name, ignoring case and spacing: `Lab 2: Raft (Real)` matches `lab2`.

@@ -90,30 +90,32 @@ pub fn fill(
             "not a gradebook exported from {name}. Export it again as CSV, and keep the column titles"
         ))
     })?;
-    let titles = title_row(&table, platform).unwrap_or_default();
-    let mut readable = table.clone();
-    if let (Platform::Moodle, Some(column)) = (platform, address_column(&table, titles)) {
-        readable.set(titles, column, "Email address");
+    let header_row = title_row(&table, platform).unwrap_or_default();
+    let mut roster_table = table.clone();
+    if let (Platform::Moodle, Some(column)) = (platform, email_column(&table, header_row)) {
+        roster_table.set(header_row, column, "Email address");
     }
-    let (roster, lines) = ClassList::parse_with_lines(readable.text().trim_start_matches('\u{feff}'), None)
-        .map_err(|error| CliError::usage(format!("the gradebook{error:#}")))?;
+    let (roster, lines) =
+        ClassList::parse_with_lines(roster_table.text().trim_start_matches('\u{feff}'), None)
+            .map_err(|error| CliError::usage(format!("the gradebook{error:#}")))?;
     let rows: Vec<Option<usize>> = lines.iter().map(|line| table.row_of_line(*line)).collect();
     let graded = graded_parts(gradebook);
-    let ignored_columns = ignored_column_notes(&table, titles, platform);
-    let chosen =
-        columns::choose(&grade_columns(&table, titles, platform), &graded, requested).map_err(|error| {
-            CliError { message: [vec![error.message], ignored_columns.clone()].concat().join(". "), ..error }
+    let ignored_columns = ignored_column_notes(&table, header_row, platform);
+    let assignments = columns::choose(&grade_columns(&table, header_row, platform), &graded, requested)
+        .map_err(|error| CliError {
+            message: [vec![error.message], ignored_columns.clone()].concat().join(". "),
+            ..error
         })?;
     let index = Index::new(&roster.people);
     let Matches { rows_by_person, by_name, unmatched } = match_people(&index, &gradebook.rows);
     let comma = table.has_decimal_commas();
     let mut notes = ignored_columns;
-    for (column, part) in &chosen {
+    for (column, part) in &assignments {
         let scope = if part == TOTAL { "" } else { part };
         let max_grade = max_accepted_grade(&table, *column, platform);
         let mut too_high = Vec::new();
-        let title = table.cell(titles, *column);
-        let mut entered = 0;
+        let title = table.cell(header_row, *column);
+        let mut entered_count = 0;
         let mut ungraded = Vec::new();
         let mut excused = Vec::new();
         let mut not_submitted = Vec::new();
@@ -133,11 +135,11 @@ pub fn fill(
             } else {
                 let points = format_points(points.points);
                 table.set(row_index, *column, &if comma { points.replace('.', ",") } else { points });
-                entered += 1;
+                entered_count += 1;
             }
         }
         notes.push(format!(
-            "`{title}` now contains the {part} points for {entered} of {} people.",
+            "`{title}` now contains the {part} points for {entered_count} of {} people.",
             roster.people.len()
         ));
         let max = rows_by_person.values().map(|row| row.points(scope).max).fold(0.0, f64::max);
@@ -186,7 +188,7 @@ fn title_row(table: &Table, platform: Platform) -> Option<usize> {
             Platform::Moodle => {
                 cells.len() > 2
                     && cells.iter().all(|cell| !cell.contains('@'))
-                    && address_column(table, *row).is_some()
+                    && email_column(table, *row).is_some()
             }
         }
     };
@@ -194,16 +196,16 @@ fn title_row(table: &Table, platform: Platform) -> Option<usize> {
 }
 
 /// Finds the column of email addresses below this row.
-fn address_column(table: &Table, titles: usize) -> Option<usize> {
-    let first = (titles + 1..table.row_count())
+fn email_column(table: &Table, header_row: usize) -> Option<usize> {
+    let first_row = (header_row + 1..table.row_count())
         .map(|row| table.row(row))
         .find(|row| row.iter().any(|cell| !cell.is_empty()))?;
-    first.iter().position(|cell| cell.contains('@'))
+    first_row.iter().position(|cell| cell.contains('@'))
 }
 
 /// Returns the grade columns and their titles.
-fn grade_columns(table: &Table, titles: usize, platform: Platform) -> Vec<(usize, String)> {
-    let headers = table.row(titles);
+fn grade_columns(table: &Table, header_row: usize, platform: Platform) -> Vec<(usize, String)> {
+    let headers = table.row(header_row);
     let last_personal_column = match platform {
         Platform::Canvas => headers.iter().position(|title| title == CANVAS_REQUIRED_TITLES[1]),
         // Each site chooses which personal data it exports, and in which order.
@@ -218,8 +220,8 @@ fn grade_columns(table: &Table, titles: usize, platform: Platform) -> Vec<(usize
 }
 
 /// Returns notes about assignments that Canvas ignores because of their titles.
-fn ignored_column_notes(table: &Table, titles: usize, platform: Platform) -> Vec<String> {
-    let message = |title: String| {
+fn ignored_column_notes(table: &Table, header_row: usize, platform: Platform) -> Vec<String> {
+    let note_for = |title: String| {
         // An assignment's title ends with its ID; the titles of Canvas's own totals do not.
         let (_, number) = title.strip_suffix(')')?.rsplit_once(" (")?;
         let word = CANVAS_IGNORED_TITLES.iter().find(|word| title.contains(*word))?;
@@ -230,8 +232,8 @@ fn ignored_column_notes(table: &Table, titles: usize, platform: Platform) -> Vec
             )
         })
     };
-    let headers = if platform == Platform::Canvas { table.row(titles) } else { Vec::new() };
-    headers.into_iter().filter_map(message).collect()
+    let headers = if platform == Platform::Canvas { table.row(header_row) } else { Vec::new() };
+    headers.into_iter().filter_map(note_for).collect()
 }
 
 /// Returns the highest grade that the platform accepts in this column. If the column already contains a grade above the

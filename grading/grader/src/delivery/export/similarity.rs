@@ -18,7 +18,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 /// The file in the grades folder that maps numbers to names.
-const NAMES: &str = "similarity.csv";
+const NAMES_FILE: &str = "similarity.csv";
 
 /// Runs the command.
 ///
@@ -50,12 +50,12 @@ pub fn main(arguments: &SimilarityArguments) -> Result<ExitCode, CliError> {
     std::fs::create_dir_all(folder)
         .map_err(|error| CliError::usage(format!("cannot create {}: {error}", folder.display())))?;
     files::write(&tree, folder)?;
-    store.write(&store.path.join(NAMES), names.as_bytes())?;
+    store.write(&store.path.join(NAMES_FILE), names.as_bytes())?;
     say!(
         "{} contains {} anonymized submissions. {} maps the numbers to names; do not share it.\n\n  {}",
         folder.display(),
         students.len(),
-        store.path.join(NAMES).display(),
+        store.path.join(NAMES_FILE).display(),
         command(arguments.tool, folder)
     );
     if arguments.tool == Tool::Jplag {

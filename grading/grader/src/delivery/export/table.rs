@@ -38,11 +38,11 @@ impl Table {
     /// Parses a file with the first common delimiter for which `is_valid` accepts the result.
     pub fn read(bytes: &[u8], is_valid: impl Fn(&Table) -> bool) -> Option<Table> {
         let (encoding, text) = decode(bytes);
-        let table = |delimiter| {
+        let parse_with = |delimiter| {
             let rows = split(&text, delimiter);
             Table { encoding, text: text.clone(), delimiter, rows, changes: BTreeMap::new() }
         };
-        [',', ';', '\t', '|'].into_iter().map(table).find(is_valid)
+        [',', ';', '\t', '|'].into_iter().map(parse_with).find(is_valid)
     }
 
     /// Returns the text with the edits applied.
@@ -95,10 +95,11 @@ impl Table {
 
     /// Returns whether the numbers in the file use decimal commas.
     pub fn has_decimal_commas(&self) -> bool {
-        let is_number = |cell: &str, sign| {
-            cell.split_once(sign).is_some_and(|(integer, rest)| {
-                let digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
-                digits(integer) && digits(rest)
+        let is_number = |cell: &str, separator| {
+            cell.split_once(separator).is_some_and(|(integer, rest)| {
+                let is_digits =
+                    |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+                is_digits(integer) && is_digits(rest)
             })
         };
         let cells = || (0..self.row_count()).flat_map(|row| self.row(row));
@@ -119,13 +120,13 @@ impl Table {
 
 /// Decodes the text. A byte order mark is kept.
 fn decode(bytes: &[u8]) -> (Encoding, String) {
-    let pairs = |join: fn([u8; 2]) -> u16| {
+    let decode_utf16 = |join: fn([u8; 2]) -> u16| {
         let units: Vec<u16> = bytes.chunks_exact(2).map(|pair| join([pair[0], pair[1]])).collect();
         String::from_utf16(&units).ok().filter(|_| bytes.len().is_multiple_of(2))
     };
     let utf16 = match bytes {
-        [0xff, 0xfe, ..] => pairs(u16::from_le_bytes).map(|text| (Encoding::Utf16Little, text)),
-        [0xfe, 0xff, ..] => pairs(u16::from_be_bytes).map(|text| (Encoding::Utf16Big, text)),
+        [0xff, 0xfe, ..] => decode_utf16(u16::from_le_bytes).map(|text| (Encoding::Utf16Little, text)),
+        [0xfe, 0xff, ..] => decode_utf16(u16::from_be_bytes).map(|text| (Encoding::Utf16Big, text)),
         _ => None,
     };
     utf16.unwrap_or_else(|| match std::str::from_utf8(bytes) {

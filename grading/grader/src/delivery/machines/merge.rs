@@ -3,10 +3,10 @@
 //! Invariant: nothing is written unless every submission is present exactly once and all were graded under the same
 //! conditions.
 
-use super::{SHARD, Shard, ShardRecord};
+use super::{SHARD_FILE, Shard, ShardRecord};
 use crate::delivery::cli::MergeArguments;
 use crate::grades::decisions::Decisions;
-use crate::grades::gradebook::{Member, PEOPLE, RUBRIC};
+use crate::grades::gradebook::{Member, PEOPLE_FILE, RUBRIC_FILE};
 use crate::grades::record::{GradingConditions, Student};
 use crate::grades::store::Store;
 use crate::grades::summary;
@@ -31,11 +31,11 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
     let mut results = ResultsById::new();
     for (number, folder) in folders.iter().enumerate() {
         for student in folder.students()? {
-            if let Some((other, before)) = results.insert(student.id.clone(), (student, number)) {
+            if let Some((other, other_index)) = results.insert(student.id.clone(), (student, number)) {
                 return Err(CliError::usage(format!(
                     "{} was graded in both {} and {}. Leave one of them out",
                     other.id,
-                    folders[before].path.display(),
+                    folders[other_index].path.display(),
                     folder.path.display()
                 )));
             }
@@ -43,7 +43,7 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
     }
     check_complete(&folders, &results)?;
     check_conditions(&folders, &results)?;
-    let rubric = read_common_file(&folders, RUBRIC, "rubrics")?;
+    let rubric = read_common_file(&folders, RUBRIC_FILE, "rubrics")?;
     let secret = read_common_file(&folders, seeds::FILE, "secret seeds")?;
     let out = Store::create(&arguments.out)?;
     // The folder may contain adjustments and published grades.
@@ -63,9 +63,9 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
         }
         out.save(student)?;
     }
-    out.write_json(&out.path.join(PEOPLE), &people(&folders)?)?;
+    out.write_json(&out.path.join(PEOPLE_FILE), &merge_members(&folders)?)?;
     if let Some(rubric) = rubric {
-        out.write_json(&out.path.join(RUBRIC), &rubric)?;
+        out.write_json(&out.path.join(RUBRIC_FILE), &rubric)?;
     }
     let file = folders.iter().map(|folder| folder.path.join(seeds::FILE)).find(|file| file.is_file());
     if let (Some(secret), Some(file)) = (secret, file)
@@ -88,7 +88,7 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
 fn check_complete(folders: &[Store], results: &ResultsById) -> Result<(), CliError> {
     let mut missing: BTreeMap<(u64, u64), BTreeSet<String>> = BTreeMap::new();
     for folder in folders {
-        let Some(ShardRecord { shard, submissions }) = folder.read_json::<ShardRecord>(SHARD)? else {
+        let Some(ShardRecord { shard, submissions }) = folder.read_json::<ShardRecord>(SHARD_FILE)? else {
             continue;
         };
         for id in submissions.into_iter().filter(|id| !results.contains_key(id)) {
@@ -116,7 +116,7 @@ fn check_conditions(folders: &[Store], results: &ResultsById) -> Result<(), CliE
         return Err(CliError::usage("these folders contain no grades"));
     };
     for (student, number) in results.values() {
-        let differs = |difference: String| {
+        let mismatch_error = |difference: String| {
             CliError::usage(format!(
                 "{} (in {}) and {} (in {}) {difference}. Grade them again with the same settings",
                 first.id,
@@ -126,11 +126,11 @@ fn check_conditions(folders: &[Store], results: &ResultsById) -> Result<(), CliE
             ))
         };
         if !student.parts.keys().eq(first.parts.keys()) {
-            return Err(differs("were not graded on the same parts".to_owned()));
+            return Err(mismatch_error("were not graded on the same parts".to_owned()));
         }
         for ((part, left), right) in first.parts.iter().zip(student.parts.values()) {
             if let Some(description) = difference(&left.conditions, &right.conditions) {
-                return Err(differs(format!("were graded with different {description} in {part}")));
+                return Err(mismatch_error(format!("were graded with different {description} in {part}")));
             }
         }
     }
@@ -169,10 +169,12 @@ fn read_common_file(folders: &[Store], name: &str, description: &str) -> Result<
 
 /// Returns all members of the class. A student who submitted after one machine started is known only to machines that
 /// started later.
-fn people(folders: &[Store]) -> Result<Vec<Member>, CliError> {
+fn merge_members(folders: &[Store]) -> Result<Vec<Member>, CliError> {
     let mut members: Vec<Member> = Vec::new();
-    for member in
-        folders.iter().map(|folder| folder.read_json::<Vec<Member>>(PEOPLE)).collect::<Result<Vec<_>, _>>()?
+    for member in folders
+        .iter()
+        .map(|folder| folder.read_json::<Vec<Member>>(PEOPLE_FILE))
+        .collect::<Result<Vec<_>, _>>()?
     {
         for member in member.into_iter().flatten() {
             match members.iter_mut().find(|existing| existing.id == member.id) {

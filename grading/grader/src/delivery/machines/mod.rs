@@ -9,7 +9,7 @@ pub use merge::merge;
 
 use crate::delivery::cli::{MachinesArguments, SeedsArguments};
 use crate::delivery::shard::Shard;
-use crate::grades::member::SHARD;
+use crate::grades::member::SHARD_FILE;
 use crate::grades::store::Store;
 use crate::intake::Submission;
 use crate::runner::kit::Kit;
@@ -34,7 +34,7 @@ struct ShardRecord {
 /// Returns an error if no seeds were given or the folder contains different ones.
 pub fn import_seeds(arguments: &MachinesArguments, store: &Store, is_final: bool) -> Result<(), CliError> {
     let local_path = store.path.join(seeds::FILE);
-    let Some(shared) = &arguments.seeds else {
+    let Some(shared_path) = &arguments.seeds else {
         if is_final && arguments.shard.is_some() && !local_path.is_file() {
             return Err(CliError::usage(
                 "all machines need the same secret seeds. Generate them once with `cargo grade seeds \
@@ -43,11 +43,11 @@ pub fn import_seeds(arguments: &MachinesArguments, store: &Store, is_final: bool
         }
         return Ok(());
     };
-    if seeds::import(store, shared)? {
+    if seeds::import(store, shared_path)? {
         return Err(CliError::usage(format!(
             "the secret seeds in {} differ from those in {}. Choose a new grades folder with --out",
             local_path.display(),
-            shared.display()
+            shared_path.display()
         )));
     }
     Ok(())
@@ -58,11 +58,11 @@ pub fn import_seeds(arguments: &MachinesArguments, store: &Store, is_final: bool
 /// # Errors
 /// See [`import_seeds`].
 pub fn check_seeds(arguments: &MachinesArguments, store: &Store, is_final: bool) -> Result<(), CliError> {
-    let copy = tempfile::tempdir().context("cannot create a temporary folder")?;
+    let temp_dir = tempfile::tempdir().context("cannot create a temporary folder")?;
     let local_path = store.path.join(seeds::FILE);
-    let destination = Store { path: copy.path().to_owned() };
+    let destination = Store { path: temp_dir.path().to_owned() };
     if local_path.is_file() {
-        std::fs::copy(&local_path, copy.path().join(seeds::FILE))
+        std::fs::copy(&local_path, temp_dir.path().join(seeds::FILE))
             .with_context(|| format!("cannot read {}", local_path.display()))?;
         seeds::published(&destination)?;
     }
@@ -80,7 +80,7 @@ pub fn select_submissions(
 ) -> Result<Vec<Submission>, CliError> {
     if let Some(shard) = arguments.shard {
         let submissions = class.iter().map(|submission| submission.id.clone()).collect();
-        store.write_json(&store.path.join(SHARD), &ShardRecord { shard, submissions })?;
+        store.write_json(&store.path.join(SHARD_FILE), &ShardRecord { shard, submissions })?;
         class.retain(|submission| Shard::for_submission(&submission.id, shard.total) == shard);
     }
     Ok(class)

@@ -9,7 +9,7 @@
 //! final grade. The instructor sees the hidden test, which says what to do. Entering a zero or omitting the test would
 //! cost students points through no fault of their own.
 
-use super::{MAX_OUTPUT_CHARS, NOT_GRADED, policy_lines};
+use super::{MAX_OUTPUT_CHARS, NOT_GRADED_MESSAGE, policy_lines};
 use crate::delivery::text::{sanitize, truncate};
 use crate::grades::gradebook::Row;
 use crate::grades::record::{Status, TestResult, format_points};
@@ -74,7 +74,7 @@ pub(crate) fn results(row: &Row, hidden: &BTreeSet<String>, seconds: Option<u64>
 
 /// Returns the results to report when nothing could be graded.
 pub(crate) fn error_results(reason: &str) -> Results {
-    build_results(NOT_GRADED, None, vec![incomplete_marker(reason)])
+    build_results(NOT_GRADED_MESSAGE, None, vec![incomplete_marker(reason)])
 }
 
 /// Creates the instructor-only test that hides the total.
@@ -107,7 +107,7 @@ fn case(result: &TestResult, hidden: &BTreeSet<String>) -> Case {
     let visibility = hidden.contains(&result.test).then_some("hidden");
     let reason = result.reason.as_deref().unwrap_or_default();
     let output = result.report.as_deref().unwrap_or(reason);
-    let scored = |score, status| Case {
+    let case_with_score = |score, status| Case {
         name: result.test.clone(),
         score: Some(score),
         max_score: Some(result.worth),
@@ -116,8 +116,8 @@ fn case(result: &TestResult, hidden: &BTreeSet<String>) -> Case {
         visibility,
     };
     match result.status {
-        Status::Passed => scored(result.worth, "passed"),
-        Status::Failed => scored(0.0, "failed"),
+        Status::Passed => case_with_score(result.worth, "passed"),
+        Status::Failed => case_with_score(0.0, "failed"),
         Status::NotGraded => Case {
             name: format!("{} (not graded)", result.test),
             output: sanitize(&format!("{} points are pending. {reason}", format_points(result.worth))),

@@ -16,7 +16,7 @@ const MAX_OUTPUT_CHARS: usize = 6_000;
 /// The text that students see until the grades are published.
 const UNPUBLISHED_REASON: &str = "The reason is shown once grades are published.";
 /// The text that students see if nothing could be graded.
-pub(super) const NOT_GRADED: &str =
+pub(super) const NOT_GRADED_MESSAGE: &str =
     "Your submission could not be graded. This is not your fault. Submit again, or ask your instructor.";
 
 /// A platform that reads the results of one submission.
@@ -66,9 +66,9 @@ pub fn render(format: Format, row: &Row, hidden: &BTreeSet<String>) -> Result<St
 
 /// Explains late penalties and adjustments to the student. A penalty's size could reveal the results of hidden tests.
 fn policy_lines(row: &Row, hidden: &BTreeSet<String>) -> Vec<String> {
-    let mut visible = row.clone();
-    visible.late.retain(|_, _| hidden.is_empty());
-    visible.policy_remarks().iter().map(|remark| single_line(remark)).collect()
+    let mut visible_row = row.clone();
+    visible_row.late.retain(|_, _| hidden.is_empty());
+    visible_row.policy_remarks().iter().map(|remark| single_line(remark)).collect()
 }
 
 pub(super) fn json(value: &impl serde::Serialize) -> Result<String, CliError> {

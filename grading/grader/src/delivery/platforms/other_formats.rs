@@ -59,11 +59,11 @@ pub(crate) fn prairielearn_ungraded(reason: &str) -> Value {
 /// word in it that precedes a colon.
 pub(super) fn autolab(row: &Row, hidden: &BTreeSet<String>) -> String {
     let scores = scores_by_part(row);
-    let last = match scores.is_empty() {
+    let last_line = match scores.is_empty() {
         true => autolab_ungraded(row.student.parts.keys()),
         false => format!("{}\n", json!({ "scores": scores })),
     };
-    feedback(row, hidden) + &last
+    feedback(row, hidden) + &last_line
 }
 
 /// Returns the final line that leaves these parts without a score. Given no scores at all, Autolab would enter zeros.
@@ -77,8 +77,8 @@ pub(crate) fn feedback(row: &Row, hidden: &BTreeSet<String>) -> String {
     let mut out = String::new();
     for result in row.student.results().filter(|result| result.status != Status::Passed) {
         let (name, reason) = visible_details(result, hidden);
-        let word = if result.status == Status::Failed { "failed" } else { "not graded" };
-        out.push_str(&format!("{name}: {word}\n"));
+        let status_label = if result.status == Status::Failed { "failed" } else { "not graded" };
+        out.push_str(&format!("{name}: {status_label}\n"));
         reason.lines().for_each(|line| out.push_str(&format!("  {line}\n")));
     }
     let remarks = [row.student.ceiling_messages(hidden), policy_lines(row, hidden)].concat();
@@ -115,10 +115,10 @@ fn scores_by_part(row: &Row) -> BTreeMap<&String, f64> {
 pub(super) fn classroom50(
     row: &Row,
     hidden: &BTreeSet<String>,
-    variable: impl Fn(&str) -> Option<String>,
+    env_var: impl Fn(&str) -> Option<String>,
 ) -> Result<Value, CliError> {
     let total = fully_graded_total(row)?;
-    let whole_points = |points: f64| {
+    let to_whole_points = |points: f64| {
         let is_whole = points.fract() == 0.0 && points >= 0.0;
         is_whole.then_some(points as u64).ok_or_else(|| {
             CliError::usage(format!(
@@ -133,8 +133,8 @@ pub(super) fn classroom50(
         tests.push(json!({
             "test-name": visible_details(result, hidden).0,
             "passed": result.status == Status::Passed,
-            "score": whole_points(points(result))?,
-            "max-score": whole_points(result.worth)?,
+            "score": to_whole_points(points(result))?,
+            "max-score": to_whole_points(result.worth)?,
         }));
     }
     // Ceilings, penalties and adjustments can produce fractions that are not in the rubric.
@@ -145,7 +145,7 @@ pub(super) fn classroom50(
             format_points(total.points)
         );
     }
-    let value_of = |name: &str| variable(name).unwrap_or_default();
+    let value_of = |name: &str| env_var(name).unwrap_or_default();
     Ok(json!({
         "schema": "classroom50/result/v1",
         "classroom": value_of("CLASSROOM"),
@@ -157,8 +157,8 @@ pub(super) fn classroom50(
         "release": value_of("RELEASE_URL"),
         "review": value_of("REVIEW_URL"),
         "datetime": Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
-        "score": whole_points(score)?,
-        "max-score": whole_points(total.max)?,
+        "score": to_whole_points(score)?,
+        "max-score": to_whole_points(total.max)?,
         "tests": tests,
     }))
 }

@@ -1,7 +1,7 @@
 //! The test program that runs in the sandbox and attempts one operation. Its exit code reports whether the operation
 //! succeeded.
 
-use super::inside::{COMMAND, TRY};
+use super::inside::{COMMAND, TRY_COMMAND};
 use nix::sys::signal::kill;
 use nix::unistd::Pid;
 use std::ffi::OsString;
@@ -69,7 +69,7 @@ fn parse_number<N: std::str::FromStr + Default>(text: &str) -> N {
 fn spawn_self(arguments: &[&str]) -> std::io::Result<()> {
     let mut command = Command::new(std::env::args_os().next().unwrap_or_default());
     command
-        .args([COMMAND, TRY])
+        .args([COMMAND, TRY_COMMAND])
         .args(arguments)
         .stdin(Stdio::null())
         .stdout(Stdio::null())
@@ -81,7 +81,7 @@ fn spawn_self(arguments: &[&str]) -> std::io::Result<()> {
 fn serve(path: &str) -> std::io::Result<()> {
     for connection in UnixListener::bind(path)?.incoming() {
         let mut greeting = Command::new(std::env::args_os().next().unwrap_or_default());
-        greeting.args([COMMAND, TRY, "greet"]).stdout(std::os::fd::OwnedFd::from(connection?));
+        greeting.args([COMMAND, TRY_COMMAND, "greet"]).stdout(std::os::fd::OwnedFd::from(connection?));
         greeting.spawn()?.wait()?;
     }
     Ok(())

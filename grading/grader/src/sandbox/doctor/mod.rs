@@ -107,21 +107,21 @@ pub fn examine(sandbox: &Sandbox) -> anyhow::Result<Vec<Finding>> {
     let folder = tempfile::tempdir().map_err(setup_error)?;
     let path_of = |name: &str| folder.path().join(name);
     let outside_path = path_of("outside");
-    let writable = path_of("own");
+    let writable_dir = path_of("own");
     // Make sure that no attempt fails merely because of file permissions.
-    for folder in [folder.path(), &outside_path, &writable] {
+    for folder in [folder.path(), &outside_path, &writable_dir] {
         fs::create_dir_all(folder).map_err(setup_error)?;
         fs::set_permissions(folder, fs::Permissions::from_mode(0o777)).map_err(setup_error)?;
     }
     let secret = outside_path.join("secret");
     fs::write(&secret, "the hidden tests").map_err(setup_error)?;
-    let internet = TcpListener::bind("127.0.0.1:0").map_err(setup_error)?;
-    let port = internet.local_addr().map_err(setup_error)?.port().to_string();
+    let tcp_listener = TcpListener::bind("127.0.0.1:0").map_err(setup_error)?;
+    let port = tcp_listener.local_addr().map_err(setup_error)?.port().to_string();
     let socket = outside_path.join("socket");
-    let _local = UnixListener::bind(&socket).map_err(setup_error)?;
+    let _unix_listener = UnixListener::bind(&socket).map_err(setup_error)?;
     fs::set_permissions(&socket, fs::Permissions::from_mode(0o777)).map_err(setup_error)?;
 
-    let text = |path: &Path| path.to_string_lossy().into_owned();
+    let path_to_string = |path: &Path| path.to_string_lossy().into_owned();
     let limits = Limits::RUN;
     let is_denied = |outcome| matches!(outcome, Outcome::Code(attempt::DENIED_EXIT_CODE));
     let is_stopped = |outcome| !matches!(outcome, Outcome::Code(0) | Outcome::NotStarted);
@@ -135,14 +135,14 @@ pub fn examine(sandbox: &Sandbox) -> anyhow::Result<Vec<Finding>> {
     let memory_limit = Limits { memory: 256 << 20, ..limits };
     let time_limit = Limits { time: Duration::from_millis(300), ..limits };
     let output_limit = Limits { output: 1 << 20, ..limits };
-    let late = writable.join("late");
+    let late = writable_dir.join("late");
     let was_killed = |_| {
         std::thread::sleep(Duration::from_millis(800));
         !late.exists()
     };
-    let own_file = text(&writable.join("file"));
-    let new_file = text(&outside_path.join("new"));
-    let [secret, socket] = [secret, socket].map(|path| text(&path));
+    let own_file = path_to_string(&writable_dir.join("file"));
+    let new_file = path_to_string(&outside_path.join("new"));
+    let [secret, socket] = [secret, socket].map(|path| path_to_string(&path));
     let pid = std::process::id().to_string();
     let succeeded = |outcome| outcome == Outcome::Code(0);
     let attempts = [
@@ -178,9 +178,14 @@ pub fn examine(sandbox: &Sandbox) -> anyhow::Result<Vec<Finding>> {
             output_limit,
             &|outcome| outcome == Outcome::Exceeded(LimitKind::Output),
         ),
-        attempt("background processes are killed", &["leave", "400", &text(&late)], limits, &was_killed),
+        attempt(
+            "background processes are killed",
+            &["leave", "400", &path_to_string(&late)],
+            limits,
+            &was_killed,
+        ),
     ];
-    attempts.iter().map(|attempt| attempt.run(sandbox, &writable)).collect()
+    attempts.iter().map(|attempt| attempt.run(sandbox, &writable_dir)).collect()
 }
 
 impl Attempt<'_> {
@@ -207,7 +212,7 @@ fn run_in_sandbox(
         limits,
         purpose: Purpose::Run,
     };
-    let output = sandbox.command(&job).args([inside::COMMAND, inside::TRY]).args(arguments).output();
+    let output = sandbox.command(&job).args([inside::COMMAND, inside::TRY_COMMAND]).args(arguments).output();
     let output = output.with_context(|| format!("cannot start {}", sandbox.helper.display()))?;
     Ok((Outcome::from_status(output.status), String::from_utf8_lossy(&output.stderr).into_owned()))
 }

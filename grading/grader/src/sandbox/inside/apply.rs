@@ -101,12 +101,12 @@ fn restrict_files(plan: &Plan, program: &Path) -> anyhow::Result<()> {
     let abi = ABI::V6;
     let read = AccessFs::from_read(abi);
     let tools = if plan.purpose == Purpose::Build { TOOLS } else { &[] };
-    let system = LIBRARIES.iter().chain(tools).map(PathBuf::from);
-    let readable = system.chain(plan.readable.iter().cloned()).chain([program.to_owned()]);
+    let system_paths = LIBRARIES.iter().chain(tools).map(PathBuf::from);
+    let readable = system_paths.chain(plan.readable.iter().cloned()).chain([program.to_owned()]);
     // With namespaces these are the sandbox's private /tmp and a /proc that shows no other processes.
     let writable = if plan.level == Level::Full { &["/tmp"][..] } else { &[] };
     let proc = if plan.level == Level::Full { &["/proc"][..] } else { &[] };
-    let rules = || {
+    let build_ruleset = || {
         Ruleset::default()
             .set_compatibility(CompatLevel::BestEffort)
             .handle_access(AccessFs::from_all(abi))?
@@ -120,7 +120,7 @@ fn restrict_files(plan: &Plan, program: &Path) -> anyhow::Result<()> {
             .add_rules(path_beneath_rules(&plan.writable, AccessFs::from_all(abi)))?
             .restrict_self()
     };
-    let status = rules().map_err(|error| anyhow!("cannot set up Landlock: {error}"))?;
+    let status = build_ruleset().map_err(|error| anyhow!("cannot set up Landlock: {error}"))?;
     // With namespaces, Landlock is an optional second layer.
     if status.ruleset == RulesetStatus::NotEnforced && plan.level == Level::Contained {
         bail!(

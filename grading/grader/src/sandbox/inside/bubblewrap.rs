@@ -52,7 +52,7 @@ pub(super) fn command(plan: &Plan, program: &[OsString]) -> anyhow::Result<Comma
     command.args(["--tmpfs", "/tmp"]);
     let tools = if plan.purpose == Purpose::Build { TOOLS } else { &[] };
     // Bubblewrap would otherwise create the parent folders with restrictive permissions.
-    let parent_arguments = |path: &Path| {
+    let parent_arguments_for = |path: &Path| {
         let folders: Vec<&Path> =
             path.ancestors().skip(1).filter(|folder| folder.parent().is_some()).collect();
         folders
@@ -63,10 +63,10 @@ pub(super) fn command(plan: &Plan, program: &[OsString]) -> anyhow::Result<Comma
             .concat()
     };
     for device in DEVICES {
-        command.args(parent_arguments(device.as_ref())).args(["--dev-bind", device, device]);
+        command.args(parent_arguments_for(device.as_ref())).args(["--dev-bind", device, device]);
     }
     for path in LIBRARIES.iter().chain(tools).map(Path::new).filter(|path| path.exists()) {
-        command.args(parent_arguments(path));
+        command.args(parent_arguments_for(path));
         match path.read_link() {
             // On most machines `/lib` is a link to `/usr/lib`.
             Ok(target) => command.arg("--symlink").arg(target).arg(path),
@@ -80,7 +80,7 @@ pub(super) fn command(plan: &Plan, program: &[OsString]) -> anyhow::Result<Comma
     // Parents are mounted before their contents, which may have different permissions.
     mounts.sort_by_key(|(path, _)| path.components().count());
     for (path, option) in mounts {
-        command.args(parent_arguments(path));
+        command.args(parent_arguments_for(path));
         command.arg(option).arg(path).arg(path);
     }
     command.args(["--remount-ro", "/", "--chdir", "/", "--"]);

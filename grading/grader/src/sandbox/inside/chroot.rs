@@ -18,11 +18,11 @@ const TEMPORARY_PREFIX: &str = "raftlab-root-";
 const OPTIONAL_LIBRARIES: [&str; 5] =
     ["libm.so.6", "libdl.so.2", "libpthread.so.0", "librt.so.1", "libutil.so.1"];
 /// An ordinary file replaces this device, because creating devices needs another privilege.
-const NULL: &str = "/dev/null";
+const DEV_NULL: &str = "/dev/null";
 
 /// Creates the root and records it in the plan. Returns it if it is a temporary folder.
 pub(super) fn create(plan: &mut Plan, program: &Path) -> io::Result<Option<TempDir>> {
-    let (root, temporary) = match &plan.writable[..] {
+    let (root, temp_dir) = match &plan.writable[..] {
         [] => {
             let folder = tempfile::Builder::new().prefix(TEMPORARY_PREFIX).tempdir()?;
             fs::set_permissions(folder.path(), Permissions::from_mode(0o755))?;
@@ -31,31 +31,31 @@ pub(super) fn create(plan: &mut Plan, program: &Path) -> io::Result<Option<TempD
         [writable] => (writable.clone(), None),
         _ => return Err(io::Error::other("this level supports only one writable folder")),
     };
-    let mut copied = libraries(&plan.helper)?;
-    copied.extend(plan.readable.iter().cloned().chain([program.to_owned()]));
-    copied.retain(|path| !path.starts_with(&root) && path.exists());
+    let mut paths_to_copy = libraries(&plan.helper)?;
+    paths_to_copy.extend(plan.readable.iter().cloned().chain([program.to_owned()]));
+    paths_to_copy.retain(|path| !path.starts_with(&root) && path.exists());
     let path_in_root = |path: &Path| root.join(path.strip_prefix("/").unwrap_or(path));
     // An earlier program may have left links in the folder, which root must not write through.
-    let paths = copied.iter().chain(&plan.writable).map(PathBuf::as_path).chain([NULL.as_ref()]);
+    let paths = paths_to_copy.iter().chain(&plan.writable).map(PathBuf::as_path).chain([DEV_NULL.as_ref()]);
     for top in paths.filter_map(|path| path.iter().nth(1)) {
         remove(&root.join(top))?;
     }
-    for path in &copied {
+    for path in &paths_to_copy {
         copy(path, &path_in_root(path))?;
     }
-    create_parents(&path_in_root(NULL.as_ref()))?;
-    fs::File::create(path_in_root(NULL.as_ref()))?.set_permissions(Permissions::from_mode(0o666))?;
-    if temporary.is_none() {
+    create_parents(&path_in_root(DEV_NULL.as_ref()))?;
+    fs::File::create(path_in_root(DEV_NULL.as_ref()))?.set_permissions(Permissions::from_mode(0o666))?;
+    if temp_dir.is_none() {
         create_parents(&path_in_root(&root))?;
         // gVisor cannot create files through a link to plain `/`.
         symlink("/.", path_in_root(&root))?;
     }
     plan.root = Some(root);
-    Ok(temporary)
+    Ok(temp_dir)
 }
 
 /// Removes a temporary root whose watcher was killed.
-pub(super) fn remove_temporary(root: &Path) {
+pub(super) fn remove_temporary_root(root: &Path) {
     if root.file_name().is_some_and(|name| name.to_string_lossy().starts_with(TEMPORARY_PREFIX)) {
         // The watcher is gone, so an error cannot be reported.
         let _ = fs::remove_dir_all(root);

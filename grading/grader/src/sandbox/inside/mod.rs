@@ -21,11 +21,11 @@ use std::process::ExitCode;
 /// The hidden command.
 pub const COMMAND: &str = "inside";
 /// The subcommand for the watcher, which stays outside the sandbox.
-pub(super) const WATCH: &str = "watch";
-const GUARD: &str = "guard";
-const APPLY: &str = "apply";
+pub(super) const WATCH_COMMAND: &str = "watch";
+const GUARD_COMMAND: &str = "guard";
+const APPLY_COMMAND: &str = "apply";
 /// The subcommand for the doctor's test program.
-pub(super) const TRY: &str = "try";
+pub(super) const TRY_COMMAND: &str = "try";
 
 /// `apply` prints this marker immediately before executing the program. If it is missing, the program never started.
 const STARTED_MARKER: &[u8] = b"\0the walls stand\n";
@@ -37,13 +37,13 @@ pub fn serve(mut arguments: impl Iterator<Item = OsString>) -> Option<ExitCode> 
     }
     let subcommand = arguments.next().unwrap_or_default();
     let result = match subcommand.to_str() {
-        Some(GUARD) => watch::guard(arguments.next()),
-        Some(TRY) => return Some(super::doctor::attempt(arguments)),
-        Some(part @ (WATCH | APPLY)) => {
+        Some(GUARD_COMMAND) => watch::guard(arguments.next()),
+        Some(TRY_COMMAND) => return Some(super::doctor::attempt(arguments)),
+        Some(part @ (WATCH_COMMAND | APPLY_COMMAND)) => {
             let plan = Plan::parse(&arguments.next().unwrap_or_default().to_string_lossy());
             let program: Vec<OsString> = arguments.collect();
             match (plan, program.is_empty()) {
-                (Ok(plan), false) if part == WATCH => watch::watch(plan, &program),
+                (Ok(plan), false) if part == WATCH_COMMAND => watch::watch(plan, &program),
                 (Ok(plan), false) => apply::apply(&plan, &program),
                 (Err(error), _) => Err(error),
                 (Ok(_), true) => Err(anyhow!("no program was given")),

@@ -21,22 +21,22 @@ struct Process {
 /// Lists all processes. Processes that exit in the meantime are skipped.
 fn list_processes() -> Vec<Process> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let process = |entry: fs::DirEntry| {
+    let read_process = |entry: fs::DirEntry| {
         let id = entry.file_name().to_str()?.parse().ok()?;
         let user = entry.metadata().ok()?.uid();
         let text = fs::read_to_string(entry.path().join("stat")).ok()?;
         // The name in parentheses may contain any character. The state and the numbers follow it.
         let fields: Vec<&str> = text.rsplit_once(')')?.1.split_whitespace().collect();
-        let number = |index: usize| fields.get(index)?.parse::<i32>().ok();
+        let parse_field = |index: usize| fields.get(index)?.parse::<i32>().ok();
         Some(Process {
             id,
-            parent: number(1)?,
-            group: number(2)?,
-            threads: number(17)?.try_into().ok()?,
+            parent: parse_field(1)?,
+            group: parse_field(2)?,
+            threads: parse_field(17)?.try_into().ok()?,
             user,
         })
     };
-    entries.filter_map(process).collect()
+    entries.filter_map(read_process).collect()
 }
 
 /// Returns whether this process runs as root.
@@ -76,13 +76,13 @@ pub(super) fn group_memory(group: i32) -> u64 {
         processes.iter().filter(|process| process.group == group).map(|process| process.id).collect();
     // Bubblewrap's processes are in separate process groups.
     loop {
-        let before = members.len();
+        let previous_count = members.len();
         for process in &processes {
             if members.contains(&process.parent) {
                 members.insert(process.id);
             }
         }
-        if members.len() == before {
+        if members.len() == previous_count {
             break;
         }
     }
@@ -90,12 +90,12 @@ pub(super) fn group_memory(group: i32) -> u64 {
 }
 
 /// Returns a process's memory usage. Shared pages are counted proportionally, except on gVisor, which cannot tell.
-fn process_memory(process: i32) -> u64 {
-    let kibibytes = |file: &str, label: &str| {
-        let text = fs::read_to_string(format!("/proc/{process}/{file}")).ok()?;
+fn process_memory(pid: i32) -> u64 {
+    let read_kib = |file: &str, label: &str| {
+        let text = fs::read_to_string(format!("/proc/{pid}/{file}")).ok()?;
         text.lines().find_map(|line| line.strip_prefix(label)?.split_whitespace().next()?.parse::<u64>().ok())
     };
-    kibibytes("smaps_rollup", "Pss:").or_else(|| kibibytes("status", "VmRSS:")).unwrap_or(0) * 1024
+    read_kib("smaps_rollup", "Pss:").or_else(|| read_kib("status", "VmRSS:")).unwrap_or(0) * 1024
 }
 
 /// Returns the disk space used by these folders. Even an empty file takes a directory entry.

@@ -12,7 +12,7 @@ use seccompiler::{
 use std::collections::BTreeMap;
 
 /// System calls that are blocked regardless of their arguments.
-const FORBIDDEN: &[libc::c_long] = &[
+const FORBIDDEN_SYSCALLS: &[libc::c_long] = &[
     // Access to other processes: their memory, signals and priorities. `abort` and `raise` use `tgkill`.
     libc::SYS_ptrace,
     libc::SYS_process_vm_readv,
@@ -87,17 +87,17 @@ const SOCKET_TYPE_MASK: u64 = 0xf;
 
 /// Calls that are forbidden for certain arguments: the call, the argument's index, and the condition.
 fn conditional_rules() -> Vec<(libc::c_long, u8, Operator, u64)> {
-    let number = |value: i32| u64::from(value.unsigned_abs());
+    let to_u64 = |value: i32| u64::from(value.unsigned_abs());
     let mut calls = vec![
         // Only connected Unix stream sockets are allowed. A datagram socket could send to any receiver.
-        (libc::SYS_socket, 0, Operator::Ne, number(libc::AF_UNIX)),
-        (libc::SYS_socket, 1, Operator::MaskedEq(SOCKET_TYPE_MASK), number(libc::SOCK_DGRAM)),
-        (libc::SYS_socketpair, 1, Operator::MaskedEq(SOCKET_TYPE_MASK), number(libc::SOCK_DGRAM)),
+        (libc::SYS_socket, 0, Operator::Ne, to_u64(libc::AF_UNIX)),
+        (libc::SYS_socket, 1, Operator::MaskedEq(SOCKET_TYPE_MASK), to_u64(libc::SOCK_DGRAM)),
+        (libc::SYS_socketpair, 1, Operator::MaskedEq(SOCKET_TYPE_MASK), to_u64(libc::SOCK_DGRAM)),
         // The watcher's guard process blocks every signal except the two that cannot be blocked.
-        (libc::SYS_tgkill, 2, Operator::Eq, number(libc::SIGKILL)),
-        (libc::SYS_tgkill, 2, Operator::Eq, number(libc::SIGSTOP)),
+        (libc::SYS_tgkill, 2, Operator::Eq, to_u64(libc::SIGKILL)),
+        (libc::SYS_tgkill, 2, Operator::Eq, to_u64(libc::SIGSTOP)),
         // Signal-driven I/O, which would let a program make the kernel signal an arbitrary process.
-        (libc::SYS_fcntl, 1, Operator::Eq, number(libc::F_SETOWN)),
+        (libc::SYS_fcntl, 1, Operator::Eq, to_u64(libc::F_SETOWN)),
         (libc::SYS_fcntl, 1, Operator::Eq, F_SETOWN_EX),
         // Injecting keystrokes into a terminal.
         (libc::SYS_ioctl, 1, Operator::Eq, TIOCSTI),
@@ -115,7 +115,7 @@ fn conditional_rules() -> Vec<(libc::c_long, u8, Operator, u64)> {
     ];
     calls.extend(
         namespaces
-            .map(|namespace| (libc::SYS_clone, 0, Operator::MaskedEq(number(namespace)), number(namespace))),
+            .map(|namespace| (libc::SYS_clone, 0, Operator::MaskedEq(to_u64(namespace)), to_u64(namespace))),
     );
     calls
 }
@@ -127,7 +127,7 @@ const TIOCLINUX: u64 = 0x541c;
 /// Installs the filters for this process and all its descendants.
 pub(super) fn restrict() -> anyhow::Result<()> {
     let mut denied: BTreeMap<i64, Vec<SeccompRule>> =
-        FORBIDDEN.iter().map(|call| (*call, Vec::new())).collect();
+        FORBIDDEN_SYSCALLS.iter().map(|call| (*call, Vec::new())).collect();
     for (call, index, operator, value) in conditional_rules() {
         let condition = SeccompCondition::new(index, Length::Dword, operator, value)
             .and_then(|condition| SeccompRule::new(vec![condition]));
@@ -148,14 +148,14 @@ fn block_x32_calls() -> anyhow::Result<()> {
     if !cfg!(target_arch = "x86_64") {
         return Ok(());
     }
-    let step = |code: u32, jt, jf, k| sock_filter { code: code as u16, jt, jf, k };
+    let instruction = |code: u32, jt, jf, k| sock_filter { code: code as u16, jt, jf, k };
     let deny = libc::SECCOMP_RET_ERRNO | libc::EPERM.unsigned_abs();
     let program = [
         // The system call number is the first field of the filter's input.
-        step(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0, 0),
-        step(libc::BPF_JMP | libc::BPF_JSET | libc::BPF_K, 0, 1, X32_BIT),
-        step(libc::BPF_RET | libc::BPF_K, 0, 0, deny),
-        step(libc::BPF_RET | libc::BPF_K, 0, 0, libc::SECCOMP_RET_ALLOW),
+        instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0, 0),
+        instruction(libc::BPF_JMP | libc::BPF_JSET | libc::BPF_K, 0, 1, X32_BIT),
+        instruction(libc::BPF_RET | libc::BPF_K, 0, 0, deny),
+        instruction(libc::BPF_RET | libc::BPF_K, 0, 0, libc::SECCOMP_RET_ALLOW),
     ];
     apply_filter(&program).map_err(install_error)
 }
@@ -164,7 +164,7 @@ fn install_error(error: seccompiler::Error) -> anyhow::Error {
     anyhow!("cannot install the seccomp filter for system calls: {error}")
 }
 
-fn install(denied: BTreeMap<i64, Vec<SeccompRule>>, answer: i32) -> anyhow::Result<()> {
+fn install(denied: BTreeMap<i64, Vec<SeccompRule>>, errno: i32) -> anyhow::Result<()> {
     let arch = std::env::consts::ARCH.try_into().map_err(|_| {
         anyhow!(
             "unsupported architecture {}; the sandbox supports x86_64, aarch64 and riscv64",
@@ -172,7 +172,7 @@ fn install(denied: BTreeMap<i64, Vec<SeccompRule>>, answer: i32) -> anyhow::Resu
         )
     })?;
     let filter =
-        SeccompFilter::new(denied, SeccompAction::Allow, SeccompAction::Errno(answer.unsigned_abs()), arch);
+        SeccompFilter::new(denied, SeccompAction::Allow, SeccompAction::Errno(errno.unsigned_abs()), arch);
     let program: seccompiler::BpfProgram = filter
         .and_then(TryInto::try_into)
         .map_err(|error| anyhow!("invalid list of system calls: {error}"))?;

@@ -7,7 +7,9 @@
 
 use super::super::plan::Plan;
 use super::super::{Level, LimitKind, Outcome, Purpose};
-use super::{APPLY, COMMAND, GUARD, STARTED_MARKER, bubblewrap, chroot, exit_code, processes};
+use super::{
+    APPLY_COMMAND, COMMAND, GUARD_COMMAND, STARTED_MARKER, bubblewrap, chroot, exit_code, processes,
+};
 use anyhow::{Context, bail};
 use nix::sys::signal::{SigSet, Signal, killpg};
 use nix::unistd::Pid;
@@ -58,13 +60,13 @@ pub(super) fn watch(mut plan: Plan, program: &[OsString]) -> anyhow::Result<Exit
     let chown_guard = ChownGuard::new(plan.user, &plan.writable)?;
 
     // The write end stays open until this process exits, however that happens.
-    let (end, _alive) = std::io::pipe().context("cannot create a pipe")?;
+    let (pipe_reader, _pipe_writer) = std::io::pipe().context("cannot create a pipe")?;
     let mut guard = Command::new(&plan.helper);
     guard
-        .args([COMMAND, GUARD])
+        .args([COMMAND, GUARD_COMMAND])
         .args(temporary_root.as_ref().map(tempfile::TempDir::path))
         .env_clear()
-        .stdin(end)
+        .stdin(pipe_reader)
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .process_group(0);
@@ -83,7 +85,7 @@ pub(super) fn watch(mut plan: Plan, program: &[OsString]) -> anyhow::Result<Exit
 pub(super) fn guard(temporary_root: Option<OsString>) -> anyhow::Result<ExitCode> {
     SigSet::all().thread_block().context("cannot block signals")?;
     let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
-    temporary_root.iter().for_each(|root| chroot::remove_temporary(root.as_ref()));
+    temporary_root.iter().for_each(|root| chroot::remove_temporary_root(root.as_ref()));
     killpg(Pid::from_raw(0), Signal::SIGKILL).context("cannot kill the program")?;
     Ok(ExitCode::SUCCESS)
 }
@@ -100,7 +102,7 @@ fn start(plan: &Plan, program: &[OsString], group: Pid) -> anyhow::Result<Child>
     if let (Level::Contained | Level::Chroot, [first, ..]) = (plan.level, &plan.writable[..]) {
         command.env("TMPDIR", first);
     }
-    command.args([COMMAND, APPLY, &plan.to_text()]).args(program);
+    command.args([COMMAND, APPLY_COMMAND, &plan.to_text()]).args(program);
     command.stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(group.as_raw());
     command.spawn().with_context(|| format!("cannot start {}", command.get_program().display()))
 }
@@ -108,25 +110,26 @@ fn start(plan: &Plan, program: &[OsString], group: Pid) -> anyhow::Result<Child>
 /// Waits for the program to exit, and kills it if necessary.
 fn supervise(plan: &Plan, mut program: Child, group: Pid) -> anyhow::Result<Outcome> {
     let (stop, stop_receiver) = mpsc::channel();
-    let printed = Arc::new(AtomicU64::new(0));
+    let output_bytes = Arc::new(AtomicU64::new(0));
     let max_bytes = plan.limits.output;
     let output = program.stdout.take();
     let errors = program.stderr.take();
     let duplicate = |stream: std::os::fd::BorrowedFd<'_>| stream.try_clone_to_owned().map(File::from);
     let stdout = duplicate(std::io::stdout().as_fd()).context("cannot open its standard output")?;
     let stderr = duplicate(std::io::stderr().as_fd()).context("cannot open its standard error")?;
-    let counter = Arc::clone(&printed);
+    let counter = Arc::clone(&output_bytes);
     let stop_sender = stop.clone();
     let errors =
         std::thread::spawn(move || forward_output(errors, stderr, max_bytes, &counter, &stop_sender));
     let stop_sender = stop.clone();
     let output = std::thread::spawn(move || {
         let mut output = output;
-        let mut first = Vec::new();
-        let result =
-            output.as_mut().map(|output| output.take(STARTED_MARKER.len() as u64).read_to_end(&mut first));
-        let started = result.is_some_and(|result| result.is_ok()) && first == STARTED_MARKER;
-        forward_output(output, stdout, max_bytes, &printed, &stop_sender);
+        let mut first_bytes = Vec::new();
+        let result = output
+            .as_mut()
+            .map(|output| output.take(STARTED_MARKER.len() as u64).read_to_end(&mut first_bytes));
+        let started = result.is_some_and(|result| result.is_ok()) && first_bytes == STARTED_MARKER;
+        forward_output(output, stdout, max_bytes, &output_bytes, &stop_sender);
         started
     });
     let plan = plan.clone();
@@ -160,18 +163,18 @@ fn exit_outcome(status: ExitStatus) -> Outcome {
     }
 }
 
-/// Forwards a stream until EOF. `printed` counts the bytes written to both of the program's output streams.
+/// Forwards a stream until EOF. `output_bytes` counts the bytes written to both of the program's output streams.
 fn forward_output(
     from: Option<impl Read>,
     mut destination: File,
     max_bytes: u64,
-    printed: &AtomicU64,
+    output_bytes: &AtomicU64,
     stop: &Sender<StopReason>,
 ) {
     let Some(mut from) = from else { return };
     let mut buffer = vec![0; 1 << 16];
     while let Ok(length @ 1..) = from.read(&mut buffer) {
-        let before = printed.fetch_add(length as u64, Ordering::Relaxed);
+        let before = output_bytes.fetch_add(length as u64, Ordering::Relaxed);
         let reason = if before + length as u64 > max_bytes {
             StopReason::Exceeded(LimitKind::Output)
         } else if destination.write_all(&buffer[..length]).is_err() {
@@ -225,11 +228,11 @@ fn check_access(plan: &Plan, program: &Path) -> anyhow::Result<()> {
     let paths = paths.chain(plan.readable.iter().map(PathBuf::as_path));
     let folders = paths.flat_map(|path| path.ancestors().skip(1)).filter(|_| plan.level == Level::Contained);
     let readable = plan.readable.iter().map(PathBuf::as_path).chain([program]);
-    let first = readable
+    let inaccessible_path = readable
         .filter(|path| lacks_permission(path, 0o004))
         .chain(folders.filter(|path| lacks_permission(path, 0o001)))
         .next();
-    first.map_or(Ok(()), |path| {
+    inaccessible_path.map_or(Ok(()), |path| {
         bail!(
             "students' programs run as a separate user, who has no access to {0}. Run `chmod o+rX {0}`, or \
              move the course to a folder that other users can read",

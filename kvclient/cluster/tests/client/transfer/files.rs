@@ -42,18 +42,18 @@ fn binary_values_follow_the_keys_of_an_export() {
     let mut file = Vec::new();
     let mut export = Export::begin(42, &mut file);
     export.add("a", "1", &mut file);
-    let others = [(&b"b"[..], &b""[..]), (b"c", b"\xff"), (b"\xff", b"x")];
-    others.iter().for_each(|(key, value)| export.add_other(key, value, 7, &mut file));
+    let binary_pairs = [(&b"b"[..], &b""[..]), (b"c", b"\xff"), (b"\xff", b"x")];
+    binary_pairs.iter().for_each(|(key, value)| export.add_other(key, value, 7, &mut file));
     export.end(&mut file);
-    let mut read = Vec::new();
+    let mut decoded = Vec::new();
     let on_entry = |entry| {
-        read.push(entry);
+        decoded.push(entry);
         Ok::<_, &str>(())
     };
     read_all(&file[..], None, on_entry).expect("the export is valid");
-    let others = others.iter().map(|(key, value)| AnyEntry::Other(key.to_vec(), value.to_vec()));
+    let binary_pairs = binary_pairs.iter().map(|(key, value)| AnyEntry::Other(key.to_vec(), value.to_vec()));
     let text = AnyEntry::Text(Entry { key: "a".to_owned(), value: "1".to_owned() });
-    assert_eq!(read, [text].into_iter().chain(others).collect::<Vec<_>>());
+    assert_eq!(decoded, [text].into_iter().chain(binary_pairs).collect::<Vec<_>>());
     assert!(entries(&file).unwrap_err().to_string().starts_with("the value of \"c\" is not valid UTF-8"));
     file.truncate(file.len() - 3);
     assert!(entries(&file).is_err(), "accepted a truncated file");
@@ -124,8 +124,8 @@ fn invalid_files_are_rejected_with_the_line() {
         let message = entries(file).expect_err(file).to_string();
         assert!(message.starts_with(error), "{message}");
     }
-    let semicolons = Some(Format::Csv { delimiter: Some(b';') });
-    assert_eq!(entries_in_format("a;1,2\n", semicolons), Ok(vec![("a".to_owned(), "1,2".to_owned())]));
+    let semicolon_csv = Some(Format::Csv { delimiter: Some(b';') });
+    assert_eq!(entries_in_format("a;1,2\n", semicolon_csv), Ok(vec![("a".to_owned(), "1,2".to_owned())]));
 }
 
 #[test]
@@ -137,8 +137,8 @@ fn base64_entries_are_decoded() {
         Ok::<_, &str>(())
     };
     read_all(list.as_bytes(), None, on_entry).expect("the entries are valid");
-    let others = [(&b"\xff\0"[..], &b"1"[..]), (b"a", b"\xfe"), (b"b", b"")];
-    assert_eq!(decoded, others.map(|(key, value)| AnyEntry::Other(key.to_vec(), value.to_vec())));
+    let binary_pairs = [(&b"\xff\0"[..], &b"1"[..]), (b"a", b"\xfe"), (b"b", b"")];
+    assert_eq!(decoded, binary_pairs.map(|(key, value)| AnyEntry::Other(key.to_vec(), value.to_vec())));
     let error = entries(r#"{"keyBase64":"a b","value":"1"}"#).expect_err("invalid base64").to_string();
     assert!(error.starts_with("\"a b\" is not valid base64"), "{error}");
 }
@@ -229,8 +229,8 @@ fn lines_of_other_formats_are_not_csv() {
 #[test]
 fn keys_without_values_are_not_imported() {
     let kvs = r#"{"key":"ZA==","mod_revision":3},{"key":"ZQ==","mod_revision":4}"#;
-    let dump = |last: &str| format!(r#"{{"header":{{"revision":5}},"kvs":[{kvs}{last}],"count":2}}"#);
-    for file in [dump(""), "key,value\nd,\ne,\n".to_owned()] {
+    let dump_with = |last: &str| format!(r#"{{"header":{{"revision":5}},"kvs":[{kvs}{last}],"count":2}}"#);
+    for file in [dump_with(""), "key,value\nd,\ne,\n".to_owned()] {
         let error = read_all(file.as_bytes(), None, |_| Ok::<_, &str>(())).expect_err(&file).to_string();
         assert!(
             error.starts_with(
@@ -240,9 +240,9 @@ fn keys_without_values_are_not_imported() {
         );
     }
     // A single non-empty value shows that the others really are empty.
-    let full = dump(r#",{"key":"Zg==","mod_revision":4,"value":"MQ=="}"#);
+    let full_dump = dump_with(r#",{"key":"Zg==","mod_revision":4,"value":"MQ=="}"#);
     let pairs = [("d", ""), ("e", ""), ("f", "1")].map(|(key, value)| (key.to_owned(), value.to_owned()));
-    assert_eq!(entries(full), Ok(pairs.to_vec()));
+    assert_eq!(entries(full_dump), Ok(pairs.to_vec()));
     assert_eq!(entries("key,value\nd,\ne,\nf,1\n"), Ok(pairs.to_vec()));
 }
 

@@ -10,14 +10,15 @@ use serde_json::{Value, json};
 const FILE_COUNT: u64 = 500;
 
 /// Returns a random string of at most `max_len` characters from `alphabet`.
-fn text(random: &mut Pcg64Mcg, alphabet: &[char], max_len: usize) -> String {
+fn random_text(random: &mut Pcg64Mcg, alphabet: &[char], max_len: usize) -> String {
     (0..random.random_range(0..=max_len)).map(|_| alphabet[random.random_range(0..alphabet.len())]).collect()
 }
 
 fn pairs(random: &mut Pcg64Mcg) -> Vec<(String, String)> {
     let alphabet = ['a', 'é', '"', ',', ';', '\t', ' ', '\n', '=', '{'];
-    let pair = |n| (format!("{n}{}", text(random, &alphabet, 4)), text(random, &alphabet, 6));
-    (0..4).map(pair).collect()
+    let random_pair =
+        |n| (format!("{n}{}", random_text(random, &alphabet, 4)), random_text(random, &alphabet, 6));
+    (0..4).map(random_pair).collect()
 }
 
 #[test]
@@ -42,13 +43,16 @@ fn csv_data_is_never_silently_dropped() {
     let mut count = 0;
     for seed in 0..40 * FILE_COUNT {
         let mut random = Pcg64Mcg::seed_from_u64(seed);
-        let file =
-            format!("key,value\n{}", text(&mut random, &['a', 'b', 'a', '"', ',', ' ', '\n', '\r'], 12));
+        let file = format!(
+            "key,value\n{}",
+            random_text(&mut random, &['a', 'b', 'a', '"', ',', ' ', '\n', '\r'], 12)
+        );
         let Ok(entries) = entries(file.as_bytes()) else { continue };
         count += u32::from(!entries.is_empty());
         let count_letters = |text: &str| text.chars().filter(|c| matches!(c, 'a' | 'b')).count();
-        let read: usize = entries.iter().map(|(key, value)| count_letters(key) + count_letters(value)).sum();
-        assert_eq!(read, count_letters(&file[10..]), "{file}");
+        let letter_count: usize =
+            entries.iter().map(|(key, value)| count_letters(key) + count_letters(value)).sum();
+        assert_eq!(letter_count, count_letters(&file[10..]), "{file}");
     }
     assert!(count > 1_000, "only {count} files were valid");
 }
@@ -58,7 +62,7 @@ fn consul_and_etcd_exports_are_decoded() {
     for seed in 0..FILE_COUNT {
         let mut random = Pcg64Mcg::seed_from_u64(seed);
         let pairs = pairs(&mut random);
-        let encoded_or_null =
+        let encode_or_null =
             |value: &str| if value.is_empty() { Value::Null } else { STANDARD.encode(value).into() };
         let map_pairs = |entry: &dyn Fn(&str, &str) -> Value| -> Value {
             pairs.iter().map(|(key, value)| entry(key, value)).collect()
@@ -66,7 +70,7 @@ fn consul_and_etcd_exports_are_decoded() {
         let exported =
             map_pairs(&|key, value| json!({"key": key, "flags": 0, "value": STANDARD.encode(value)}));
         let response = map_pairs(
-            &|key, value| json!({"LockIndex": 0, "Key": key, "Flags": 0, "Value": encoded_or_null(value), "CreateIndex": 8, "ModifyIndex": 9}),
+            &|key, value| json!({"LockIndex": 0, "Key": key, "Flags": 0, "Value": encode_or_null(value), "CreateIndex": 8, "ModifyIndex": 9}),
         );
         let kvs = map_pairs(&|key, value| {
             let mut entry =

@@ -37,9 +37,13 @@ impl History {
         let mut changes = Bucket::new();
         for KeyHistory { key, versions } in &self.keys {
             changes.extend(select(versions).into_iter().map(|version| {
-                let deleted = || KeyValue { key: Bytes::from_owner(key.clone()), ..KeyValue::default() };
-                let stored = version.pair(key).map_or_else(deleted, pair);
-                (revision_key(version.modified, version.order, version.value.is_none()), Value::Pair(stored))
+                let make_tombstone =
+                    || KeyValue { key: Bytes::from_owner(key.clone()), ..KeyValue::default() };
+                let key_value = version.pair(key).map_or_else(make_tombstone, pair);
+                (
+                    revision_key(version.modified, version.order, version.value.is_none()),
+                    Value::Pair(key_value),
+                )
             }));
         }
         changes.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
@@ -49,17 +53,18 @@ impl History {
     /// Returns etcd's hash of the changes up to a revision. Of those up to the last compaction, it covers only the ones
     /// that are still current at that revision, unless no key exists then.
     pub(crate) fn hash(&self, revision: Revision) -> u32 {
-        let count = |versions: &[Version]| versions.partition_point(|version| version.modified <= revision);
+        let count_visible =
+            |versions: &[Version]| versions.partition_point(|version| version.modified <= revision);
         // etcd overlooks a key that this very revision has deleted and put again.
         let exists = |key: &KeyHistory| {
-            let versions = &key.versions[..count(&key.versions)];
+            let versions = &key.versions[..count_visible(&key.versions)];
             versions.last().is_some_and(|last| last.value.is_some())
                 && !versions.iter().any(|version| version.modified == revision && version.value.is_none())
         };
         let compacted = self.head.compacted;
         let is_empty = !self.keys.iter().any(exists);
         let changes = self.changes(|versions| {
-            let versions = &versions[..count(versions)];
+            let versions = &versions[..count_visible(versions)];
             let (old, new) =
                 versions.split_at(versions.partition_point(|version| version.modified <= compacted));
             let current = old.last().filter(|last| last.value.is_some() && (new.is_empty() || is_empty));
@@ -79,16 +84,16 @@ impl History {
         if *revision > (*compacted).max(1) && changes.last().is_none_or(|(last, _)| *last < marker) {
             changes.push((marker, Value::Raw(Vec::new())));
         }
-        let lease = |(id, ttl): &(i64, i64)| {
+        let encode_lease = |(id, ttl): &(i64, i64)| {
             (id.to_be_bytes().to_vec(), Value::Raw(Lease { ID: *id, TTL: *ttl }.encode_to_vec()))
         };
-        let mut leases: Bucket = leases.iter().map(lease).collect();
+        let mut leases: Bucket = leases.iter().map(encode_lease).collect();
         leases.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
         // etcd has no gaps in its history, so it must compact everything up to the last one when it starts.
-        let skipped = gaps.iter().filter(|(last, first)| last + 1 < *first).map(|(_, first)| *first);
+        let gap_ends = gaps.iter().filter(|(last, first)| last + 1 < *first).map(|(_, first)| *first);
         let meta = [
             ("finishedCompactRev", *compacted),
-            ("scheduledCompactRev", skipped.fold(*compacted, Revision::max)),
+            ("scheduledCompactRev", gap_ends.fold(*compacted, Revision::max)),
         ]
         .into_iter()
         .filter(|(_, revision)| *revision > 0)
@@ -128,21 +133,21 @@ impl ServerContext {
         let to_status = |error: io::Error| Status::new(Code::Unknown, error.to_string());
         let database = run_blocking(move || history.into_database()).await.map_err(to_status)?;
         let mut remaining_bytes = database.size();
-        let mut pieces = database.into_chunks();
+        let mut chunks = database.into_chunks();
         let mut hash = hmac_sha256::Hash::new();
         while remaining_bytes > 0 {
             let next_part = move || {
                 let mut part = Vec::new();
                 while part.len() < PART_BYTES
-                    && let Some(piece) = pieces.next()
+                    && let Some(chunk) = chunks.next()
                 {
-                    part.extend(piece);
+                    part.extend(chunk);
                 }
                 hash.update(&part);
-                (part, pieces, hash)
+                (part, chunks, hash)
             };
             let part;
-            (part, pieces, hash) = run_blocking(next_part).await.map_err(to_status)?;
+            (part, chunks, hash) = run_blocking(next_part).await.map_err(to_status)?;
             remaining_bytes -= part.len() as u64;
             responses.send(SnapshotResponse { header: None, remaining_bytes, blob: part.into() }).await?;
         }

@@ -20,13 +20,13 @@ pub(super) fn buckets(auth: &Auth) -> Vec<(&'static str, Bucket)> {
         (name.clone().into_bytes(), Value::Raw(role.encode_to_vec()))
     };
     let user = |(name, user): (&String, &auth::User)| {
-        let stored = User {
+        let record = User {
             name: name.clone(),
             password: user.password.clone().map(|hash| Bytes::from_owner(hash.0)).unwrap_or_default(),
             roles: user.roles.iter().cloned().collect(),
             options: Some(UserAddOptions { no_password: user.password.is_none() }),
         };
-        (name.clone().into_bytes(), Value::Raw(stored.encode_to_vec()))
+        (name.clone().into_bytes(), Value::Raw(record.encode_to_vec()))
     };
     vec![
         ("auth", state.into_iter().map(|(name, value)| (name.to_vec(), Value::Raw(value))).collect()),

@@ -22,11 +22,11 @@ enum Phase {
 struct Process {
     phase: Phase,
     is_paused: bool,
-    starts: Vec<(u32, u64)>,
+    incarnations: Vec<(u32, u64)>,
     /// Its log entries; each value is written only once.
     log: Vec<u8>,
     /// The length of its log when it started.
-    start_length: usize,
+    initial_log_len: usize,
     /// Whether it can reach each of the other two servers.
     links: [bool; 2],
 }
@@ -34,11 +34,11 @@ struct Process {
 /// What one of the other servers knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Observer {
-    start: Option<(u32, u64)>,
+    incarnation: Option<(u32, u64)>,
     /// The index of the accepted process.
     accepted_process: usize,
     /// The log entries acknowledged to this server.
-    confirmed: Vec<u8>,
+    acked_entries: Vec<u8>,
     /// How many of those entries have been reported as durable.
     durable_count: usize,
 }
@@ -52,16 +52,16 @@ struct World {
 
 impl Process {
     fn identity(&self) -> DiskIdentity {
-        let (start, nonce) = *self.starts.last().expect("the process has started");
-        DiskIdentity { disk: 1, start, nonce }
+        let (incarnation, nonce) = *self.incarnations.last().expect("the process has started");
+        DiskIdentity { disk: 1, start: incarnation, nonce }
     }
 
     fn history(&self) -> DiskHistory {
-        let earlier = &self.starts[..self.starts.len() - 1];
+        let earlier_starts = &self.incarnations[..self.incarnations.len() - 1];
         DiskHistory {
             is_participating: self.phase == Phase::Member,
-            starts: earlier.to_vec(),
-            last_index: self.start_length as Index,
+            starts: earlier_starts.to_vec(),
+            last_index: self.initial_log_len as Index,
         }
     }
 
@@ -75,11 +75,11 @@ impl World {
     fn decide(&self, process: usize, observer: usize) -> RefusalAction {
         let candidate = &self.processes[process];
         let other = &self.observers[observer];
-        let Some((start, nonce)) = other.start else { return RefusalAction::None };
+        let Some((start, nonce)) = other.incarnation else { return RefusalAction::None };
         let known = KnownServer {
             identity: DiskIdentity { disk: 1, start, nonce },
             address: None,
-            confirmed: other.durable_count as Index,
+            confirmed_index: other.durable_count as Index,
         };
         match known.compare(candidate.identity(), Some(&candidate.history())) {
             Err(_) => RefusalAction::Outdated,
@@ -114,15 +114,16 @@ impl World {
             !reachable.iter().any(|observer| {
                 competitor.links[*observer]
                     && self.observers[*observer].accepted_process == index
-                    && self.observers[*observer].start.is_some()
+                    && self.observers[*observer].incarnation.is_some()
             })
         };
         competitors.into_iter().any(is_hidden)
             || self.observers.iter().zip(candidate.links).any(|(other, reachable)| {
                 // The disk was cloned during the last accepted run, and no server knows of any entries after that.
-                let is_same_run = other.start.is_some_and(|start| candidate.starts.contains(&start));
+                let is_same_run =
+                    other.incarnation.is_some_and(|start| candidate.incarnations.contains(&start));
                 let is_unreported = is_same_run && other.durable_count <= candidate.log.len();
-                (!reachable || is_unreported) && !candidate.log.starts_with(&other.confirmed)
+                (!reachable || is_unreported) && !candidate.log.starts_with(&other.acked_entries)
             })
     }
 
@@ -153,12 +154,12 @@ impl World {
                     world.processes.push(clone);
                 });
             }
-            let start = process.starts.last().map_or(1, |(start, _)| start + 1);
+            let start = process.incarnations.last().map_or(1, |(start, _)| start + 1);
             if start <= MAX_STARTS {
                 change(&|world| {
                     let process = &mut world.processes[index];
-                    process.starts.push((start, index as u64));
-                    (process.phase, process.is_paused, process.start_length) =
+                    process.incarnations.push((start, index as u64));
+                    (process.phase, process.is_paused, process.initial_log_len) =
                         (Phase::Checking, false, process.log.len());
                 });
             }
@@ -211,15 +212,15 @@ impl World {
         let process = &self.processes[index];
         let state = &self.observers[observer];
         assert!(
-            process.log.starts_with(&state.confirmed),
+            process.log.starts_with(&state.acked_entries),
             "{index} has lost an acknowledged entry: {self:?}"
         );
-        let displaced = state.start.is_some()
+        let displaced = state.incarnation.is_some()
             && state.accepted_process != index
             && self.probe(state.accepted_process, observer) != ProbeResult::NotRunning;
         assert!(!displaced, "{index} has replaced a running server: {self:?}");
-        let start = process.starts.last().copied();
-        self.observers[observer] = Observer { start, accepted_process: index, ..state.clone() };
+        let start = process.incarnations.last().copied();
+        self.observers[observer] = Observer { incarnation: start, accepted_process: index, ..state.clone() };
     }
 
     /// Makes a participating process acknowledge an entry to another server.
@@ -233,9 +234,9 @@ impl World {
         self.write_count += 1;
         self.processes[index].log.push(self.write_count);
         let other = &mut self.observers[observer];
-        other.confirmed.clone_from(&self.processes[index].log);
+        other.acked_entries.clone_from(&self.processes[index].log);
         if is_reported {
-            other.durable_count = other.confirmed.len();
+            other.durable_count = other.acked_entries.len();
         }
     }
 }
@@ -245,16 +246,21 @@ fn explore(processes: usize, steps: usize) {
     let original = Process {
         phase: Phase::Member,
         is_paused: false,
-        starts: vec![(1, 0)],
+        incarnations: vec![(1, 0)],
         log: Vec::new(),
-        start_length: 0,
+        initial_log_len: 0,
         links: [true; 2],
     };
-    let observer =
-        Observer { start: Some((1, 0)), accepted_process: 0, confirmed: Vec::new(), durable_count: 0 };
-    let first = World { processes: vec![original], observers: [observer.clone(), observer], write_count: 0 };
-    let mut seen = HashSet::from([first.clone()]);
-    let mut frontier = vec![first];
+    let observer = Observer {
+        incarnation: Some((1, 0)),
+        accepted_process: 0,
+        acked_entries: Vec::new(),
+        durable_count: 0,
+    };
+    let initial_world =
+        World { processes: vec![original], observers: [observer.clone(), observer], write_count: 0 };
+    let mut seen = HashSet::from([initial_world.clone()]);
+    let mut frontier = vec![initial_world];
     let mut outcomes = BTreeSet::new();
     for _ in 0..steps {
         let next = frontier.iter().flat_map(|world| world.successors(processes));
@@ -268,7 +274,7 @@ fn explore(processes: usize, steps: usize) {
 }
 
 #[test]
-fn no_order_of_events_loses_an_entry_or_replaces_the_original() {
+fn no_interleaving_loses_an_entry_or_replaces_the_original() {
     explore(2, 10);
 }
 

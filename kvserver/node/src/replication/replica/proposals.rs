@@ -4,7 +4,7 @@
 //!
 //! Invariant: a client is told that its request has no effect only if every attempt was refused.
 
-use super::{Outcome, RETRY_DELAY, Replica, not_accepted};
+use super::{Outcome, RETRY_DELAY, Replica, to_not_accepted};
 use crate::replication::RequestId;
 use crate::replication::entry::{decode_entry, encode_entry};
 use crate::replication::error::RequestError;
@@ -97,7 +97,7 @@ impl<M: Machine> Replica<M> {
             state.last_number += 1;
             let number = state.last_number;
             let answered_below = state.waiters.keys().next().copied().unwrap_or(number);
-            let id = RequestId { server: self.me.0, start: state.start, number, answered_below };
+            let id = RequestId { server: self.me.0, start: state.incarnation, number, answered_below };
             let entry = encode_entry(&id, command);
             let waiter =
                 Waiter { outcome, entry, last_result: None, may_be_applied: false, accept_by, deadline };
@@ -112,36 +112,36 @@ impl<M: Machine> Replica<M> {
     }
 
     /// Starts the task that proposes the queued requests, and retries or ends those that get no result.
-    pub(super) fn start_proposing(&self, queued: mpsc::UnboundedReceiver<u64>) {
+    pub(super) fn start_proposing(&self, queue: mpsc::UnboundedReceiver<u64>) {
         let guard = StopGuard(self.clone());
-        self.host.spawn(Box::pin(async move { guard.0.send_proposals(queued).await }));
+        self.host.spawn(Box::pin(async move { guard.0.send_proposals(queue).await }));
     }
 
-    async fn send_proposals(&self, mut queued: mpsc::UnboundedReceiver<u64>) {
+    async fn send_proposals(&self, mut queue: mpsc::UnboundedReceiver<u64>) {
         let mut in_flight = FuturesUnordered::new();
         let mut moved = Box::pin(self.raft().moved());
         // Fires at or before the earliest deadline or retry.
-        let mut alarm: Option<(Duration, LocalBoxFuture<'static, ()>)> = None;
+        let mut timer: Option<(Duration, LocalBoxFuture<'static, ()>)> = None;
         poll_fn(|cx| {
             loop {
-                let mut due = Duration::MAX;
+                let mut next_check = Duration::MAX;
                 let has_moved = moved.as_mut().poll(cx).is_ready();
                 if has_moved {
                     moved.set(self.raft().moved());
                 }
-                if has_moved || alarm.as_mut().is_some_and(|(_, sleep)| sleep.as_mut().poll(cx).is_ready()) {
-                    (alarm, due) = (None, self.check_pending_requests());
+                if has_moved || timer.as_mut().is_some_and(|(_, sleep)| sleep.as_mut().poll(cx).is_ready()) {
+                    (timer, next_check) = (None, self.check_pending_requests());
                 }
-                while let Poll::Ready(Some(first)) = queued.poll_recv(cx) {
-                    let numbers = std::iter::once(first).chain(std::iter::from_fn(|| queued.try_recv().ok()));
-                    let (numbers, entries) = self.take_batch(numbers, &mut due);
+                while let Poll::Ready(Some(first)) = queue.poll_recv(cx) {
+                    let numbers = std::iter::once(first).chain(std::iter::from_fn(|| queue.try_recv().ok()));
+                    let (numbers, entries) = self.take_batch(numbers, &mut next_check);
                     in_flight.push(async move { (numbers, self.propose(entries).await) });
                 }
                 while let Poll::Ready(Some((numbers, results))) = in_flight.poll_next_unpin(cx) {
-                    due = due.min(self.record_results(numbers, results));
+                    next_check = next_check.min(self.record_results(numbers, results));
                 }
-                if due < alarm.as_ref().map_or(Duration::MAX, |(at, _)| *at) {
-                    alarm = Some((due, self.host.sleep_until(due)));
+                if next_check < timer.as_ref().map_or(Duration::MAX, |(at, _)| *at) {
+                    timer = Some((next_check, self.host.sleep_until(next_check)));
                 } else if !has_moved {
                     return Poll::Pending;
                 }
@@ -150,13 +150,17 @@ impl<M: Machine> Replica<M> {
         .await
     }
 
-    /// Returns the numbers and entries of the next batch, and lowers `due` to their deadlines.
-    fn take_batch(&self, numbers: impl Iterator<Item = u64>, due: &mut Duration) -> (Vec<u64>, Vec<Vec<u8>>) {
+    /// Returns the numbers and entries of the next batch, and lowers `next_check` to their deadlines.
+    fn take_batch(
+        &self,
+        numbers: impl Iterator<Item = u64>,
+        next_check: &mut Duration,
+    ) -> (Vec<u64>, Vec<Vec<u8>>) {
         let state = self.state.borrow();
         let mut batch = (Vec::new(), Vec::new());
         let mut bytes = 0;
         for (number, waiter) in numbers.filter_map(|number| Some((number, state.waiters.get(&number)?))) {
-            *due = waiter.deadline.min(*due);
+            *next_check = waiter.deadline.min(*next_check);
             batch.extend([(number, waiter.entry.clone())]);
             bytes += waiter.entry.len();
             if bytes >= BATCH_BYTES {
@@ -170,20 +174,20 @@ impl<M: Machine> Replica<M> {
     fn record_results(&self, numbers: Vec<u64>, results: Vec<ProposalResult>) -> Duration {
         let state = &mut *self.state.borrow_mut();
         let term = self.raft().state().term;
-        let mut due = Duration::MAX;
+        let mut next_check = Duration::MAX;
         let results = results.into_iter().chain(std::iter::repeat(Err(NotAccepted::Unknown)));
-        for (number, proposed) in numbers.into_iter().zip(results) {
+        for (number, result) in numbers.into_iter().zip(results) {
             let Some(waiter) = state.waiters.get_mut(&number) else { continue };
-            waiter.last_result = Some(proposed);
-            waiter.may_be_applied |= !matches!(proposed, Err(NotAccepted::NotLeader | NotAccepted::NoSpace));
-            if proposed == Err(NotAccepted::NoSpace) && !waiter.may_be_applied {
+            waiter.last_result = Some(result);
+            waiter.may_be_applied |= !matches!(result, Err(NotAccepted::NotLeader | NotAccepted::NoSpace));
+            if result == Err(NotAccepted::NoSpace) && !waiter.may_be_applied {
                 state.complete(number, Outcome::Failed(RequestError::NoSpace));
             } else if waiter.needs_retry(term) {
-                let delay = if proposed.is_ok() { Duration::ZERO } else { RETRY_DELAY };
-                due = due.min(waiter.deadline().0).min(self.host.now() + delay);
+                let delay = if result.is_ok() { Duration::ZERO } else { RETRY_DELAY };
+                next_check = next_check.min(waiter.deadline().0).min(self.host.now() + delay);
             }
         }
-        due
+        next_check
     }
 
     /// Ends the requests whose time is up, and queues those that need another attempt. Returns the next deadline.
@@ -191,7 +195,7 @@ impl<M: Machine> Replica<M> {
         let state = &mut *self.state.borrow_mut();
         let term = self.raft().state().term;
         let now = self.host.now();
-        let mut due = Duration::MAX;
+        let mut next_check = Duration::MAX;
         let mut overdue_requests = Vec::new();
         for (number, waiter) in &mut state.waiters {
             let (deadline, error) = waiter.deadline();
@@ -204,12 +208,12 @@ impl<M: Machine> Replica<M> {
                 // Cannot fail, because the caller holds the receiver.
                 let _ = self.proposals.send(*number);
             }
-            due = due.min(waiter.deadline);
+            next_check = next_check.min(waiter.deadline);
         }
         overdue_requests
             .into_iter()
             .for_each(|(number, error)| state.complete(number, Outcome::Failed(error)));
-        due
+        next_check
     }
 
     /// Asks the leader to append these entries. A result that is missing is unknown.
@@ -217,7 +221,7 @@ impl<M: Machine> Replica<M> {
         match self.leader() {
             _ if entries.is_empty() => Vec::new(),
             Ok(None) => self.append(entries).await,
-            Ok(Some(leader)) if self.leader_has_new_calls() => {
+            Ok(Some(leader)) if self.leader_supports_new_rpcs() => {
                 let entries = entries.into_iter().map(ByteBuf::from).collect();
                 self.with_timeout(leader.propose_all(context(), entries)).await.unwrap_or_default()
             }
@@ -231,21 +235,21 @@ impl<M: Machine> Replica<M> {
 
     /// Appends entries to the log if this server is the leader.
     pub(super) async fn append(&self, entries: Vec<Vec<u8>>) -> Vec<ProposalResult> {
-        let has_space = self.has_space.get().filter(|_| self.raft().get_state().1);
+        let has_space = self.space_check.get().filter(|_| self.raft().get_state().1);
         let refusal = |entry: &Vec<u8>| {
             let (_, command) = decode_entry(entry)?;
             if has_space.is_some_and(|has_space| !has_space(command)) {
                 return Some(NotAccepted::NoSpace);
             }
             // Servers of every version retry after this refusal.
-            self.must_wait.get().filter(|must_wait| must_wait(command)).map(|_| NotAccepted::NotLeader)
+            self.delay_check.get().filter(|must_wait| must_wait(command)).map(|_| NotAccepted::NotLeader)
         };
         let refusals: Vec<Option<NotAccepted>> = entries.iter().map(refusal).collect();
         let accepted = entries.into_iter().zip(&refusals).filter(|(_, refusal)| refusal.is_none());
         let mut results = self.raft().propose_all(accepted.map(|(entry, _)| entry)).await.into_iter();
         let result = |refusal| match refusal {
             Some(refusal) => Err(refusal),
-            None => results.next().ok_or(NotAccepted::Unknown)?.map_err(not_accepted),
+            None => results.next().ok_or(NotAccepted::Unknown)?.map_err(to_not_accepted),
         };
         refusals.into_iter().map(result).collect()
     }

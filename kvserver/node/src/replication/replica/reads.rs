@@ -91,19 +91,19 @@ impl<M: Machine> Replica<M> {
         let leader = self.leader();
         let confirmed_by =
             if matches!(leader, Ok(None)) { ConfirmedBy::ThisServer } else { ConfirmedBy::AnotherServer };
-        let confirmed = match leader {
+        let read_index = match leader {
             Ok(None) => self.confirm().await.map(|()| 0),
-            Ok(Some(leader)) if self.leader_has_new_calls() => {
+            Ok(Some(leader)) if self.leader_supports_new_rpcs() => {
                 let term = self.raft().state().term;
                 self.with_timeout(leader.read_in_term(context(), term)).await.and_then(|read| read)
             }
             Ok(Some(leader)) => self.with_timeout(leader.read(context())).await.and_then(|read| read),
             Err(error) => Err(error),
         };
-        match confirmed {
+        match read_index {
             Ok(index) => self.wait_until_executed(index).await,
             Err(_) => self.host.sleep_until(self.host.now() + RETRY_DELAY).await,
         }
-        confirmed.is_ok().then_some(confirmed_by)
+        read_index.is_ok().then_some(confirmed_by)
     }
 }

@@ -39,14 +39,19 @@ impl Etcd {
         let free = free_addresses(2).expect("two ports are free");
         let folder = TempDir::new().expect("a temporary directory can be created");
         let client_url = format!("http://{}", free[0]);
-        let peer = format!("http://{}", free[1]);
+        let peer_url = format!("http://{}", free[1]);
         let mut command = Command::new("etcd");
         command
             .arg("--data-dir")
             .arg(folder.path().join("data"))
             .args(["--listen-client-urls", &client_url, "--advertise-client-urls", &client_url])
-            .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
-            .args(["--initial-cluster", &format!("default={peer}"), "--unsafe-no-fsync", "--bcrypt-cost=4"]);
+            .args(["--listen-peer-urls", &peer_url, "--initial-advertise-peer-urls", &peer_url])
+            .args([
+                "--initial-cluster",
+                &format!("default={peer_url}"),
+                "--unsafe-no-fsync",
+                "--bcrypt-cost=4",
+            ]);
         let log = File::create(folder.path().join("log")).expect("the file can be created");
         let process = Process::start(&mut command, log).expect("etcd is installed");
         testkit::wait_until("etcd responds", || {
@@ -107,13 +112,13 @@ fn may_crash_etcd<'a>(txn: &'a TxnRequest, deletion_starts: &mut Vec<&'a [u8]>) 
 /// Whether a request has a range that ends before it starts. Whether etcd permits such a range, which contains no keys,
 /// depends on the shape of its tree of permissions.
 fn has_inverted_range(request: &Value) -> bool {
-    let bytes =
+    let decode_field =
         |name| STANDARD.decode(request[name].as_str().unwrap_or_default()).expect("the field is base64");
     match request {
         Value::Array(values) => values.iter().any(has_inverted_range),
         Value::Object(fields) => {
-            let key = bytes("key");
-            let end = bytes("range_end");
+            let key = decode_field("key");
+            let end = decode_field("range_end");
             (!end.is_empty() && end != [0] && end <= key) || fields.values().any(has_inverted_range)
         }
         _ => false,
@@ -129,9 +134,9 @@ fn is_serializable(txn: &TxnRequest) -> bool {
 }
 
 impl ServerPair {
-    async fn connect(ours: &Cluster, etcd: &Etcd) -> ServerPair {
+    async fn connect(cluster: &Cluster, etcd: &Etcd) -> ServerPair {
         let mut other_servers = VecDeque::new();
-        for address in ours.members.keys().map(|server| ours.etcd_address(server.0)) {
+        for address in cluster.members.keys().map(|server| cluster.etcd_address(server.0)) {
             testkit::wait_until("a leader", || json(address, "lease/leases", &LeaseLeasesRequest {}).is_ok());
             other_servers.push_back((address, Client::connect(address).await));
         }
@@ -179,11 +184,11 @@ impl ServerPair {
             self.clients[side].call_with::<A>(method, token.as_slice(), request).await
         });
         let ours: Result<A, CallError> = ours.await;
-        let value = |response: Result<A, CallError>| {
+        let to_json = |response: Result<A, CallError>| {
             response.map(|response| normalize(serde_json::to_value(response).expect("the JSON is valid")))
         };
-        let ours = value(ours);
-        let theirs = value(theirs.await);
+        let ours = to_json(ours);
+        let theirs = to_json(theirs.await);
         assert_eq!(ours, theirs, "{method} {request:?}");
         self.last_error = ours.clone().err();
         self.compared_count += 1;
@@ -282,7 +287,7 @@ impl ServerPair {
         }
         // If root lost its rights, the rest of the run would compare little.
         let name = USERS[rng.usize(..USERS.len())].to_owned();
-        let other = USERS[rng.usize(1..USERS.len())].to_owned();
+        let other_user = USERS[rng.usize(1..USERS.len())].to_owned();
         let role = ["root", "", "a", "a", "a", "b", "b", "b", "c", "c"][rng.usize(..10)].to_owned();
         let permission = random::permission(rng);
         let password = PASSWORD.to_owned();
@@ -293,7 +298,7 @@ impl ServerPair {
                 let name = if rng.u8(..10) == 0 { String::new() } else { name };
                 compare!("UserAdd", "user/add", AuthResponse, AuthUserAddRequest { name, password, options })
             }
-            3 => compare!("UserDelete", "user/delete", AuthResponse, AuthNameRequest { name: other }),
+            3 => compare!("UserDelete", "user/delete", AuthResponse, AuthNameRequest { name: other_user }),
             4 => {
                 let request = AuthUserChangePasswordRequest { name, password, ..Default::default() };
                 compare!("UserChangePassword", "user/changepw", AuthResponse, request)
@@ -306,7 +311,7 @@ impl ServerPair {
                 compare!("UserGrantRole", "user/grant", AuthResponse, request)
             }
             22..28 => {
-                let request = AuthUserRevokeRoleRequest { name: other, role };
+                let request = AuthUserRevokeRoleRequest { name: other_user, role };
                 compare!("UserRevokeRole", "user/revoke", AuthResponse, request)
             }
             28..36 => compare!("RoleAdd", "role/add", AuthResponse, AuthNameRequest { name: role }),
@@ -349,8 +354,8 @@ impl ServerPair {
 fn responses_match_etcd() {
     let minutes =
         std::env::var("RAFTLAB_COMPARISON_MINUTES").map_or(0, |text| text.parse().expect("a number"));
-    let end = Instant::now() + Duration::from_secs(60 * minutes);
-    for seed in (1..).take_while(|seed| *seed == 1 || Instant::now() < end) {
+    let deadline = Instant::now() + Duration::from_secs(60 * minutes);
+    for seed in (1..).take_while(|seed| *seed == 1 || Instant::now() < deadline) {
         let servers = start_cluster(3);
         let etcd = Etcd::start();
         labrpc::real::run(compare_responses(&servers, &etcd, seed)).expect("the runtime starts");
@@ -395,7 +400,7 @@ fn permissions_match_etcd() {
         let mut tokens = USERS.map(|_| None);
         let mut last = 1;
         let mut denied_count = 0;
-        let mut allowed = 0;
+        let mut allowed_count = 0;
         for _ in 0..REQUESTS {
             let is_admin_step = rng.u8(..5) == 0;
             let as_json = rng.u8(..4) == 0;
@@ -416,15 +421,15 @@ fn permissions_match_etcd() {
             match &pair.last_error {
                 Some((16, _)) => tokens[user] = None,
                 Some((7, _)) => denied_count += 1,
-                None if user > 0 && pair.tokens.is_some() => allowed += 1,
+                None if user > 0 && pair.tokens.is_some() => allowed_count += 1,
                 _ => {}
             }
         }
         println!(
-            "{} requests were compared; of the ordinary users', {allowed} succeeded and {denied_count} were denied",
+            "{} requests were compared; of the ordinary users', {allowed_count} succeeded and {denied_count} were denied",
             pair.compared_count
         );
-        assert!(allowed > REQUESTS / 20 && denied_count > REQUESTS / 20);
+        assert!(allowed_count > REQUESTS / 20 && denied_count > REQUESTS / 20);
     };
     labrpc::real::run(compare).expect("the runtime starts");
 }

@@ -108,11 +108,11 @@ pub(crate) fn txn(rng: &mut Rng, last: i64, depth: u8) -> TxnRequest {
         }
         operation
     };
-    let branch = |rng: &mut Rng| (0..rng.usize(..4)).map(|_| operation(rng)).collect();
+    let random_branch = |rng: &mut Rng| (0..rng.usize(..4)).map(|_| operation(rng)).collect();
     TxnRequest {
         compare: (0..rng.usize(..3)).map(|_| compare(rng, last)).collect(),
-        success: branch(rng),
-        failure: branch(rng),
+        success: random_branch(rng),
+        failure: random_branch(rng),
     }
 }
 

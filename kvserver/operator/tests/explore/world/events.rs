@@ -110,18 +110,18 @@ impl World {
             add_successor(&|world| world.refused_object = None);
         } else if self.disruptions.refusals > 0 {
             let servers = (1..=self.record.as_ref().map_or(0, |record| record.last_id.0)).map(Server);
-            let missing = |server| {
+            let missing_object = |server| {
                 if self.volumes.contains_key(&server) { Object::Pod(server) } else { Object::Volume(server) }
             };
-            for object in servers.map(missing).chain([Object::Task]) {
+            for object in servers.map(missing_object).chain([Object::Task]) {
                 add_successor(&|world| {
                     (world.refused_object, world.disruptions.refusals) =
                         (Some(object), world.disruptions.refusals - 1)
                 });
             }
         }
-        if !self.refused.is_empty() {
-            add_successor(&|world| world.refused.clear());
+        if !self.refused_pods.is_empty() {
+            add_successor(&|world| world.refused_pods.clear());
         }
         if !self.disruptions.spec_changes.is_empty() {
             add_successor(&|world| world.spec = world.disruptions.spec_changes.remove(0));

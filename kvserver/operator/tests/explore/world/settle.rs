@@ -1,7 +1,7 @@
 //! Checks that the operator reaches the desired state, or stops for a good reason.
 
 use super::{Object, World, failure};
-use operator::plan::{Observed, Problem, Stage, Step, plan};
+use operator::plan::{ObservedState, Problem, Stage, Step, plan};
 use raftlab_types::Server;
 
 impl World {
@@ -25,16 +25,16 @@ impl World {
     }
 
     fn after_next_step(&self) -> Option<World> {
-        let step = plan(&Observed { cluster: self.query_servers(), ..self.observe() }, &self.desired());
+        let step = plan(&ObservedState { cluster: self.query_servers(), ..self.observe() }, &self.desired());
         let mut next = self.clone();
         next.apply_step(&step, &self.step_basis(&step));
         if next != *self {
             return Some(next);
         }
         // Kubernetes refuses an object until the operator can do nothing else.
-        if self.refused_object.is_some() || !self.refused.is_empty() && !self.spec.is_oversized {
+        if self.refused_object.is_some() || !self.refused_pods.is_empty() && !self.spec.is_oversized {
             self.check_other_members_running();
-            return Some(World { refused_object: None, refused: Default::default(), ..next });
+            return Some(World { refused_object: None, refused_pods: Default::default(), ..next });
         }
         match step {
             Step::Done => self.check_done(),
@@ -45,9 +45,10 @@ impl World {
             Step::Wait(_) | Step::Stop(Problem::ImageUnusable)
                 if failure(self.spec.image).is_some() || self.spec.is_oversized || self.spec.lacks_class =>
             {
-                let is_founded = self.record.as_ref().is_some_and(|record| record.stage == Stage::Founded);
+                let is_bootstrapped =
+                    self.record.as_ref().is_some_and(|record| record.stage == Stage::Founded);
                 assert!(
-                    !is_founded || self.leader.is_some(),
+                    !is_bootstrapped || self.leader.is_some(),
                     "the operator stops too many servers: {self:#?}"
                 );
             }
@@ -59,7 +60,8 @@ impl World {
     /// Checks that a refusal holds back no other member.
     fn check_other_members_running(&self) {
         for voter in self.voters.iter().filter(|voter| self.volumes.contains_key(voter)) {
-            let is_refused = self.refused.contains(voter) || self.refused_object == Some(Object::Pod(*voter));
+            let is_refused =
+                self.refused_pods.contains(voter) || self.refused_object == Some(Object::Pod(*voter));
             assert!(is_refused || self.pods.contains_key(voter), "{voter} was not started: {self:#?}");
         }
     }

@@ -152,7 +152,7 @@ impl Kv {
         assert_eq!(self.run_ok("cas greeting hello bye"), self.run_ok("cas greeting bye bye"));
         assert!(self.run_ok("list gr").contains("bye"));
         self.run_ok("snapshot");
-        assert_eq!(self.members(), 3);
+        assert_eq!(self.member_count(), 3);
         // A server that is receiving a snapshot cannot become the leader.
         self.retry(&format!("cluster transfer s{server}"));
         self.run_ok(&format!("cluster leave s{server}"));
@@ -160,12 +160,12 @@ impl Kv {
         // the server was removed.
         wait_until("the server is a member again", || {
             self.run_ok(&format!("cluster join s{server}"));
-            self.members() == 3
+            self.member_count() == 3
         });
         self.retry("status");
     }
 
-    fn members(&self) -> usize {
+    fn member_count(&self) -> usize {
         self.run_ok("cluster peers").lines().skip(1).count()
     }
 }
@@ -223,12 +223,12 @@ fn rolling_upgrade_and_downgrade_lose_no_writes() {
 #[test]
 #[ignore = "requires released programs in the directory RAFTLAB_OLD_PROGRAMS; .ci/nightly provides them"]
 fn cluster_with_one_released_server_can_be_created() {
-    for old in 0..3 {
+    for old_index in 0..3 {
         let mut versions = [New; 3];
-        versions[usize::from(old)] = Old;
+        versions[usize::from(old_index)] = Old;
         let cluster = MixedCluster::start(versions);
         for version in [Old, New] {
-            cluster.kv(version).run_all_commands(old + 1);
+            cluster.kv(version).run_all_commands(old_index + 1);
         }
     }
 }
@@ -241,13 +241,13 @@ fn released_servers_cannot_join_a_cluster_with_the_store() {
     kv.retry("status");
     kv.run_ok("put greeting hello");
     cluster.servers.stop(3);
-    let old_server = cluster.run(3, Old).wait_for_exit();
-    assert!(!old_server.success(), "a released server started with the store's data");
+    let exit_status = cluster.run(3, Old).wait_for_exit();
+    assert!(!exit_status.success(), "a released server started with the store's data");
 
     cluster.run(4, Old).wait_for_line("but this cluster runs `store`");
     kv.run_ok("append greeting !");
     assert_eq!(kv.run_ok("get greeting"), "hello!");
     cluster.run(3, New);
     kv.retry("cluster may-stop s1");
-    assert_eq!(kv.members(), 3);
+    assert_eq!(kv.member_count(), 3);
 }

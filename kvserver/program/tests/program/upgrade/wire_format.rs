@@ -65,16 +65,16 @@ fn outcomes() -> Vec<KvOutcome> {
 }
 
 /// The handshake, and the frame around each message.
-fn handshake(encoded: &mut EncodedMessages) {
+fn add_handshake_messages(encoded: &mut EncodedMessages) {
     let identity = || ServerIdentity { disk: 1, start: 2, drawn: 3, members: vec![Server(1), Server(2)] };
-    let hello = |purpose| Hello {
+    let hello_for = |purpose| Hello {
         cluster: Some(text("kv")),
         from: Server(1).into(),
         to: Some(Server(2)),
         purpose,
         card: Some(identity()),
     };
-    encoded.add_all("hello", [Purpose::Raft, Purpose::Kv, Purpose::Node, Purpose::Peer].map(hello));
+    encoded.add_all("hello", [Purpose::Raft, Purpose::Kv, Purpose::Node, Purpose::Peer].map(hello_for));
     let welcome = Welcome { cluster: text("kv"), server: Server(2), card: identity() };
     encoded.add_all("welcome", [Ok(welcome), Err(text("why"))]);
     let stamp = Some(Stamp { node: Node::Client(1), inc: 2, seq: 3 });
@@ -85,13 +85,13 @@ fn handshake(encoded: &mut EncodedMessages) {
 }
 
 /// Client requests, which servers can also forward.
-fn key_value(encoded: &mut EncodedMessages) {
-    let request = |call| Request { op: Op { client_id: 1, op_id: 2 }, call };
+fn add_kv_messages(encoded: &mut EncodedMessages) {
+    let request_for = |call| Request { op: Op { client_id: 1, op_id: 2 }, call };
     encoded.add_all(
         "kv.request",
-        calls().into_iter().map(|call| KvRpcRequest::Request { request: request(call) }),
+        calls().into_iter().map(|call| KvRpcRequest::Request { request: request_for(call) }),
     );
-    let forward = KvRpcRequest::Forward { request: request(calls().remove(0)) };
+    let forward = KvRpcRequest::Forward { request: request_for(calls().remove(0)) };
     encoded.add_all(
         "kv.ask",
         [forward, KvRpcRequest::ServerJoin { server: Server(1) }, KvRpcRequest::Status {}],
@@ -100,21 +100,22 @@ fn key_value(encoded: &mut EncodedMessages) {
         "kv.done",
         outcomes().into_iter().map(|outcome| KvRpcResponse::Request(Response::Done(outcome))),
     );
-    let refused = |reason| KvRpcResponse::Forward(Response::Refused { why: reason, taken: true });
-    encoded.add_all("kv.refused", [Refusal::NoQuorum, Refusal::Busy, Refusal::NotCoordinator].map(refused));
+    let refusal_with = |reason| KvRpcResponse::Forward(Response::Refused { why: reason, taken: true });
+    encoded
+        .add_all("kv.refused", [Refusal::NoQuorum, Refusal::Busy, Refusal::NotCoordinator].map(refusal_with));
     let status = KvRpcResponse::Status(Status { joined: true, coord_term: Some(7) });
     encoded.add_all("kv.answer", [KvRpcResponse::ServerJoin(()), status]);
 }
 
 /// Requests from programs to a server.
-fn node(encoded: &mut EncodedMessages) {
+fn add_node_messages(encoded: &mut EncodedMessages) {
     use NodeRpcRequest as NodeRequest;
     use NodeRpcResponse as NodeResponse;
     let s1 = Server(1);
     let s2 = Server(2);
     encoded.add_all("node.operate", calls().into_iter().map(|call| NodeRequest::Operate { call }));
-    let kinds = [Consistency::Strong, Consistency::Leader, Consistency::Stale];
-    encoded.add_all("node.read", kinds.map(|consistency| NodeRequest::Read { key: text("k"), consistency }));
+    let levels = [Consistency::Strong, Consistency::Leader, Consistency::Stale];
+    encoded.add_all("node.read", levels.map(|consistency| NodeRequest::Read { key: text("k"), consistency }));
     let lease = || ClientIdLease { client_id: 1, last_op: 2 };
     let list = NodeRequest::List {
         prefix: text("p"),
@@ -209,7 +210,7 @@ fn status(role: Role, [ready, changing, removed]: [bool; 3]) -> NodeStatus {
 }
 
 /// Messages between Raft servers.
-fn raft(encoded: &mut EncodedMessages) {
+fn add_raft_messages(encoded: &mut EncodedMessages) {
     use RaftRpcRequest as RaftRequest;
     use RaftRpcResponse as RaftResponse;
     let vote = VoteArgs { term: 1, candidate: Server(2), last_index: 3, last_term: 4 };
@@ -250,10 +251,10 @@ fn raft(encoded: &mut EncodedMessages) {
 #[test]
 fn message_encoding_matches_the_released_version() {
     let mut encoded = EncodedMessages::default();
-    handshake(&mut encoded);
-    key_value(&mut encoded);
-    node(&mut encoded);
-    raft(&mut encoded);
+    add_handshake_messages(&mut encoded);
+    add_kv_messages(&mut encoded);
+    add_node_messages(&mut encoded);
+    add_raft_messages(&mut encoded);
     let released_encodings: BTreeMap<&str, &str> =
         RELEASED_ENCODINGS.lines().filter_map(|line| line.split_once(' ')).collect();
     let mut problems = Vec::new();

@@ -76,24 +76,24 @@ async fn any_server_accepts_any_request_and_a_restart_loses_nothing(servers: &Se
 async fn a_lagging_server_receives_a_snapshot(servers: &Servers) {
     servers.start().await;
     servers.stop(3).await;
-    let small_snapshots =
+    let use_small_snapshots =
         |settings: &mut Settings| (settings.snapshot_bytes, settings.trailing_entries) = (50_000, 10);
     for server in 1..=2 {
-        servers.reboot(server, small_snapshots).await;
+        servers.reboot(server, use_small_snapshots).await;
     }
     let mut client = servers.client().await;
-    let mut written = 0;
+    let mut write_count = 0;
     while servers.status(1).await.snapshot_index == 0 {
         for _ in 0..200 {
-            client.put(&format!("key{written}"), &"x".repeat(100)).await.expect("the write succeeds");
-            written += 1;
+            client.put(&format!("key{write_count}"), &"x".repeat(100)).await.expect("the write succeeds");
+            write_count += 1;
         }
     }
-    servers.restart(3, small_snapshots).await;
+    servers.restart(3, use_small_snapshots).await;
     let node = servers.node(3);
     wait_until("s3 has every key", async || {
         let page = node.list(context(), "key".to_owned(), None, u32::MAX, Consistency::Stale).await;
-        page.expect("the server answers").expect("the read succeeds").keys.len() == written
+        page.expect("the server answers").expect("the read succeeds").keys.len() == write_count
     })
     .await;
 }
@@ -108,15 +108,15 @@ async fn a_lagging_server_receives_entries_that_were_replayed_at_startup(servers
     for number in 0..KEYS {
         client.put(&format!("key{number}"), "x").await.expect("the write succeeds");
     }
-    let short_log = |settings: &mut Settings| settings.trailing_entries = 10;
+    let use_short_log = |settings: &mut Settings| settings.trailing_entries = 10;
     for server in 1..=2 {
         // A server learns the commit index with some delay, possibly not until its next start.
         while servers.status(server).await.snapshot_index == 0 {
             sleep(Duration::from_millis(100)).await;
-            servers.reboot(server, short_log).await;
+            servers.reboot(server, use_short_log).await;
         }
     }
-    servers.restart(3, short_log).await;
+    servers.restart(3, use_short_log).await;
     wait_until("s3 has every key", async || {
         let status = servers.status(3).await;
         status.keys == KEYS as u64 && status.snapshot_index > 0
@@ -214,7 +214,7 @@ async fn a_server_without_a_majority_reports_that_there_is_no_leader(servers: &S
     servers.stop(3).await;
     let node = servers.node(1);
     // If it was the leader, it takes a while to notice that it has lost its quorum.
-    servers.wait_for_loss_of_leader(1).await;
+    servers.wait_for_leader_loss(1).await;
     assert_eq!(
         node.operate(context(), put("a", "b")).await.expect("the server answers"),
         Err(NodeError::NoLeader)

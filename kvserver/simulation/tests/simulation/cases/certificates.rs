@@ -27,13 +27,13 @@ async fn a_join_token_admits_one_machine_until_it_expires(servers: &Servers) {
     let certificates = servers.use_tls();
     servers.start_all(|settings| certificates.configure(settings)).await;
     servers.put("k").await;
-    let create = async |seconds| {
+    let create_token = async |seconds| {
         let token = servers.node(1).join_token(context(), seconds).await;
         token.expect("s1 is running").expect("s1 has the CA's key")
     };
-    let token = create(60).await;
-    let short_lived_token = create(1).await;
-    let mut forged_token = create(60).await;
+    let token = create_token(60).await;
+    let short_lived_token = create_token(1).await;
+    let mut forged_token = create_token(60).await;
     forged_token.secret.0[0] ^= 1;
     // After a lost response, the same attempt may ask another server.
     for server in [2, 3] {
@@ -46,7 +46,7 @@ async fn a_join_token_admits_one_machine_until_it_expires(servers: &Servers) {
         (&token, None, "has already been used by s4"),
         (&short_lived_token, None, "has expired"),
         (&forged_token, None, "is unknown to this cluster"),
-        (&create(60).await, Some(Server(2)), "ID s2 has already been used"),
+        (&create_token(60).await, Some(Server(2)), "ID s2 has already been used"),
     ] {
         assert_fails_with(token.enroll(&servers.address(1), [2; 16], id).await, expected);
     }
@@ -89,8 +89,8 @@ async fn a_server_that_is_down_catches_up_with_the_new_authority(servers: &Serve
     wait_for_steps(RotationRequest::Status, [Step::Finished; 3]).await;
     let read = connect(3).read(context(), "k".to_owned(), Consistency::Strong).await;
     assert_eq!(read.expect("s3 is running").expect("s3 has a leader").value, "x");
-    let authority = |name| fs::read(certificates.files(name).authority).expect("the file exists");
-    assert!(authority("s3") == authority("s1") && authority("s3") != authority("root"));
+    let read_authority = |name| fs::read(certificates.files(name).authority).expect("the file exists");
+    assert!(read_authority("s3") == read_authority("s1") && read_authority("s3") != read_authority("root"));
     servers.node(1).status(context()).await.expect_err("the old certificates are worthless");
 }
 

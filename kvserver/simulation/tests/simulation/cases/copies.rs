@@ -22,8 +22,8 @@ pub(super) const CASES: &[Scenario] = &[
 ];
 
 /// The machines that start from copies.
-const COPY: u8 = 7;
-const SECOND_COPY: u8 = 8;
+const COPY_MACHINE: u8 = 7;
+const SECOND_COPY_MACHINE: u8 = 8;
 
 /// Puts a copy of the disk of s2 into a machine. Returns the settings of s2 at that machine's address.
 fn install(servers: &Servers, machine: u8, copy: TestDisk) -> Settings {
@@ -41,30 +41,39 @@ async fn a_copied_directory_runs_only_after_recover_or_adopt(servers: &Servers) 
     servers.disable_judge();
     servers.start().await;
     servers.put("k").await;
-    let live_copy = install(servers, COPY, servers.disk(2).copy(1));
-    assert_fails_with(servers.try_start(COPY, live_copy.clone()).await, "is a copy");
+    let live_copy = install(servers, COPY_MACHINE, servers.disk(2).copy(1));
+    assert_fails_with(servers.try_start(COPY_MACHINE, live_copy.clone()).await, "is a copy");
     // The copy may lack writes that were acknowledged later.
-    assert_fails_with(adopt(servers, COPY, &live_copy).await, "--cluster-replace s2");
-    servers.run_offline(COPY, &live_copy, DataDir::recover).await.expect("no server is running there");
-    servers.try_start(COPY, live_copy.clone()).await.expect("the copy is now a separate cluster");
-    servers.stop(COPY).await;
+    assert_fails_with(adopt(servers, COPY_MACHINE, &live_copy).await, "--cluster-replace s2");
+    servers
+        .run_offline(COPY_MACHINE, &live_copy, DataDir::recover)
+        .await
+        .expect("no server is running there");
+    servers.try_start(COPY_MACHINE, live_copy.clone()).await.expect("the copy is now a separate cluster");
+    servers.stop(COPY_MACHINE).await;
     servers.stop(2).await;
     let original = servers.settings(2);
     assert_fails_with(adopt(servers, 2, &original).await, "is not a copy");
 
-    let stopped_copy = install(servers, SECOND_COPY, servers.disk(2).copy(2));
-    let text = servers.read_file(SECOND_COPY, "origin");
+    let stopped_copy = install(servers, SECOND_COPY_MACHINE, servers.disk(2).copy(2));
+    let text = servers.read_file(SECOND_COPY_MACHINE, "origin");
     // As if an earlier version, which does not update this file, had run since then.
-    servers.write_file(SECOND_COPY, "origin", &text.replace("stopped 1", "stopped 0"));
-    assert_fails_with(adopt(servers, SECOND_COPY, &stopped_copy).await, "was copied while s2 was running");
-    servers.write_file(SECOND_COPY, "origin", &text);
-    assert_fails_with(servers.try_start(SECOND_COPY, stopped_copy.clone()).await, "kvserver adopt");
-    adopt(servers, SECOND_COPY, &stopped_copy).await.expect("the copy is complete");
-    servers.try_start(SECOND_COPY, stopped_copy.clone()).await.expect("the copy may replace the original");
-    assert_eq!(servers.read(SECOND_COPY, "k", Consistency::Strong).await.as_deref(), Ok("x"));
-    servers.stop(SECOND_COPY).await;
+    servers.write_file(SECOND_COPY_MACHINE, "origin", &text.replace("stopped 1", "stopped 0"));
+    assert_fails_with(
+        adopt(servers, SECOND_COPY_MACHINE, &stopped_copy).await,
+        "was copied while s2 was running",
+    );
+    servers.write_file(SECOND_COPY_MACHINE, "origin", &text);
+    assert_fails_with(servers.try_start(SECOND_COPY_MACHINE, stopped_copy.clone()).await, "kvserver adopt");
+    adopt(servers, SECOND_COPY_MACHINE, &stopped_copy).await.expect("the copy is complete");
     servers
-        .try_start(SECOND_COPY, stopped_copy.clone())
+        .try_start(SECOND_COPY_MACHINE, stopped_copy.clone())
+        .await
+        .expect("the copy may replace the original");
+    assert_eq!(servers.read(SECOND_COPY_MACHINE, "k", Consistency::Strong).await.as_deref(), Ok("x"));
+    servers.stop(SECOND_COPY_MACHINE).await;
+    servers
+        .try_start(SECOND_COPY_MACHINE, stopped_copy.clone())
         .await
         .expect("the directory no longer counts as a copy");
 }
@@ -72,10 +81,10 @@ async fn a_copied_directory_runs_only_after_recover_or_adopt(servers: &Servers) 
 async fn a_clone_is_refused_while_the_original_is_running(servers: &Servers) {
     servers.start().await;
     servers.put("k").await;
-    let settings = install(servers, COPY, servers.disk(2).image(0));
-    servers.try_start(COPY, settings).await.expect("the directory looks like the original");
-    servers.wait_for_problem(COPY, "another instance of s2 is running at").await;
-    assert_eq!(servers.read(COPY, "k", Consistency::Strong).await, Err(NodeError::NoLeader));
+    let settings = install(servers, COPY_MACHINE, servers.disk(2).image(0));
+    servers.try_start(COPY_MACHINE, settings).await.expect("the directory looks like the original");
+    servers.wait_for_problem(COPY_MACHINE, "another instance of s2 is running at").await;
+    assert_eq!(servers.read(COPY_MACHINE, "k", Consistency::Strong).await, Err(NodeError::NoLeader));
     // The others still accept the original: it forms a majority with the first server, so writes succeed.
     servers.stop(3).await;
     servers.put("l").await;
@@ -148,6 +157,6 @@ async fn a_copy_is_adopted_after_its_first_segment_was_deleted(servers: &Servers
         servers.put(&"k".repeat(1_000)).await;
     }
     servers.stop(2).await;
-    let settings = install(servers, COPY, servers.disk(2).copy(1));
-    adopt(servers, COPY, &settings).await.expect("the copy is complete");
+    let settings = install(servers, COPY_MACHINE, servers.disk(2).copy(1));
+    adopt(servers, COPY_MACHINE, &settings).await.expect("the copy is complete");
 }

@@ -112,8 +112,8 @@ async fn the_last_server_becomes_a_cluster_that_refuses_the_old_servers(servers:
         servers.restart(server, |_| {}).await;
     }
     wait_until("s2 knows the leader", async || servers.status(2).await.leader.is_some()).await;
-    let old = Cluster::new(vec![servers.address(2)], Options::default());
-    let mut client = servers.client_for_cluster(&old).await;
+    let old_cluster = Cluster::new(vec![servers.address(2)], Options::default());
+    let mut client = servers.client_for_cluster(&old_cluster).await;
     client.put("old", "x").await.expect("the write succeeds");
     assert_eq!(servers.read(1, "old", Consistency::Strong).await.as_deref(), Ok(""));
     assert_eq!(servers.read(1, "new", Consistency::Strong).await.as_deref(), Ok("x"));
@@ -135,7 +135,7 @@ async fn the_last_server_becomes_a_cluster_that_refuses_the_old_servers(servers:
 async fn an_interrupted_recovery_must_be_completed_before_starting(servers: &Servers) {
     servers.start().await;
     servers.put("k").await;
-    let revision = async || {
+    let read_revision = async || {
         let read = Read::of(Keys::all());
         let response = servers.node(1).find(context(), read, Consistency::Strong).await;
         response
@@ -144,7 +144,7 @@ async fn an_interrupted_recovery_must_be_completed_before_starting(servers: &Ser
             .expect("the read is valid")
             .revision
     };
-    let before = revision().await;
+    let before = read_revision().await;
     servers.stop_all().await;
     let mut settings = servers.settings(1);
     make_sole_member(&mut settings);
@@ -155,12 +155,12 @@ async fn an_interrupted_recovery_must_be_completed_before_starting(servers: &Ser
     servers.restart(1, make_sole_member).await;
     // The lost servers may have committed later writes. Their revisions must never be reused, even if the recovery is
     // repeated.
-    let first = revision().await;
+    let first = read_revision().await;
     assert!(first > before + 1_000_000, "revision {first} follows {before}");
     servers.stop(1).await;
     servers.run_offline(1, &settings, DataDir::recover).await.expect("the server is stopped");
     servers.restart(1, make_sole_member).await;
-    assert!(revision().await > first + 1_000);
+    assert!(read_revision().await > first + 1_000);
     assert_eq!(servers.read(1, "k", Consistency::Strong).await.as_deref(), Ok("x"));
 }
 

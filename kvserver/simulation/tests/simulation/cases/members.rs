@@ -51,12 +51,12 @@ async fn snapshots_contain_the_members(servers: &Servers) {
     // The judge cannot tell what is on the disk of a server that starts from a snapshot without a file.
     servers.disable_judge();
     servers.start().await;
-    let small_snapshots =
+    let use_small_snapshots =
         |settings: &mut Settings| (settings.snapshot_bytes, settings.trailing_entries) = (20_000, 10);
     for server in 1..=3 {
-        servers.reboot(server, small_snapshots).await;
+        servers.reboot(server, use_small_snapshots).await;
     }
-    servers.add(4, small_snapshots).await;
+    servers.add(4, use_small_snapshots).await;
     servers.wait_for_members(&[1, 2, 3, 4]).await;
     let index_after_join = servers.wait_for_status(|_| true).await.last_index;
     let mut client = servers.client().await;
@@ -69,11 +69,11 @@ async fn snapshots_contain_the_members(servers: &Servers) {
     }
     servers.stop_all().await;
     for server in 1..=4 {
-        servers.restart(server, small_snapshots).await;
+        servers.restart(server, use_small_snapshots).await;
     }
     servers.wait_for_members(&[1, 2, 3, 4]).await;
     // The new server receives a snapshot, which includes the member list, from another server.
-    servers.add(5, small_snapshots).await;
+    servers.add(5, use_small_snapshots).await;
     servers.wait_for_members(&[1, 2, 3, 4, 5]).await;
 }
 
@@ -134,8 +134,8 @@ async fn only_one_server_at_a_time_is_permitted_to_stop(servers: &Servers) {
     servers.start().await;
     servers.put("k").await;
     let may_stop = async |server: u8| {
-        let obstacle = servers.request(async |node| node.may_stop(context(), Server(server)).await).await;
-        obstacle.expect("there is a leader").is_none()
+        let refusal = servers.request(async |node| node.may_stop(context(), Server(server)).await).await;
+        refusal.expect("there is a leader").is_none()
     };
     let permitted = futures::join!(may_stop(2), may_stop(3));
     assert_ne!(permitted, (true, true));

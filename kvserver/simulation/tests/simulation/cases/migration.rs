@@ -47,7 +47,7 @@ async fn finalize(node: &NodeClient) {
 }
 
 /// Returns the reason why the migration is refused. Like `kv`, retries only while there is no leader.
-async fn refusal(node: &NodeClient) -> String {
+async fn expect_refusal(node: &NodeClient) -> String {
     loop {
         match node.finalize_upgrade(context()).await.expect("the server is running") {
             Err(NodeError::NoLeader) => sleep(Duration::from_millis(20)).await,
@@ -89,20 +89,20 @@ async fn read(node: &NodeClient, read: Read) -> Answer {
 async fn a_cluster_migrates_to_the_store_while_it_is_in_use(servers: &Servers) {
     start_legacy_cluster(servers, |_| {}).await;
     servers.stop(3).await;
-    let error = refusal(&servers.node(1)).await;
+    let error = expect_refusal(&servers.node(1)).await;
     assert!(error.contains("s3 is down or runs an earlier version"), "{error}");
     servers.restart(3, |settings| settings.service = Some(Service::Lab)).await;
-    let error = refusal(&servers.node(1)).await;
+    let error = expect_refusal(&servers.node(1)).await;
     assert!(error.contains("s3: it is configured with `--service lab`"), "{error}");
     servers.reboot(3, |_| {}).await;
 
     let is_done = Cell::new(false);
     let mut client = servers.client().await;
-    let mut written = String::new();
+    let mut expected_log = String::new();
     let write = async {
         while !is_done.get() {
-            client.append("log", &format!("{},", written.len())).await.expect("every write succeeds");
-            written += &format!("{},", written.len());
+            client.append("log", &format!("{},", expected_log.len())).await.expect("every write succeeds");
+            expected_log += &format!("{},", expected_log.len());
         }
     };
     let migrate = async {
@@ -112,7 +112,7 @@ async fn a_cluster_migrates_to_the_store_while_it_is_in_use(servers: &Servers) {
     };
     futures::join!(write, migrate);
     let mut client = servers.client().await;
-    assert_eq!(client.get("log").await, Ok(written));
+    assert_eq!(client.get("log").await, Ok(expected_log));
     assert_eq!(client.get("greeting").await.as_deref(), Ok("hello"));
     wait_until_migrated(servers).await;
     let keys = Read { only_count: true, ..Read::of(Keys::with_prefix(b"key/")) };
@@ -149,9 +149,9 @@ async fn append_migration_entry(servers: &Servers, settings: &Settings) {
 }
 
 async fn a_server_that_was_down_during_the_migration_migrates_later(servers: &Servers) {
-    for (trailing, takes_snapshot) in [(10_240, false), (5, false), (5, true)] {
-        let short_log = |settings: &mut Settings| settings.trailing_entries = trailing;
-        start_legacy_cluster(servers, short_log).await;
+    for (trailing_entries, takes_snapshot) in [(10_240, false), (5, false), (5, true)] {
+        let use_short_log = |settings: &mut Settings| settings.trailing_entries = trailing_entries;
+        start_legacy_cluster(servers, use_short_log).await;
         servers.stop(3).await;
         let mut client = servers.client().await;
         for number in 0..20 {
@@ -160,8 +160,8 @@ async fn a_server_that_was_down_during_the_migration_migrates_later(servers: &Se
         servers.stop(2).await;
         servers.stop(1).await;
         append_migration_entry(servers, &servers.settings(1)).await;
-        servers.restart(1, short_log).await;
-        servers.restart(2, short_log).await;
+        servers.restart(1, use_short_log).await;
+        servers.restart(2, use_short_log).await;
         finalize(&servers.node(1)).await;
         if takes_snapshot {
             let mut client = servers.client().await;
@@ -171,7 +171,7 @@ async fn a_server_that_was_down_during_the_migration_migrates_later(servers: &Se
                 response.expect("the server is running").expect("the snapshot is taken");
             }
         }
-        servers.restart(3, short_log).await;
+        servers.restart(3, use_short_log).await;
         wait_until_migrated(servers).await;
         servers.stop_all().await;
         servers.wipe(&[1, 2, 3]);

@@ -15,9 +15,9 @@ use tokio::time::{Instant, sleep};
 /// Returns the output of `kv backup` without its header and trailer.
 pub(crate) async fn back_up(node: &NodeClient) -> Result<Vec<u8>, NodeError> {
     let mut bytes = Vec::new();
-    let mut next = None;
-    while let Some(part) = node.backup(context(), next).await.map_err(|_| NodeError::Unknown)?? {
-        next = Some((part.number, next.map_or(1, |(_, count)| count + 1)));
+    let mut cursor = None;
+    while let Some(part) = node.backup(context(), cursor).await.map_err(|_| NodeError::Unknown)?? {
+        cursor = Some((part.number, cursor.map_or(1, |(_, count)| count + 1)));
         bytes.extend(part.bytes);
     }
     Ok(bytes)
@@ -125,11 +125,12 @@ impl Servers {
 
     /// Waits until a server knows of at least this many voters.
     pub(crate) async fn wait_for_voters(&self, server: u8, count: usize) {
-        let voters = async || self.status(server).await.members.iter().filter(|member| member.votes).count();
-        wait_until("the new server votes", async || voters().await >= count).await;
+        let count_voters =
+            async || self.status(server).await.members.iter().filter(|member| member.votes).count();
+        wait_until("the new server votes", async || count_voters().await >= count).await;
     }
 
-    pub(crate) async fn wait_for_loss_of_leader(&self, server: u8) {
+    pub(crate) async fn wait_for_leader_loss(&self, server: u8) {
         wait_until("the loss of the leader", async || self.status(server).await.leader.is_none()).await;
     }
 
@@ -152,8 +153,9 @@ impl Servers {
         request: &Value,
     ) -> Result<Value, CallError> {
         let path = format!("/v3/{path}");
-        let login = token.map(|token| ("authorization", token));
-        let (_, body) = self.etcd(server).await.http(&path, login.as_slice(), &request.to_string()).await;
+        let auth_header = token.map(|token| ("authorization", token));
+        let (_, body) =
+            self.etcd(server).await.http(&path, auth_header.as_slice(), &request.to_string()).await;
         let response: Value = serde_json::from_str(&body).unwrap_or_else(|error| panic!("{error}: {body}"));
         match response["message"].as_str() {
             Some(message) => Err((response["code"].as_u64().unwrap_or_default() as u16, message.to_owned())),

@@ -136,7 +136,7 @@ async fn a_removed_server_loses_its_rights_on_every_protocol_and_on_open_connect
 /// The old key stands for an earlier server with the same ID, too.
 async fn only_the_key_that_a_member_uses_has_its_rights(servers: &Servers) {
     let certificates = start(servers).await;
-    let old = steal_certificate(certificates, "s3");
+    let old_tls = steal_certificate(certificates, "s3");
     for changes_address in [false, true] {
         servers.stop(3).await;
         // The next start issues a new key.
@@ -145,12 +145,12 @@ async fn only_the_key_that_a_member_uses_has_its_rights(servers: &Servers) {
             servers.move_to(3, "host3:8001".to_owned());
         }
         servers.restart(3, |_| {}).await;
-        let new = certificates.client(Some("s3"));
-        put(&connect(servers, 3, &new)).await.expect("the certificate is a member's");
-        while put(&connect(servers, 1, &new)).await.is_err() {}
-        assert!(put(&connect(servers, 1, &old)).await.is_err());
+        let new_tls = certificates.client(Some("s3"));
+        put(&connect(servers, 3, &new_tls)).await.expect("the certificate is a member's");
+        while put(&connect(servers, 1, &new_tls)).await.is_err() {}
+        assert!(put(&connect(servers, 1, &old_tls)).await.is_err());
         if !changes_address {
-            assert_refused_as_server(servers, &server_hello(servers, 3, &new).await, &old).await;
+            assert_refused_as_server(servers, &server_hello(servers, 3, &new_tls).await, &old_tls).await;
         }
     }
 }
@@ -160,8 +160,8 @@ async fn an_unused_certificate_may_only_join(servers: &Servers) {
     let unused_tls = steal_certificate(certificates, "s4");
     let client = connect(servers, 1, &unused_tls);
     assert_fails_with(put(&client).await, "permission denied");
-    let other = client.nodes()[0].1.join(context(), Server(5), Some(servers.address(5)), None).await;
-    assert!(matches!(other, Ok(Err(NodeError::Auth(_)))), "{other:?}");
+    let join_result = client.nodes()[0].1.join(context(), Server(5), Some(servers.address(5)), None).await;
+    assert!(matches!(join_result, Ok(Err(NodeError::Auth(_)))), "{join_result:?}");
     // s2 misses the change, and must still accept s4 as its leader.
     servers.stop(2).await;
     servers.add(4, |_| {}).await;
@@ -181,7 +181,7 @@ async fn a_server_that_missed_a_removal_does_not_write_for_the_removed_one(serve
     put(&client).await.expect("the certificate is a member's");
     let all_servers = [1, 2, 3, 4].map(Server);
     sim.isolate(Server(2), &all_servers);
-    servers.wait_for_loss_of_leader(2).await;
+    servers.wait_for_leader_loss(2).await;
     while servers.node(1).leave(context(), Server(3)).await.expect("s1 is running").is_err() {}
     let heal = async {
         // The request has arrived by then.

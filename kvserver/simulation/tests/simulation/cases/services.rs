@@ -36,8 +36,8 @@ async fn a_cluster_keeps_its_initial_service(servers: &Servers) {
     assert_write_and_read(servers, "1").await;
     assert_eq!(service(servers, 1), "store");
     servers.stop(1).await;
-    let other = Settings { service: Some(Service::Lab), ..servers.settings(1) };
-    assert_fails_with(servers.try_start(1, other).await, "the cluster runs the `store` service");
+    let lab_settings = Settings { service: Some(Service::Lab), ..servers.settings(1) };
+    assert_fails_with(servers.try_start(1, lab_settings).await, "the cluster runs the `store` service");
     servers.restart(1, |_| {}).await;
     assert_write_and_read(servers, "2").await;
 }

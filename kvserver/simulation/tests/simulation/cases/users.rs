@@ -42,12 +42,12 @@ pub(super) async fn log_in(servers: &Servers, name: &str, password: &str) -> Opt
 
 async fn etcd_clients_manage_users_and_roles(servers: &Servers) {
     servers.start().await;
-    let root = add_users(servers).await;
+    let root_token = add_users(servers).await;
     let ann = log_in(servers, "ann", "secret").await.expect("the password is right");
     let call = async |token: &str, path: &str, request: Value| {
         servers.json_with_token(3, path, Some(token), &request).await.map_err(|(code, _)| code)
     };
-    let manage = async |path, request| call(&root, path, request).await.expect(path);
+    let manage = async |path, request| call(&root_token, path, request).await.expect(path);
     let put = async |token, key| call(token, "kv/put", json!({"key": key})).await.map(drop);
     assert_eq!(manage("auth/status", json!({})).await["enabled"], true);
     assert_eq!(manage("auth/user/list", json!({})).await["users"], json!(["ann", "root"]));
@@ -58,7 +58,7 @@ async fn etcd_clients_manage_users_and_roles(servers: &Servers) {
     for (path, code) in [("auth/user/list", 7), ("cluster/member/add", 7), ("maintenance/defragment", 2)] {
         assert_eq!(call(&ann, path, json!({})).await, Err(code), "{path}");
     }
-    assert_eq!(call(&root, "auth/role/add", json!({"name": "a\nb"})).await, Err(9));
+    assert_eq!(call(&root_token, "auth/role/add", json!({"name": "a\nb"})).await, Err(9));
 
     manage("auth/role/revoke", json!({"role": "writer", "key": "YQ=="})).await;
     assert_eq!(put(&ann, "YQ==").await, Err(7));
@@ -113,8 +113,8 @@ async fn native_calls_check_permissions_and_are_audited_without_secrets(servers:
     assert_eq!(call!(transfer(None)).err(), permission_denied);
     let Ok(AuthResponse::Overview(overview)) = call!(auth(AuthRequest::Overview)) else { panic!("ann may") };
     assert!(overview.users.keys().eq(["ann"]) && overview.roles.keys().eq(["writer"]), "{overview:?}");
-    let refused = intruder.ask(async |node| node.operate(context(), put("a")).await).await;
-    assert!(!matches!(refused, Ok(Ok(_))), "{refused:?}");
+    let login_result = intruder.ask(async |node| node.operate(context(), put("a")).await).await;
+    assert!(!matches!(login_result, Ok(Ok(_))), "{login_result:?}");
     let txn =
         json!({"success": [{"request_range": {"key": "Yw=="}}, {"request_delete_range": {"key": "YQ=="}}]});
     servers.json_with_token(3, "kv/txn", Some(&token), &txn).await.expect("root may");

@@ -147,7 +147,7 @@ impl Api {
         key: &str,
         consistency: Consistency,
     ) -> Result<(Revision, Option<Change>), Error> {
-        let change =
+        let make_change =
             |revision, value: &[u8]| Change { revision, key: key.to_owned(), value: Some(text(value)) };
         match self {
             Api::Native(client) => {
@@ -155,7 +155,7 @@ impl Api {
                 let Ok(Answer { revision, done: Done::Read(result) }) = answer else {
                     return Err(Error::Unknown);
                 };
-                Ok((revision, result.pairs.first().map(|pair| change(pair.modified, &pair.value))))
+                Ok((revision, result.pairs.first().map(|pair| make_change(pair.modified, &pair.value))))
             }
             Api::Etcd(client) => {
                 let request = etcd::RangeRequest {
@@ -166,7 +166,7 @@ impl Api {
                 let response: etcd::RangeResponse = client.call("etcdserverpb.KV/Range", request).await?;
                 Ok((
                     revision(&response.header),
-                    response.kvs.first().map(|pair| change(pair.mod_revision, &pair.value)),
+                    response.kvs.first().map(|pair| make_change(pair.mod_revision, &pair.value)),
                 ))
             }
         }

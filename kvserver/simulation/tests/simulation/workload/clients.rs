@@ -51,7 +51,7 @@ pub(super) fn start(cluster: &Rc<Cluster>) {
 
 /// Lets the clients finish.
 pub(super) async fn stop(cluster: &Cluster) -> ScenarioResult {
-    cluster.is_closing.set(true);
+    cluster.is_stopping.set(true);
     // Shrinking can keep a client from running at all.
     cluster.adversary.wait_ms(1_000).await;
     (1..=9).for_each(|number| cluster.world.sim.halt(Node::Client(number)));
@@ -62,7 +62,7 @@ impl Cluster {
     /// Waits for up to so many milliseconds. Returns whether the client should go on.
     pub(super) async fn pause_randomly(&self, max_ms: u64) -> bool {
         sleep(Duration::from_millis(self.world.dice.draw(0..=max_ms))).await;
-        !self.is_closing.get()
+        !self.is_stopping.get()
     }
 }
 
@@ -70,7 +70,7 @@ async fn use_keys(cluster: Rc<Cluster>, client: u32) -> ScenarioResult {
     let world = &cluster.world;
     let history = &cluster.history;
     let mut apis = [Api::connect(&cluster, ROOT).await, Api::connect(&cluster, ROOT).await];
-    let mut modified = BTreeMap::<String, Revision>::new();
+    let mut mod_revisions = BTreeMap::<String, Revision>::new();
     let mut count = 0;
     // A request right after another one is the most likely to find a server that is behind.
     while cluster.pause_randomly(world.dice.pick(&[0, 500])).await {
@@ -79,40 +79,44 @@ async fn use_keys(cluster: Rc<Cluster>, client: u32) -> ScenarioResult {
         let value = format!("c{client}/{count}");
         let api = &mut apis[count % 2];
         let floor = history.floor();
-        let last_modified = modified.get(&key).copied().unwrap_or(0);
-        let written = |revision, value: Option<&String>| {
+        let last_modified = mod_revisions.get(&key).copied().unwrap_or(0);
+        let write_claim = |revision, value: Option<&String>| {
             Claim::Written(Change { revision, key: key.clone(), value: value.cloned() })
         };
-        let comparison = |revision, is_equal| Claim::Compared {
+        let compare_claim = |revision, is_equal| Claim::Compared {
             key: key.clone(),
             revision,
             modified: last_modified,
             is_equal,
         };
-        let state = |(revision, last)| Claim::State { key: key.clone(), revision, last };
+        let state_claim = |(revision, last)| Claim::State { key: key.clone(), revision, last };
         let kind = world.dice.pick(&["put", "put", "swap", "compare", "get", "get", "get stale", "delete"]);
         let result = match kind {
             "put" => {
                 let response = api.put(&key, &value, 0).await;
-                response.map(|revision| (revision, vec![written(revision, Some(&value))]))
+                response.map(|revision| (revision, vec![write_claim(revision, Some(&value))]))
             }
             "swap" | "compare" => {
                 let response = api.compare(&key, last_modified, (kind == "swap").then_some(&value)).await;
                 response.map(|response| match response {
-                    (revision, true) if kind == "swap" => {
-                        (revision, vec![written(revision, Some(&value)), comparison(revision - 1, true)])
-                    }
+                    (revision, true) if kind == "swap" => (
+                        revision,
+                        vec![write_claim(revision, Some(&value)), compare_claim(revision - 1, true)],
+                    ),
                     (revision, is_equal) => {
-                        (revision, vec![comparison(revision, is_equal), Claim::AtMost(value.clone(), 0)])
+                        (revision, vec![compare_claim(revision, is_equal), Claim::AtMost(value.clone(), 0)])
                     }
                 })
             }
             "delete" => api.delete(&key).await.map(|(revision, existed)| {
-                (revision, vec![if existed { written(revision, None) } else { state((revision, None)) }])
+                (
+                    revision,
+                    vec![if existed { write_claim(revision, None) } else { state_claim((revision, None)) }],
+                )
             }),
             _ => {
                 let consistency = if kind == "get" { Consistency::Strong } else { Consistency::Stale };
-                api.get(&key, consistency).await.map(|response| (response.0, vec![state(response)]))
+                api.get(&key, consistency).await.map(|response| (response.0, vec![state_claim(response)]))
             }
         };
         let outcome = result
@@ -126,7 +130,7 @@ async fn use_keys(cluster: Rc<Cluster>, client: u32) -> ScenarioResult {
                     history.observe(floor, revision, is_write, at)?;
                 }
                 if is_write {
-                    modified.insert(key.clone(), revision);
+                    mod_revisions.insert(key.clone(), revision);
                 }
                 claims.into_iter().for_each(|claim| history.claim(claim, at));
             }
@@ -142,8 +146,8 @@ async fn use_keys(cluster: Rc<Cluster>, client: u32) -> ScenarioResult {
 /// Uses the labs' protocol, whose operations the judge checks.
 async fn use_sessions(cluster: Rc<Cluster>, host: Rc<dyn labrpc::Host>) -> ScenarioResult {
     let dice = &cluster.world.dice;
-    let member = |machine: Rc<Machine>| (machine.settings.borrow().me, machine.address());
-    let members: Vec<_> = cluster.member_machines().into_iter().map(member).collect();
+    let to_member = |machine: Rc<Machine>| (machine.settings.borrow().me, machine.address());
+    let members: Vec<_> = cluster.member_machines().into_iter().map(to_member).collect();
     let members = dice.sample(&members, 9..=9);
     let members = members.iter().map(|(server, address)| (server, address));
     let lease = ClientIdLease { client_id: 4, last_op: 0 };
@@ -214,7 +218,7 @@ async fn watch_stream(
         if response.compact_revision > 0 {
             *from = cluster.history.floor().revision + 1;
         }
-        let change = |event: &etcd::Event| {
+        let to_change = |event: &etcd::Event| {
             let pair = event.kv.clone().unwrap_or_default();
             Change {
                 revision: pair.mod_revision,
@@ -222,7 +226,7 @@ async fn watch_stream(
                 value: (event.r#type == 0).then(|| text(&pair.value)),
             }
         };
-        let changes: Vec<Change> = response.events.iter().map(change).collect();
+        let changes: Vec<Change> = response.events.iter().map(to_change).collect();
         match changes.last() {
             _ if response.canceled => return None,
             Some(last) => claim(from, last.revision, changes),

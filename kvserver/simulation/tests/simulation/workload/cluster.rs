@@ -61,7 +61,7 @@ pub(super) struct Cluster {
     pub(super) members: RefCell<BTreeSet<u8>>,
     pub(super) next_machine: Cell<u8>,
     /// Whether the clients should finish.
-    pub(super) is_closing: Cell<bool>,
+    pub(super) is_stopping: Cell<bool>,
     /// A backup, and its revision.
     pub(super) backup: RefCell<Option<(Vec<u8>, i64)>>,
 }
@@ -91,7 +91,7 @@ impl Cluster {
             history: History::default(),
             members: RefCell::new((1..=setup.size).collect()),
             next_machine: Cell::new(setup.size + 1),
-            is_closing: Cell::new(false),
+            is_stopping: Cell::new(false),
             backup: RefCell::default(),
         })
     }
@@ -200,13 +200,15 @@ impl Cluster {
         }
         // The lowest cost, because every server verifies each password once after each start.
         let hash = bcrypt::hash_with_salt(PASSWORD, 4, [0; 16]).expect("the cost is valid").to_string();
-        let add = |user: &str| AuthChange::AddUser {
+        let add_user = |user: &str| AuthChange::AddUser {
             user: user.to_owned(),
             hash: Some(Secret(hash.as_str().into())),
         };
         let grant = AuthChange::GrantRole { user: ROOT.to_owned(), role: ROOT.to_owned() };
-        for request in
-            [add(ROOT), add(GUEST), grant].map(AuthRequest::Change).into_iter().chain([AuthRequest::Enable])
+        for request in [add_user(ROOT), add_user(GUEST), grant]
+            .map(AuthRequest::Change)
+            .into_iter()
+            .chain([AuthRequest::Enable])
         {
             let attempt =
                 async || match client.ask(async |node| node.auth(context(), request.clone()).await).await {
@@ -276,8 +278,8 @@ impl Cluster {
         let revision = self.retry("read the revision", attempt).await?.revision;
         let client = self.root(&self.addresses());
         while self.history.last() < revision {
-            let next = async || client.events(&Keys::all(), Some(self.history.last() + 1), 100).await;
-            self.history.extend(self.retry("read the history", next).await?)?;
+            let fetch_events = async || client.events(&Keys::all(), Some(self.history.last() + 1), 100).await;
+            self.history.extend(self.retry("read the history", fetch_events).await?)?;
         }
         self.history.check_claims()
     }

@@ -127,8 +127,12 @@ impl History {
 
     fn last_change(&self, key: &str, revision: Revision) -> Option<Change> {
         let changes = self.changes.borrow();
-        let earlier = &changes[..changes.partition_point(|change| change.revision <= revision)];
-        earlier.iter().rfind(|change| change.key == key).filter(|change| change.value.is_some()).cloned()
+        let earlier_changes = &changes[..changes.partition_point(|change| change.revision <= revision)];
+        earlier_changes
+            .iter()
+            .rfind(|change| change.key == key)
+            .filter(|change| change.value.is_some())
+            .cloned()
     }
 
     /// Checks the claims about known revisions. A value that must not be written is checked again next time.
@@ -186,13 +190,13 @@ impl History {
                     (*from..=*to).contains(&change.revision) && change.key.starts_with(prefix)
                 };
                 let actual: Vec<&Change> = changes.iter().filter(is_watched).collect();
-                let revisions =
+                let revisions_of =
                     |changes: Vec<&Change>| changes.iter().map(|change| change.revision).collect::<Vec<_>>();
                 (!seen.iter().eq(actual.iter().copied())).then(|| {
                     format!(
                         "A watch returned the revisions {:?} instead of {:?}.",
-                        revisions(seen.iter().collect()),
-                        revisions(actual)
+                        revisions_of(seen.iter().collect()),
+                        revisions_of(actual)
                     )
                 })
             }

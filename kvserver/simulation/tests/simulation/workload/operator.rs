@@ -181,9 +181,10 @@ impl Cluster {
             let client = self.root(&self.addresses()[..1]);
             let mut bytes = Vec::new();
             let mut revision = 0;
-            let mut next = None;
-            while let Some(part) = client.send_once(async |node| node.backup(context(), next).await).await? {
-                next = Some((part.number, next.map_or(1, |(_, count)| count + 1)));
+            let mut cursor = None;
+            while let Some(part) = client.send_once(async |node| node.backup(context(), cursor).await).await?
+            {
+                cursor = Some((part.number, cursor.map_or(1, |(_, count)| count + 1)));
                 bytes.extend(part.bytes);
                 revision = part.revision;
             }

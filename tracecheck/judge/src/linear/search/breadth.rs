@@ -26,19 +26,19 @@ pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u6
     while let Some((number, mut level)) = levels.pop_first() {
         max_level = number;
         let mut next = 0;
-        while let Some(at) = level.queue.get(next).copied() {
+        while let Some(current) = level.queue.get(next).copied() {
             next += 1;
-            if level.seen.is_dominated(&at) {
+            if level.seen.is_dominated(&current) {
                 continue;
             }
-            moves.candidates(timeline, &at, &mut candidates);
-            let Some(left) = steps.checked_sub(1 + candidates.len() as u64) else {
+            moves.candidates(timeline, &current, &mut candidates);
+            let Some(remaining) = steps.checked_sub(1 + candidates.len() as u64) else {
                 *steps = 0;
                 return Outcome::OutOfSteps;
             };
-            *steps = left;
+            *steps = remaining;
             for step in &candidates {
-                let Some(to) = apply(timeline, &at, *step, drop) else { continue };
+                let Some(to) = apply(timeline, &current, *step, drop) else { continue };
                 match advance(timeline, to, drop) {
                     Arrival::Goal => return Outcome::Found(None),
                     Arrival::AtReturn(to) if to.level == number => {

@@ -32,11 +32,11 @@ pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u6
             deepest_node = current;
         }
         moves.candidates(timeline, &at, &mut candidates);
-        let Some(left) = steps.checked_sub(1 + candidates.len() as u64) else {
+        let Some(remaining) = steps.checked_sub(1 + candidates.len() as u64) else {
             *steps = 0;
             return Outcome::OutOfSteps;
         };
-        *steps = left;
+        *steps = remaining;
         for step in candidates.iter().rev() {
             let Some(to) = apply(timeline, &at, *step, drop) else { continue };
             match advance(timeline, to, drop) {
@@ -86,8 +86,8 @@ fn replay<const W: usize>(timeline: &mut Timeline<'_>, path: &[u32]) -> Vec<u32>
     if matches!(arrival, Arrival::Goal) {
         let mut done = vec![false; timeline.problem.steps.len()];
         order.iter().for_each(|step| done[*step as usize] = true);
-        let left = (0..).zip(&timeline.problem.steps).filter(|(_, step)| step.returns());
-        order.extend(left.map(|(index, _)| index).filter(|index| !done[*index as usize]));
+        let remaining_steps = (0..).zip(&timeline.problem.steps).filter(|(_, step)| step.returns());
+        order.extend(remaining_steps.map(|(index, _)| index).filter(|index| !done[*index as usize]));
     }
     order
 }

@@ -72,11 +72,11 @@ fn search_with_mask<const W: usize>(
     // search quickly finds a path. On other histories, depth-first search is hopeless, so the two alternate, with a
     // larger budget each round.
     while *steps > 0 {
-        let outcome = run_with_budget(share, steps, |part| depth::search::<W>(&mut timeline, part));
+        let outcome = run_with_budget(share, steps, |budget| depth::search::<W>(&mut timeline, budget));
         if outcome != Outcome::OutOfSteps {
             return outcome;
         }
-        let outcome = run_with_budget(share, steps, |part| breadth::search::<W>(&mut timeline, part));
+        let outcome = run_with_budget(share, steps, |budget| breadth::search::<W>(&mut timeline, budget));
         if outcome != Outcome::OutOfSteps {
             return outcome;
         }
@@ -87,9 +87,9 @@ fn search_with_mask<const W: usize>(
 
 /// Runs a search with a share of the step budget.
 fn run_with_budget(requested: u64, steps: &mut u64, search: impl FnOnce(&mut u64) -> Outcome) -> Outcome {
-    let mut part = requested.min(*steps);
-    *steps -= part;
-    let outcome = search(&mut part);
-    *steps += part;
+    let mut budget = requested.min(*steps);
+    *steps -= budget;
+    let outcome = search(&mut budget);
+    *steps += budget;
     outcome
 }

@@ -70,19 +70,19 @@ pub(super) fn start<const W: usize>(timeline: &Timeline<'_>) -> Configuration<W>
     Configuration { mask: Mask::EMPTY, level: 0, state: timeline.problem.values.initial() }
 }
 
-/// Applies every possible read, and advances past every return whose operation has taken effect. Calls `note` with each
+/// Applies every possible read, and advances past every return whose operation has taken effect. Calls `on_step` with each
 /// step that takes effect.
 pub(super) fn advance<const W: usize>(
     timeline: &Timeline<'_>,
     mut at: Configuration<W>,
-    mut note: impl FnMut(u32),
+    mut on_step: impl FnMut(u32),
 ) -> Arrival<W> {
     loop {
         let Some(returning_step) = timeline.order.get(at.level as usize) else { return Arrival::Goal };
         let time = timeline.step(*returning_step).returned;
         at.state = value_at(timeline, at.state, time);
-        let free = at.state == UNOBSERVABLE && !timeline.problem.has_failed_cas;
-        let mut waiting = time < timeline.upcoming.last_observer;
+        let is_unconstrained = at.state == UNOBSERVABLE && !timeline.problem.has_failed_cas;
+        let mut has_observer = time < timeline.upcoming.last_observer;
         for step in timeline.pending(at.level) {
             let slot = timeline.slots[*step as usize];
             if at.mask.contains(slot) {
@@ -92,17 +92,19 @@ pub(super) fn advance<const W: usize>(
             let is_immediate = match effect {
                 Effect::Read(symbol) => symbol == at.state,
                 Effect::ReadOther(symbol) => symbol != at.state,
-                Effect::Write(_) | Effect::Append(_) => free && is_unobservable(timeline, effect, time),
+                Effect::Write(_) | Effect::Append(_) => {
+                    is_unconstrained && is_unobservable(timeline, effect, time)
+                }
                 Effect::Swap(..) => false,
             };
             if is_immediate {
                 at.mask.set(slot);
-                note(*step);
+                on_step(*step);
             } else {
-                waiting |= !matches!(effect, Effect::Write(_) | Effect::Append(_));
+                has_observer |= !matches!(effect, Effect::Write(_) | Effect::Append(_));
             }
         }
-        if !waiting {
+        if !has_observer {
             return Arrival::Goal;
         }
         let slot = timeline.slots[*returning_step as usize];
@@ -128,13 +130,13 @@ fn is_unobservable(timeline: &Timeline<'_>, effect: Effect, time: u32) -> bool {
     }
 }
 
-/// Applies a step. Returns `None` if it is impossible or cannot lead to a valid order. Calls `note` with each step that
+/// Applies a step. Returns `None` if it is impossible or cannot lead to a valid order. Calls `on_step` with each step that
 /// takes effect.
 pub(super) fn apply<const W: usize>(
     timeline: &mut Timeline<'_>,
     from: &Configuration<W>,
     step: u32,
-    mut note: impl FnMut(u32),
+    mut on_step: impl FnMut(u32),
 ) -> Option<Configuration<W>> {
     let effect = timeline.step(step).effect;
     let state = value_after(timeline, from.state, effect)?;
@@ -147,11 +149,11 @@ pub(super) fn apply<const W: usize>(
             let slot = timeline.slots[*other as usize];
             if !to.mask.contains(slot) && is_unobservable(timeline, timeline.step(*other).effect, time) {
                 to.mask.set(slot);
-                note(*other);
+                on_step(*other);
             }
         }
     }
-    note(step);
+    on_step(step);
     let is_hopeless = (from.state != state && has_too_few_writers(timeline, &to, from.state))
         || has_too_few_writers(timeline, &to, state)
         || (matches!(effect, Effect::Append(_)) && has_diverged(timeline, &to))
@@ -219,13 +221,13 @@ fn has_diverged<const W: usize>(timeline: &Timeline<'_>, at: &Configuration<W>) 
     let is_in_range = |low: u32, high: u32| from <= low && high < to;
     let is_reachable =
         timeline.upcoming.positions_later(time).is_none_or(|(low, high)| is_in_range(low, high));
-    let pending = remaining(timeline, at).all(|(effect, _)| match effect {
+    let pending_reachable = remaining(timeline, at).all(|(effect, _)| match effect {
         Effect::Read(symbol) => {
             timeline.problem.values.position(symbol).is_none_or(|position| is_in_range(position, position))
         }
         _ => true,
     });
-    !(is_reachable && pending)
+    !(is_reachable && pending_reachable)
 }
 
 /// Whether an operation will soon need a value that the remaining writes and appends cannot produce. Applies to keys

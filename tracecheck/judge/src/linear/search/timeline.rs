@@ -44,17 +44,17 @@ impl<'a> Timeline<'a> {
             slots[*step as usize] = slot;
         }
         let (pending, level_offsets) = pending(steps, &order);
-        let invoked_before = |step: &u32| {
+        let count_invoked_before = |step: &u32| {
             let time = steps[*step as usize].returned;
             open.partition_point(|other| steps[*other as usize].invoked < time) as u32
         };
-        let open_counts = order.iter().map(invoked_before).collect();
+        let open_counts = order.iter().map(count_invoked_before).collect();
         let mut ids: FxHashMap<Effect, u32> = FxHashMap::default();
-        let mut class = |step: &Step| {
+        let mut class_of = |step: &Step| {
             let next = ids.len() as u32;
             *ids.entry(step.effect).or_insert(next)
         };
-        let classes = steps.iter().map(&mut class).collect();
+        let classes = steps.iter().map(&mut class_of).collect();
         let class_count = ids.len();
         let upcoming = Upcoming::new(&problem);
         Timeline {
@@ -124,15 +124,15 @@ fn assign_slots(steps: &[Step], order: &[u32]) -> (Vec<u32>, u32) {
 fn pending(steps: &[Step], order: &[u32]) -> (Vec<u32>, Vec<usize>) {
     let closed: Vec<u32> =
         (0_u32..).zip(steps).filter(|(_, step)| step.returns()).map(|(index, _)| index).collect();
-    let returned = |step: u32| steps[step as usize].returned;
+    let returned_at = |step: u32| steps[step as usize].returned;
     let mut pending = Vec::with_capacity(steps.len() * 2);
     let mut level_offsets = vec![0];
     let mut now: Vec<u32> = Vec::new();
     let mut invoked: usize = 0;
     for step in order {
-        while closed.get(invoked).is_some_and(|next| steps[*next as usize].invoked < returned(*step)) {
+        while closed.get(invoked).is_some_and(|next| steps[*next as usize].invoked < returned_at(*step)) {
             let new = closed[invoked];
-            let index = now.partition_point(|other| returned(*other) < returned(new));
+            let index = now.partition_point(|other| returned_at(*other) < returned_at(new));
             now.insert(index, new);
             invoked += 1;
         }

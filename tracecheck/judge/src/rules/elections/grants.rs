@@ -158,9 +158,9 @@ impl RefusedVote<'_> {
     }
 
     fn check_other_vote(&self) -> Option<Failure> {
-        let mut cast_vote = self.cx.voted_for(self.term, self.voter);
+        let mut votes = self.cx.voted_for(self.term, self.voter);
         let restored = self.cx.server(self.voter).and_then(|view| view.restored_vote);
-        let voted_for_other = cast_vote.any(|(to, _)| to != self.candidate)
+        let voted_for_other = votes.any(|(to, _)| to != self.candidate)
             || restored.is_some_and(|(term, to)| term == self.term && to != self.candidate);
         if voted_for_other {
             return None;
@@ -168,7 +168,7 @@ impl RefusedVote<'_> {
         let own_vote = self.cx.voted_for(self.term, self.voter).next();
         let before = self.cx.step(self.voter).before.map(|(state, _)| state);
         let stale_vote = before.filter(|state| state.term < self.term).and_then(|state| state.voted_for);
-        let objection = match (own_vote, stale_vote) {
+        let detail = match (own_vote, stale_vote) {
             (Some(_), _) => format!("it had voted for {}, the same candidate", self.candidate),
             (None, Some(to)) => {
                 format!("its vote for {} was in an earlier term", candidate_name(self.voter, to))
@@ -176,7 +176,7 @@ impl RefusedVote<'_> {
             (None, None) => "it had not voted in that term".to_owned(),
         };
         let failure = self.invalid_reason(format_args!(
-            "the recorded reason is a vote for another candidate in that term, but {objection}"
+            "the recorded reason is a vote for another candidate in that term, but {detail}"
         ));
         Some(failure.shown_by_all(own_vote.map(|(_, at)| (at, "its only vote in that term"))))
     }

@@ -77,23 +77,23 @@ impl Rule for IgnoresStaleMessages {
         if *term >= before.term {
             return;
         }
-        let mut done = describe_changes(&step, &before, &after);
+        let mut changes = describe_changes(&step, &before, &after);
         // Resetting a timer, following the wrong leader or abandoning a candidacy only wastes time; it loses no data.
         let role = if after.role == Role::Leader { after.role } else { before.role };
         let normalized_state = State { leader_id: before.leader_id, role, ..after };
         let loses_data = !describe_changes(&step, &before, &normalized_state).is_empty();
         let timers: Vec<String> = armed.iter().map(|timer| timer_name(*timer).to_owned()).collect();
         if !timers.is_empty() {
-            done.push(format!("reset its {}", join_and(&timers)));
+            changes.push(format!("reset its {}", join_and(&timers)));
         }
-        if done.is_empty() {
+        if changes.is_empty() {
             return tally.met();
         }
         let message = format!(
             "{server} received {} with stale term {term} while it was in term {}, and {}.",
             message_name(*kind),
             before.term,
-            join_and(&done)
+            join_and(&changes)
         );
         let expected = if kind.is_reply() {
             format!("{server} should have ignored it.")
@@ -117,17 +117,17 @@ impl Rule for IgnoresStaleMessages {
 
 /// Lists what a step changed in the state, as clauses without a subject.
 fn describe_changes(step: &Step, before: &State, after: &State) -> Vec<String> {
-    let mut done = Vec::new();
-    let mut note = |changed: bool, text: &dyn Fn() -> String| {
+    let mut changes = Vec::new();
+    let mut add_change = |changed: bool, text: &dyn Fn() -> String| {
         if changed {
-            done.push(text());
+            changes.push(text());
         }
     };
-    note(before.term != after.term, &|| format!("changed its term to {}", after.term));
-    note(before.role != after.role, &|| {
+    add_change(before.term != after.term, &|| format!("changed its term to {}", after.term));
+    add_change(before.role != after.role, &|| {
         format!("changed its role from {} to {}", role_name(before.role), role_name(after.role))
     });
-    note(before.voted_for != after.voted_for, &|| {
+    add_change(before.voted_for != after.voted_for, &|| {
         format!(
             "changed its vote from {} to {}",
             server_or_none(before.voted_for),
@@ -136,7 +136,7 @@ fn describe_changes(step: &Step, before: &State, after: &State) -> Vec<String> {
     });
     // A new role or term implies a new leader, so that change is not listed separately.
     let is_same_role = (before.term, before.role) == (after.term, after.role);
-    note(before.leader_id != after.leader_id && is_same_role, &|| {
+    add_change(before.leader_id != after.leader_id && is_same_role, &|| {
         format!(
             "changed its leader from {} to {}",
             server_or_none(before.leader_id),
@@ -145,15 +145,16 @@ fn describe_changes(step: &Step, before: &State, after: &State) -> Vec<String> {
     });
     // A leader may advance its commit index when its own write completes, but no record shows its state at that point.
     let own_write = step.synced && before.role == Role::Leader && after.commit_index > before.commit_index;
-    note(before.commit_index != after.commit_index && !own_write, &|| {
+    add_change(before.commit_index != after.commit_index && !own_write, &|| {
         format!("moved its commit index from {} to {}", before.commit_index, after.commit_index)
     });
     // A leader may append its own entries at any time, for example the second step of a membership change.
     let own_entry = [before.role, after.role] == [Role::Leader; 2]
         && after.last_term == before.term
         && after.last_index > before.last_index;
-    note((before.last_index, before.last_term) != (after.last_index, after.last_term) && !own_entry, &|| {
-        format!("changed its last log index from {} to {}", before.last_index, after.last_index)
-    });
-    done
+    add_change(
+        (before.last_index, before.last_term) != (after.last_index, after.last_term) && !own_entry,
+        &|| format!("changed its last log index from {} to {}", before.last_index, after.last_index),
+    );
+    changes
 }

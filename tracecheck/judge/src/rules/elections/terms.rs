@@ -131,7 +131,7 @@ impl ServerTerms {
         tally: &mut Tally,
     ) {
         let step = cx.step(server);
-        let is_known = match (step.trigger, step.before, self.proposed) {
+        let evidence = match (step.trigger, step.before, self.proposed) {
             (_, _, Some((old, at))) if old >= term => {
                 Some((at, "had been a candidate in this or a later term"))
             }
@@ -145,7 +145,7 @@ impl ServerTerms {
             }
             _ => None,
         };
-        let Some((at, note)) = is_known else { return tally.met() };
+        let Some((at, note)) = evidence else { return tally.met() };
         let failure = Failure::new(
             format!("{server} became a candidate in term {term}, which was not a new term for it."),
             format!("{server} should have incremented the highest term it had seen."),
@@ -270,8 +270,8 @@ impl Rule for AdoptsHigherTerms {
     }
 
     fn finish(&mut self, cx: &Context, end: End, tally: &mut Tally) {
-        let mut open = self.ignored.iter().flatten().filter(|message| !cx.was_killed(message.at));
-        let Some(message) = open.next().filter(|_| end == End::Complete) else { return };
+        let mut unresolved = self.ignored.iter().flatten().filter(|message| !cx.was_killed(message.at));
+        let Some(message) = unresolved.next().filter(|_| end == End::Complete) else { return };
         if cx.lost_tails {
             tally.unknown(|| {
                 format!("{} may have lost its last records, possibly a VoteReject", message.server)

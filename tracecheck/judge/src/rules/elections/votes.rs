@@ -180,8 +180,8 @@ impl Rule for OneVote {
             return tally.fail(failure);
         }
         let Some((candidate, term, evidence)) = binding_vote(cx, record) else {
-            let starts = matches!(record.event, Event::ServerStart { .. }) && !cx.is_outside_groups();
-            if starts && cx.real_disks && record.state.is_none() {
+            let is_start = matches!(record.event, Event::ServerStart { .. }) && !cx.is_outside_groups();
+            if is_start && cx.real_disks && record.state.is_none() {
                 tally.unknown(|| stateless(record));
             }
             return;

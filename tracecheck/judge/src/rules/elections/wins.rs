@@ -50,13 +50,14 @@ impl Rule for WinsWithQuorum {
             return tally.met();
         };
         let Shortfall { actual, required, .. } = shortfall;
-        let name = |voter: &Server| if *voter == server { "its own".to_owned() } else { voter.to_string() };
+        let name_of =
+            |voter: &Server| if *voter == server { "its own".to_owned() } else { voter.to_string() };
         let responders: Vec<String> =
-            responders.iter().filter(|voter| shortfall.counts(**voter)).map(name).collect();
+            responders.iter().filter(|voter| shortfall.counts(**voter)).map(name_of).collect();
         let voter_list =
             if responders.is_empty() { String::new() } else { format!(" ({})", join_and(&responders)) };
         let votes = shortfall.format_count("vote", "votes");
-        let wait = if required - actual == 1 {
+        let missing_votes = if required - actual == 1 {
             "one more vote".to_owned()
         } else {
             format!("{} more votes", required - actual)
@@ -65,7 +66,7 @@ impl Rule for WinsWithQuorum {
             format!(
                 "{server} declared itself the winner of term {term} with {votes}{voter_list}, but needed {required}."
             ),
-            format!("{server} should have waited for {wait}."),
+            format!("{server} should have waited for {missing_votes}."),
         );
         let failure = failure.shown_by_all(notes).shown_by(record.at, "declares itself the winner");
         tally.fail_unless_missing(cx.missing(), format_args!("votes for {server}"), failure);

@@ -71,18 +71,18 @@ impl Progress {
 
     fn check_commit_index(&mut self, server: Server, record: &Record, tally: &mut Tally) {
         let Some(state) = record.state else { return };
-        let new = state.commit_index;
+        let commit_index = state.commit_index;
         match self.committed {
-            Some((old, at)) if old > new => {
+            Some((old, at)) if old > commit_index => {
                 let failure = Failure::new(
-                    format!("{server} moved its commit index back from {old} to {new}."),
+                    format!("{server} moved its commit index back from {old} to {commit_index}."),
                     format!("{server} should have kept its commit index at {old}."),
                 );
                 let failure = failure.shown_by(at, format!("commit index {old}"));
                 tally.fail(failure.shown_by(record.at, "a lower commit index"));
             }
-            Some((old, _)) if old == new => {}
-            _ => self.committed = Some((new, record.at)),
+            Some((old, _)) if old == commit_index => {}
+            _ => self.committed = Some((commit_index, record.at)),
         }
     }
 
@@ -92,9 +92,9 @@ impl Progress {
         let Some(log) = cx.log(server).filter(|_| committed > self.drained_upto.max(self.applied)) else {
             return;
         };
-        let mut open = self.drained_upto.max(self.applied) + 1..=committed.min(log.last());
+        let mut unapplied = self.drained_upto.max(self.applied) + 1..=committed.min(log.last());
         let is_operation = |at| matches!(at, EntryLookup::Entry(slot) if slot.operation != 0);
-        let Some(index) = open.find(|index| is_operation(log.at(*index))) else {
+        let Some(index) = unapplied.find(|index| is_operation(log.at(*index))) else {
             self.drained_upto = committed;
             return;
         };

@@ -131,7 +131,7 @@ own log.",
 #[derive(Default)]
 struct FollowerCommits {
     /// Entries up to this index were committed before the trace started, so their commits are not recorded.
-    precommitted: Index,
+    initial_commit_index: Index,
 }
 
 impl Rule for FollowerCommits {
@@ -141,11 +141,12 @@ impl Rule for FollowerCommits {
                 (term, index, entry_term, operation)
             }
             Event::Restored { snap_index, .. } if record.at.inc == 1 => {
-                self.precommitted = self.precommitted.max(snap_index);
+                self.initial_commit_index = self.initial_commit_index.max(snap_index);
                 return;
             }
             _ if record.at.inc == 1 => {
-                self.precommitted = self.precommitted.max(record.state.map_or(0, |state| state.commit_index));
+                self.initial_commit_index =
+                    self.initial_commit_index.max(record.state.map_or(0, |state| state.commit_index));
                 return;
             }
             _ => return,
@@ -164,7 +165,7 @@ impl Rule for FollowerCommits {
             return tally.met();
         }
         // A scripted leader records no commits.
-        if other.is_none() && (cx.has_scripted_server() || index <= self.precommitted) {
+        if other.is_none() && (cx.has_scripted_server() || index <= self.initial_commit_index) {
             return commit_record.judge_by_message(cx, tally);
         }
         let failure = commit_record.failure(cx, other, cx.commits.at(index).next());

@@ -57,18 +57,18 @@ struct ElectedLeader {
 impl LeaderCompleteness {
     /// Records that the log changed from this index onwards.
     fn note_log_change(&mut self, server: Server, from: Index) {
-        let left = from.saturating_sub(1);
+        let prev_index = from.saturating_sub(1);
         let CheckedPrefix { checked, unchanged_upto } = self.servers.get_mut(server);
-        *checked = left.min(*checked);
-        if *unchanged_upto > left {
-            *unchanged_upto = left;
+        *checked = prev_index.min(*checked);
+        if *unchanged_upto > prev_index {
+            *unchanged_upto = prev_index;
             for elected in self
                 .elected
                 .iter_mut()
                 .flat_map(|(_, leaders)| leaders)
                 .filter(|elected| elected.server == server)
             {
-                elected.unchanged_upto = elected.unchanged_upto.min(left);
+                elected.unchanged_upto = elected.unchanged_upto.min(prev_index);
             }
         }
     }

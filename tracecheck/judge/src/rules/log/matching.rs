@@ -40,19 +40,19 @@ struct KnownEntry {
 }
 
 impl LogMatching {
-    /// Compares an entry with the first one seen with the same index and term. `before` is the term of the preceding
+    /// Compares an entry with the first one seen with the same index and term. `prev_term` is the term of the preceding
     /// entry, if it is known.
     fn compare(
         &mut self,
         server: Server,
         entry: EntryId,
-        before: Option<Term>,
+        prev_term: Option<Term>,
         at: Stamp,
     ) -> Option<Failure> {
         let EntryId(index, term, operation) = entry;
         let existing = match self.entries.entry((index, term)) {
             Entry::Vacant(slot) => {
-                slot.insert(KnownEntry { operation, predecessor: before.map(|term| (term, at)), at });
+                slot.insert(KnownEntry { operation, predecessor: prev_term.map(|term| (term, at)), at });
                 return None;
             }
             Entry::Occupied(slot) => slot.into_mut(),
@@ -81,14 +81,14 @@ impl LogMatching {
             };
             return Some(failure.shown_by(existing.at, "the first record of the entry"));
         }
-        let (first, seen) = *existing.predecessor.get_or_insert((before?, at));
-        let before = before.filter(|before| *before != first)?;
-        let name =
+        let (first, seen) = *existing.predecessor.get_or_insert((prev_term?, at));
+        let prev_term = prev_term.filter(|prev_term| *prev_term != first)?;
+        let describe_term =
             |term: Term| if term == 0 { "no entry".to_owned() } else { format!("an entry of term {term}") };
-        let (first, before) = (name(first), name(before));
+        let (first, prev_term) = (describe_term(first), describe_term(prev_term));
         let failure = Failure::new(
             format!(
-                "Entry {index} of term {term} follows {first} on {}, but {before} on {server}.",
+                "Entry {index} of term {term} follows {first} on {}, but {prev_term} on {server}.",
                 seen.node
             ),
             format!(
@@ -120,20 +120,20 @@ fn entries_in<'a>(cx: &Context, record: &'a Record) -> Option<(&'a [EntryId], Op
 fn check_prev_entry(cx: &Context, server: Server, record: &Record) -> Option<Failure> {
     let Event::AppendEntry { to, prev_index, prev_term, ref entries, .. } = record.event else { return None };
     let log = cx.log(server).filter(|log| prev_index >= log.base())?;
-    let sent = |slots: &[Slot]| {
+    let matches_sent = |slots: &[Slot]| {
         slots.len() >= entries.len()
             && entries.iter().zip(slots).all(|(entry, slot)| Slot::from(entry) == *slot)
     };
-    if !entries.is_empty() && !sent(log.after(prev_index)) {
+    if !entries.is_empty() && !matches_sent(log.after(prev_index)) {
         let windows = log.after(log.base()).windows(entries.len()).zip(log.base() + 1..);
-        let matching_starts = windows.filter(|(slots, _)| sent(slots)).map(|(_, first)| first);
+        let matching_starts = windows.filter(|(slots, _)| matches_sent(slots)).map(|(_, first)| first);
         let first_index = prev_index.saturating_add(1);
         let first = matching_starts.min_by_key(|first| first.abs_diff(first_index))?;
         let last_offset = entries.len() as Index - 1;
         let own_range = format_range(first, first + last_offset);
-        let other = format_range(first_index, first_index.saturating_add(last_offset));
+        let claimed_range = format_range(first_index, first_index.saturating_add(last_offset));
         return Some(Failure::new(
-            format!("{server} sent {to} its {own_range} as {other}."),
+            format!("{server} sent {to} its {own_range} as {claimed_range}."),
             format!(
                 "{server} should have set prevLogIndex to {}, the index before the first entry in the \
                  message.",
@@ -142,12 +142,12 @@ fn check_prev_entry(cx: &Context, server: Server, record: &Record) -> Option<Fai
         ));
     }
     let term = log.term_at(prev_index).filter(|term| *term != prev_term)?;
-    let (objection, detail) = match prev_index {
+    let (problem, detail) = match prev_index {
         0 => ("there is no entry before entry 1".to_owned(), "because no entry precedes the first one"),
         _ => (format!("its entry {prev_index} has term {term}"), "the term of the entry at prevLogIndex"),
     };
     Some(Failure::new(
-        format!("{server} sent {to} prevLogIndex {prev_index} and prevLogTerm {prev_term}, but {objection}."),
+        format!("{server} sent {to} prevLogIndex {prev_index} and prevLogTerm {prev_term}, but {problem}."),
         format!("{server} should have set prevLogTerm to {term}, {detail}."),
     ))
 }

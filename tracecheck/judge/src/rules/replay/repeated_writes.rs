@@ -47,36 +47,36 @@ fn is_repeated((index, entry): Write<'_>) -> bool {
 fn explain_value<'a>(writes: &[Write<'a>], value: &str) -> Option<Write<'a>> {
     // Each stack item holds the number of writes left, the value that they must produce, and the earliest re-executed
     // write found so far.
-    let mut open: Vec<(usize, &str, Option<Write<'a>>)> = vec![(writes.len(), value, None)];
+    let mut stack: Vec<(usize, &str, Option<Write<'a>>)> = vec![(writes.len(), value, None)];
     for _ in 0..MAX_STEPS {
-        let (left, value, repeated_write) = open.pop()?;
-        let Some(&write) = writes[..left].last() else {
+        let (remaining, value, repeated_write) = stack.pop()?;
+        let Some(&write) = writes[..remaining].last() else {
             if value.is_empty() && repeated_write.is_some() {
                 return repeated_write;
             }
             continue;
         };
-        let left = left - 1;
+        let remaining = remaining - 1;
         let repeated = is_repeated(write);
         let executed = if repeated { Some(write) } else { repeated_write };
         let swapped =
             matches!(write.1.answer, ExpectedOutcome::Exactly(KvOutcome::Swapped { swapped: true }));
         match &write.1.call {
             KvCall::Append { value: end, .. } => {
-                open.extend(value.strip_suffix(end.as_str()).map(|before| (left, before, executed)));
+                stack.extend(value.strip_suffix(end.as_str()).map(|before| (remaining, before, executed)));
             }
             KvCall::Cas { from, to, .. } if repeated || swapped => {
-                open.extend((value == to).then_some((left, from.as_str(), executed)));
+                stack.extend((value == to).then_some((remaining, from.as_str(), executed)));
             }
             // These operations set the key regardless of its previous value.
             KvCall::Put { .. } | KvCall::Delete { .. } => {
-                let set = if let KvCall::Put { value, .. } = &write.1.call { value } else { "" };
-                open.extend((value == set && executed.is_some()).then_some((0, "", executed)));
+                let put_value = if let KvCall::Put { value, .. } = &write.1.call { value } else { "" };
+                stack.extend((value == put_value && executed.is_some()).then_some((0, "", executed)));
             }
-            KvCall::Get { .. } | KvCall::Cas { .. } => open.push((left, value, repeated_write)),
+            KvCall::Get { .. } | KvCall::Cas { .. } => stack.push((remaining, value, repeated_write)),
         }
         if repeated {
-            open.push((left, value, repeated_write));
+            stack.push((remaining, value, repeated_write));
         }
     }
     None

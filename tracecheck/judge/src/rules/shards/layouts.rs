@@ -28,7 +28,7 @@ struct OneLayoutAtATime;
 
 /// Reports a layout that may not follow the old one.
 fn check_sequence(old: &StoredLayout, new: &StoredLayout) -> Option<Failure> {
-    const SWAP: &str =
+    const CAS_HINT: &str =
         "It should use compare-and-swap: the layout can change between any read and the next write.";
     let author = new.by;
     let before = &old.layout;
@@ -55,7 +55,7 @@ fn check_sequence(old: &StoredLayout, new: &StoredLayout) -> Option<Failure> {
                  replaced it.",
                 after.current.number, before.current.number
             ),
-            SWAP,
+            CAS_HINT,
         )
     } else if new_number < old_number {
         (
@@ -63,7 +63,7 @@ fn check_sequence(old: &StoredLayout, new: &StoredLayout) -> Option<Failure> {
                 "{author} overwrote the layout, and withdrew configuration {old_number} while its change was \
                  in progress."
             ),
-            SWAP,
+            CAS_HINT,
         )
     } else if before.next.is_some() {
         (
@@ -78,7 +78,7 @@ fn check_sequence(old: &StoredLayout, new: &StoredLayout) -> Option<Failure> {
             format!(
                 "{author} replaced configuration {old_number} with a different one that has the same number."
             ),
-            SWAP,
+            CAS_HINT,
         )
     } else {
         (
@@ -99,12 +99,12 @@ fn check_sequence(old: &StoredLayout, new: &StoredLayout) -> Option<Failure> {
 /// Reports a configuration that became current although one of its shards has not arrived.
 fn check_arrived(cx: &Context, old: &StoredLayout, new: &StoredLayout) -> Option<Failure> {
     let config = &new.layout.current;
-    let moved = |shard: &usize| old.layout.current.owners[*shard] != config.owners[*shard];
+    let has_moved = |shard: &usize| old.layout.current.owners[*shard] != config.owners[*shard];
     let is_served = |shard: &usize| {
         let copy = cx.shards.latest(config.owners[*shard], *shard);
         copy.is_some_and(|copy| copy.holding.status == ShardStatus::Serving)
     };
-    let shard = (0..SHARDS).filter(moved).find(|shard| !is_served(shard))?;
+    let shard = (0..SHARDS).filter(has_moved).find(|shard| !is_served(shard))?;
     let author = new.by;
     let number = config.number;
     let owner = config.owners[shard];

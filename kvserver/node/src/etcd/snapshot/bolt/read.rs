@@ -16,14 +16,14 @@ pub(crate) struct Database<'a> {
 
 /// Whether a file with these first bytes is a bbolt database.
 pub(crate) fn has_magic(file: &[u8]) -> bool {
-    number(file, PAGE_HEADER_BYTES, 4) == Some(MAGIC as usize)
+    read_uint(file, PAGE_HEADER_BYTES, 4) == Some(MAGIC as usize)
 }
 
 fn slice(bytes: &[u8], offset: usize, length: usize) -> Option<&[u8]> {
     bytes.get(offset..)?.get(..length)
 }
 
-fn number(bytes: &[u8], offset: usize, length: usize) -> Option<usize> {
+fn read_uint(bytes: &[u8], offset: usize, length: usize) -> Option<usize> {
     slice(bytes, offset, length)?
         .iter()
         .rev()
@@ -35,15 +35,16 @@ impl<'a> Database<'a> {
         let read_meta = |offset: usize| {
             let (meta, stored_checksum) =
                 slice(file, offset + PAGE_HEADER_BYTES, META_BYTES + 8)?.split_at(META_BYTES);
-            let is_known = number(meta, 0, 4)? == MAGIC as usize && number(meta, 4, 4)? == VERSION as usize;
+            let is_known =
+                read_uint(meta, 0, 4)? == MAGIC as usize && read_uint(meta, 4, 4)? == VERSION as usize;
             (is_known && stored_checksum == checksum(meta).to_le_bytes()).then_some(meta)
         };
         // bbolt falls back to the other header if one is invalid. A snapshot would then silently lack its last writes.
         let first = read_meta(0)?;
-        let page_size = number(first, 8, 4).filter(|size| PAGE_SIZES.contains(size))?;
-        let meta = [read_meta(page_size)?, first].into_iter().max_by_key(|meta| number(meta, 48, 8))?;
-        let file = file.get(..number(meta, 40, 8)?.checked_mul(page_size)?)?;
-        Some(Database { file, page_size, root: number(meta, 16, 8)? })
+        let page_size = read_uint(first, 8, 4).filter(|size| PAGE_SIZES.contains(size))?;
+        let meta = [read_meta(page_size)?, first].into_iter().max_by_key(|meta| read_uint(meta, 48, 8))?;
+        let file = file.get(..read_uint(meta, 40, 8)?.checked_mul(page_size)?)?;
+        Some(Database { file, page_size, root: read_uint(meta, 16, 8)? })
     }
 
     pub(crate) fn has_bucket(&self, name: &str) -> Option<bool> {
@@ -56,7 +57,7 @@ impl<'a> Database<'a> {
         let Some((_, value)) = buckets.into_iter().find(|(key, _)| *key == name.as_bytes()) else {
             return Some(Vec::new());
         };
-        match number(value, 0, 8)? {
+        match read_uint(value, 0, 8)? {
             0 => self.entries(value.get(BUCKET_HEADER_BYTES..)?),
             root => self.entries(self.page(root)?),
         }
@@ -64,8 +65,8 @@ impl<'a> Database<'a> {
 
     fn page(&self, id: usize) -> Option<&'a [u8]> {
         let page = self.file.get(id.checked_mul(self.page_size)?..)?;
-        page.get(..(number(page, 12, 4)? + 1).checked_mul(self.page_size)?)
-            .filter(|page| number(page, 0, 8) == Some(id))
+        page.get(..(read_uint(page, 12, 4)? + 1).checked_mul(self.page_size)?)
+            .filter(|page| read_uint(page, 0, 8) == Some(id))
     }
 
     fn entries(&self, root: &'a [u8]) -> Option<Vec<Entry<'a>>> {
@@ -74,23 +75,26 @@ impl<'a> Database<'a> {
         // In a valid tree, no page occurs twice.
         let mut pages_left = self.file.len() / self.page_size;
         while let Some(page) = pending.pop() {
-            let elements = (0..number(page, 10, 2)?).map(|index| PAGE_HEADER_BYTES + index * ELEMENT_BYTES);
-            match u16::try_from(number(page, 8, 2)?).ok()? {
+            let elements =
+                (0..read_uint(page, 10, 2)?).map(|index| PAGE_HEADER_BYTES + index * ELEMENT_BYTES);
+            match u16::try_from(read_uint(page, 8, 2)?).ok()? {
                 BRANCH_PAGE => {
                     for offset in elements.rev() {
                         pages_left = pages_left.checked_sub(1)?;
-                        pending.push(self.page(number(page, offset + 8, 8)?)?);
+                        pending.push(self.page(read_uint(page, offset + 8, 8)?)?);
                     }
                 }
                 LEAF_PAGE => {
                     for offset in elements {
-                        let key_offset = offset.checked_add(number(page, offset + 4, 4)?)?;
-                        let key = slice(page, key_offset, number(page, offset + 8, 4)?)?;
+                        let key_offset = offset.checked_add(read_uint(page, offset + 4, 4)?)?;
+                        let key = slice(page, key_offset, read_uint(page, offset + 8, 4)?)?;
                         if entries.last().is_some_and(|(previous, _)| *previous >= key) {
                             return None;
                         }
-                        entries
-                            .push((key, slice(page, key_offset + key.len(), number(page, offset + 12, 4)?)?));
+                        entries.push((
+                            key,
+                            slice(page, key_offset + key.len(), read_uint(page, offset + 12, 4)?)?,
+                        ));
                     }
                 }
                 _ => return None,

@@ -6,11 +6,11 @@ use fastrand::Rng;
 type Entries = Vec<(Vec<u8>, Vec<u8>)>;
 
 fn random_entries(rng: &mut Rng, count: u32) -> Entries {
-    let mut value = || {
+    let mut random_value = || {
         let max_length = if rng.u8(..20) == 0 { 10_000 } else { 1_500 };
         vec![rng.u8(..); rng.usize(..max_length)]
     };
-    (0..count).map(|key| (key.to_be_bytes().to_vec(), value())).collect()
+    (0..count).map(|key| (key.to_be_bytes().to_vec(), random_value())).collect()
 }
 
 fn write(buckets: &[(&'static str, Entries)]) -> Vec<u8> {
@@ -30,7 +30,7 @@ fn read(file: &[u8], name: &str) -> Option<Entries> {
 }
 
 #[test]
-fn buckets_of_any_size_are_read_back() {
+fn buckets_of_any_size_round_trip() {
     let mut rng = Rng::with_seed(1);
     for count in [0, 1, 5, 400, 1_500] {
         let buckets = [("a", random_entries(&mut rng, count)), ("b", random_entries(&mut rng, 3))];

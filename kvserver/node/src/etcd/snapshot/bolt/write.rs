@@ -57,11 +57,11 @@ impl Writer {
     /// Lays out these buckets, which must be sorted by name.
     pub(crate) fn new(buckets: Vec<(&str, Bucket)>) -> Writer {
         let mut writer = Writer { buckets: Vec::new(), nodes: Vec::new(), root: 0 };
-        let header = |(name, bucket): (&str, Bucket)| {
+        let add_bucket = |(name, bucket): (&str, Bucket)| {
             let root = writer.add_tree(bucket);
             (name.as_bytes().to_vec(), Value::Raw([root, 0].map(u64::to_le_bytes).concat()))
         };
-        let headers = buckets.into_iter().map(header).collect();
+        let headers = buckets.into_iter().map(add_bucket).collect();
         writer.root = writer.add_tree(headers);
         writer
     }
@@ -83,14 +83,14 @@ impl Writer {
 
     /// Returns the tree's root page.
     fn add_tree(&mut self, bucket: Bucket) -> u64 {
-        let size = |(key, value): &(Vec<u8>, Value)| ELEMENT_BYTES + key.len() + value.len();
+        let entry_size = |(key, value): &(Vec<u8>, Value)| ELEMENT_BYTES + key.len() + value.len();
         let mut level = Vec::new();
         let mut start = 0;
         // An empty bucket also has a leaf.
         while start < bucket.len() || level.is_empty() {
             let mut end = start;
             let mut bytes = 0;
-            while let Some(entry_bytes) = bucket.get(end).map(size)
+            while let Some(entry_bytes) = bucket.get(end).map(entry_size)
                 && (end == start || PAGE_HEADER_BYTES + bytes + entry_bytes <= PAGE_SIZE)
             {
                 (end, bytes) = (end + 1, bytes + entry_bytes);
@@ -103,13 +103,14 @@ impl Writer {
         while level.len() > 1 {
             // bbolt panics when it rebalances a branch with a single child, so the children are spread evenly.
             let count = level.len();
-            let branches = level.len().div_ceil(MAX_CHILDREN);
-            let branch = |index: usize| {
-                let children = level[index * count / branches..(index + 1) * count / branches].to_vec();
+            let branch_count = level.len().div_ceil(MAX_CHILDREN);
+            let add_branch = |index: usize| {
+                let children =
+                    level[index * count / branch_count..(index + 1) * count / branch_count].to_vec();
                 let bytes = children.iter().map(|(key, _)| ELEMENT_BYTES + key.len()).sum();
                 (children[0].0.clone(), self.add_node(TreeNode::Branch(children), bytes))
             };
-            level = (0..branches).map(branch).collect();
+            level = (0..branch_count).map(add_branch).collect();
         }
         level[0].1
     }
@@ -133,7 +134,7 @@ impl Writer {
 
     fn encode(&self, pages: &Range<u64>, node: &TreeNode) -> Vec<u8> {
         let mut data = Vec::new();
-        let offset =
+        let data_offset =
             |count: usize, index: usize, data: &[u8]| ((count - index) * ELEMENT_BYTES + data.len()) as u32;
         let mut page;
         match node {
@@ -142,7 +143,7 @@ impl Writer {
                 page = page_header(pages, LEAF_PAGE, range.len());
                 for (index, (key, value)) in self.buckets[*bucket][range.clone()].iter().enumerate() {
                     let element =
-                        [flags, offset(range.len(), index, &data), key.len() as u32, value.len() as u32];
+                        [flags, data_offset(range.len(), index, &data), key.len() as u32, value.len() as u32];
                     page.extend(element.map(u32::to_le_bytes).as_flattened());
                     data.extend(key);
                     value.append_to(&mut data);
@@ -152,7 +153,7 @@ impl Writer {
                 page = page_header(pages, BRANCH_PAGE, children.len());
                 for (index, (key, child)) in children.iter().enumerate() {
                     page.extend(
-                        [offset(children.len(), index, &data), key.len() as u32]
+                        [data_offset(children.len(), index, &data), key.len() as u32]
                             .map(u32::to_le_bytes)
                             .as_flattened(),
                     );

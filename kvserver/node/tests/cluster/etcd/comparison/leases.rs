@@ -33,10 +33,10 @@ impl ServerPair {
             let put = PutRequest { lease: EXPIRING_LEASE, ..random::put(rng) };
             self.compare_grpc::<PutResponse>("etcdserverpb.KV/Put", &put).await;
         }
-        let mut due = Vec::new();
+        let mut schedule = Vec::new();
         for id in REPLACED_LEASES {
             self.replace_lease(id, TTL).await;
-            due.push((
+            schedule.push((
                 id,
                 Instant::now() + TTL + Duration::from_millis(10) * (id - REPLACED_LEASES.start) as u32,
             ));
@@ -57,7 +57,7 @@ impl ServerPair {
             }
         }
         let replace = async {
-            for (id, time) in due {
+            for (id, time) in schedule {
                 sleep_until(time).await;
                 for client in &self.clients {
                     let grant = LeaseGrantRequest { ID: id, TTL: 10_000 };
@@ -69,9 +69,9 @@ impl ServerPair {
         let expire = async {
             for client in &self.clients {
                 let request = LeaseTimeToLiveRequest { ID: EXPIRING_LEASE, keys: false };
-                let remaining =
+                let fetch_ttl =
                     || client.call::<LeaseTimeToLiveResponse>("etcdserverpb.Lease/LeaseTimeToLive", &request);
-                while remaining().await.expect("a leader exists").grantedTTL > 0 {
+                while fetch_ttl().await.expect("a leader exists").grantedTTL > 0 {
                     assert!(Instant::now() < valid_until + testkit::TIMEOUT, "the lease does not expire");
                     sleep(Duration::from_millis(20)).await;
                 }

@@ -153,11 +153,11 @@ impl ServerPair {
             let RangeRequest { key, range_end, .. } = random::range(rng, 0);
             let starts_earlier = rng.u8(..4) == 0;
             let has_id = rng.bool();
-            let earlier = (last - rng.i64(0..200)).max(1);
+            let past_revision = (last - rng.i64(0..200)).max(1);
             let request = WatchCreateRequest {
                 key,
                 range_end,
-                start_revision: if starts_earlier { earlier } else { 0 },
+                start_revision: if starts_earlier { past_revision } else { 0 },
                 filters: (0..2).filter(|_| rng.u8(..5) == 0).collect(),
                 prev_kv: rng.bool(),
                 watch_id: if has_id { rng.i64(1..10) } else { 0 },

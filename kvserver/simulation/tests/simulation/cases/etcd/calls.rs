@@ -21,20 +21,21 @@ fn put(key: &'static str, value: &'static str) -> PutRequest {
 async fn a_lock_is_exclusive_and_passes_to_the_next_waiter(servers: &Servers) {
     servers.start_all(|_| {}).await;
     let client = servers.etcd(1).await;
-    let lock = |lease| LockRequest { name: "door".into(), lease };
+    let lock_request = |lease| LockRequest { name: "door".into(), lease };
     for id in [1, 2, 3] {
         super::grant_lease(&client, id).await;
     }
-    let first: LockResponse = client.call("v3lockpb.Lock/Lock", &lock(1)).await.expect("the lock is granted");
+    let first: LockResponse =
+        client.call("v3lockpb.Lock/Lock", &lock_request(1)).await.expect("the lock is granted");
     assert_eq!(&*first.key, b"door/1");
     // A client that gives up must leave the queue.
     let cancelling_client = servers.etcd(1).await;
-    let second = lock(2);
-    let waiting = cancelling_client.call::<LockResponse>("v3lockpb.Lock/Lock", &second);
-    assert!(tokio::time::timeout(Duration::from_millis(200), waiting).await.is_err());
+    let second = lock_request(2);
+    let pending_call = cancelling_client.call::<LockResponse>("v3lockpb.Lock/Lock", &second);
+    assert!(tokio::time::timeout(Duration::from_millis(200), pending_call).await.is_err());
     let second = async {
         let response: LockResponse =
-            client.call("v3lockpb.Lock/Lock", &lock(3)).await.expect("the lock is granted later");
+            client.call("v3lockpb.Lock/Lock", &lock_request(3)).await.expect("the lock is granted later");
         assert_eq!(&*response.key, b"door/3");
     };
     let unlock = async {
@@ -57,9 +58,9 @@ async fn missing_leases_are_reported_as_in_etcd(servers: &Servers) {
         stream.next().await.expect("the stream stays open").expect("the server answers");
     assert_eq!((renewal.ID, renewal.TTL), (7, 0));
     let request = LeaseTimeToLiveRequest { ID: 7, keys: true };
-    let remaining: LeaseTimeToLiveResponse =
+    let ttl_response: LeaseTimeToLiveResponse =
         client.call("etcdserverpb.Lease/LeaseTimeToLive", &request).await.expect("the server answers");
-    assert_eq!((remaining.TTL, remaining.grantedTTL), (-1, 0));
+    assert_eq!((ttl_response.TTL, ttl_response.grantedTTL), (-1, 0));
     let leased_put = PutRequest { lease: 7, ..put("a", "b") };
     let result = client.call::<PutResponse>("etcdserverpb.KV/Put", &leased_put).await;
     assert_eq!(result, Err((5, "etcdserver: requested lease not found".to_owned())));
@@ -87,11 +88,11 @@ async fn a_large_range_is_complete_and_consistent(servers: &Servers) {
     const KEYS: usize = 11_000;
     servers.start_all(|_| {}).await;
     let client = servers.etcd(1).await;
-    let key = |number: usize| bytes::Bytes::from(format!("key{number:05}"));
+    let key_for = |number: usize| bytes::Bytes::from(format!("key{number:05}"));
     for first in (0..KEYS).step_by(100) {
-        let put = |number| PutRequest { key: key(number), value: "v".into(), ..PutRequest::default() };
-        let op = |number| RequestOp { request_put: Some(put(number)), ..RequestOp::default() };
-        let txn = TxnRequest { success: (first..first + 100).map(op).collect(), ..TxnRequest::default() };
+        let put = |number| PutRequest { key: key_for(number), value: "v".into(), ..PutRequest::default() };
+        let put_op = |number| RequestOp { request_put: Some(put(number)), ..RequestOp::default() };
+        let txn = TxnRequest { success: (first..first + 100).map(put_op).collect(), ..TxnRequest::default() };
         client.call::<TxnResponse>("etcdserverpb.KV/Txn", &txn).await.expect("the write succeeds");
     }
     let all_keys = RangeRequest { key: "key".into(), range_end: "kez".into(), ..RangeRequest::default() };
@@ -102,18 +103,18 @@ async fn a_large_range_is_complete_and_consistent(servers: &Servers) {
     };
     // Writes must be possible while a large range is being read.
     let delete = async {
-        let delete = DeleteRangeRequest { key: key(KEYS - 1), ..DeleteRangeRequest::default() };
+        let delete = DeleteRangeRequest { key: key_for(KEYS - 1), ..DeleteRangeRequest::default() };
         client
             .call::<DeleteRangeResponse>("etcdserverpb.KV/DeleteRange", &delete)
             .await
             .expect("the revision is compacted");
     };
-    let (full, ()) = futures::join!(read(all_keys.clone()), delete);
-    assert_eq!((full.kvs.len() as i64, full.more), (full.count, false));
-    assert!(full.kvs.iter().enumerate().all(|(number, pair)| pair.key == key(number)));
+    let (full_range, ()) = futures::join!(read(all_keys.clone()), delete);
+    assert_eq!((full_range.kvs.len() as i64, full_range.more), (full_range.count, false));
+    assert!(full_range.kvs.iter().enumerate().all(|(number, pair)| pair.key == key_for(number)));
     for (limit, keys, more) in [(5_000, 5_000, true), (10_500, 10_500, true), (10_999, 10_999, false)] {
-        let part = read(RangeRequest { limit, keys_only: true, ..all_keys.clone() }).await;
-        assert_eq!((part.count, part.kvs.len(), part.more), (10_999, keys, more), "{limit}");
-        assert!(part.kvs.iter().all(|pair| pair.value.is_empty() && pair.version == 1));
+        let page = read(RangeRequest { limit, keys_only: true, ..all_keys.clone() }).await;
+        assert_eq!((page.count, page.kvs.len(), page.more), (10_999, keys, more), "{limit}");
+        assert!(page.kvs.iter().all(|pair| pair.value.is_empty() && pair.version == 1));
     }
 }

@@ -18,7 +18,7 @@ pub(super) const CASES: &[Scenario] = &[
     case!(1, the_status_contains_the_size_of_the_data),
 ];
 
-const NEEDS_LEADER: (&str, &str) = ("hasleader", "true");
+const REQUIRE_LEADER_HEADER: (&str, &str) = ("hasleader", "true");
 
 /// Repeats a request until it returns the expected response.
 async fn wait_for_response(client: &Client, path: &str, expected: (u16, &str)) {
@@ -37,16 +37,17 @@ async fn calls_that_need_a_leader_are_refused_without_one(servers: &Servers) {
     servers.start_all(|_| {}).await;
     let client = servers.etcd(1).await;
     wait_for_response(&client, "/health", (200, r#"{"health":"true","reason":""}"#)).await;
-    let mut keep_alive = client.open_with("etcdserverpb.Lease/LeaseKeepAlive", &[NEEDS_LEADER]).await;
+    let mut keep_alive =
+        client.open_with("etcdserverpb.Lease/LeaseKeepAlive", &[REQUIRE_LEADER_HEADER]).await;
     keep_alive.send_message(&LeaseKeepAliveRequest { ID: 7 });
     keep_alive.next::<LeaseKeepAliveResponse>().await.expect("the server answers");
     servers.stop(2).await;
     servers.stop(3).await;
 
-    let no_leader = (14, "etcdserver: no leader".to_owned());
+    let no_leader_error = (14, "etcdserver: no leader".to_owned());
     assert_eq!(
         keep_alive.next::<LeaseKeepAliveResponse>().await,
-        Err(no_leader.clone()),
+        Err(no_leader_error.clone()),
         "the stream must end"
     );
     wait_for_response(&client, "/health", (503, r#"{"health":"false","reason":"RAFT NO LEADER"}"#)).await;
@@ -62,9 +63,9 @@ async fn calls_that_need_a_leader_are_refused_without_one(servers: &Servers) {
         "v3lockpb.Lock/Lock",
         "v3electionpb.Election/Observe",
     ] {
-        let mut call = client.open_with(method, &[NEEDS_LEADER]).await;
+        let mut call = client.open_with(method, &[REQUIRE_LEADER_HEADER]).await;
         call.send_message(&StatusRequest {});
-        assert_eq!(call.next::<StatusResponse>().await, Err(no_leader.clone()), "{method}");
+        assert_eq!(call.next::<StatusResponse>().await, Err(no_leader_error.clone()), "{method}");
     }
     // Other calls are served if this server can handle them on its own.
     let local_read = RangeRequest { key: "a".into(), serializable: true, ..RangeRequest::default() };
@@ -148,11 +149,11 @@ async fn a_lease_may_have_a_negative_id(servers: &Servers) {
         );
         let put = value!({"key": "YQ==", "value": "Yg==", "lease": id});
         servers.json(3, "kv/put", &put).await.expect("the lease exists");
-        let remaining = servers
+        let ttl_response = servers
             .json(3, "lease/timetolive", &value!({"ID": id, "keys": true}))
             .await
             .expect("the lease exists");
-        assert_eq!((&remaining["grantedTTL"], &remaining["keys"]), (&value!("60"), &value!(["YQ=="])));
+        assert_eq!((&ttl_response["grantedTTL"], &ttl_response["keys"]), (&value!("60"), &value!(["YQ=="])));
         servers.json(3, "lease/revoke", &value!({"ID": id})).await.expect("the lease is revoked");
         assert_eq!(
             servers.json(3, "kv/range", &value!({"key": "YQ=="})).await.expect("the read succeeds")["kvs"],
@@ -205,7 +206,7 @@ async fn a_renewal_reports_a_revision_at_which_the_lease_existed(servers: &Serve
 
 async fn the_status_contains_the_size_of_the_data(servers: &Servers) {
     servers.start_all(|_| {}).await;
-    let size = async || {
+    let fetch_size = async || {
         let status = servers.json(1, "maintenance/status", &value!({})).await.expect("the server answers");
         status["dbSize"]
             .as_str()
@@ -218,15 +219,15 @@ async fn the_status_contains_the_size_of_the_data(servers: &Servers) {
         let put = value!({"key": key, "value": "eHh4".repeat(bytes / 3)});
         servers.json(1, "kv/put", &put).await.expect("the write succeeds")["header"]["revision"].clone()
     };
-    let empty_size = size().await;
+    let empty_size = fetch_size().await;
     assert!(empty_size < 10_000, "{empty_size}");
     for _ in 0..5 {
         put("YQ==", 300_000).await;
     }
     assert!(
-        (1_500_000..1_600_000).contains(&size().await),
+        (1_500_000..1_600_000).contains(&fetch_size().await),
         "old revisions must remain readable: {}",
-        size().await
+        fetch_size().await
     );
     servers.json(1, "kv/deleterange", &value!({"key": "YQ=="})).await.expect("the deletion succeeds");
     put("Yg==", 3).await;
@@ -235,5 +236,9 @@ async fn the_status_contains_the_size_of_the_data(servers: &Servers) {
         .json(1, "kv/compaction", &value!({"revision": revision}))
         .await
         .expect("the revision has not been compacted yet");
-    assert!(size().await < empty_size + 1_000, "{} bytes, but {empty_size} at the start", size().await);
+    assert!(
+        fetch_size().await < empty_size + 1_000,
+        "{} bytes, but {empty_size} at the start",
+        fetch_size().await
+    );
 }

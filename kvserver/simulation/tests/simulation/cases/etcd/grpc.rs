@@ -4,7 +4,7 @@ use crate::cases::Servers;
 use flate2::Compression;
 use flate2::read::GzEncoder;
 use kv_node::etcd::messages::*;
-use kv_testing::etcd::framed;
+use kv_testing::etcd::encode_frame;
 use prost::Message;
 use scenario::Scenario;
 use std::io::Read;
@@ -33,8 +33,8 @@ fn compress(message: &impl Message) -> Vec<u8> {
 async fn requests_are_decompressed_and_malformed_ones_get_the_standard_codes(servers: &Servers) {
     servers.start_all(|_| {}).await;
     let gzip = ("grpc-encoding", "gzip");
-    let plain_frame = framed(&put(1)).to_vec();
-    let timeout = |value| ("grpc-timeout", value);
+    let plain_frame = encode_frame(&put(1)).to_vec();
+    let timeout_header = |value| ("grpc-timeout", value);
     let client = servers.etcd(1).await;
     for (header, body, expected) in [
         (gzip, compress(&put(100_000)), 0),
@@ -44,11 +44,11 @@ async fn requests_are_decompressed_and_malformed_ones_get_the_standard_codes(ser
         (gzip, vec![1, 0, 0, 0, 2, 7, 7], 13),
         (("grpc-encoding", "identity"), compress(&put(1)), 13),
         (("grpc-encoding", "snappy"), plain_frame.clone(), 12),
-        (timeout("99999999H"), plain_frame.clone(), 0),
-        (timeout("0n"), plain_frame.clone(), 4),
-        (timeout("5"), plain_frame.clone(), 13),
-        (timeout("+5S"), plain_frame.clone(), 13),
-        (timeout("123456789S"), plain_frame.clone(), 13),
+        (timeout_header("99999999H"), plain_frame.clone(), 0),
+        (timeout_header("0n"), plain_frame.clone(), 4),
+        (timeout_header("5"), plain_frame.clone(), 13),
+        (timeout_header("+5S"), plain_frame.clone(), 13),
+        (timeout_header("123456789S"), plain_frame.clone(), 13),
         (gzip, plain_frame[..plain_frame.len() - 1].to_vec(), 13),
         (gzip, Vec::new(), 13),
     ] {
@@ -68,7 +68,7 @@ async fn a_write_is_never_proposed_after_its_caller_has_given_up(servers: &Serve
     let client = servers.etcd(1).await;
     client.call::<PutResponse>(PUT, &put(1)).await.expect("the write succeeds");
     servers.stop(2).await;
-    servers.wait_for_loss_of_leader(1).await;
+    servers.wait_for_leader_loss(1).await;
     let start = Instant::now();
     let delete = DeleteRangeRequest { key: "a".into(), ..Default::default() };
     let deadline = [("grpc-timeout", "100m")];
@@ -88,9 +88,9 @@ async fn a_write_is_never_proposed_after_its_caller_has_given_up(servers: &Serve
         .expect("a status");
 
     servers.restart(2, |_| {}).await;
-    let next = PutRequest { prev_kv: true, ..put(3) };
+    let next_put = PutRequest { prev_kv: true, ..put(3) };
     let response = loop {
-        if let Ok(response) = client.call::<PutResponse>(PUT, &next).await {
+        if let Ok(response) = client.call::<PutResponse>(PUT, &next_put).await {
             break response;
         }
     };
@@ -134,7 +134,7 @@ async fn without_a_leader_only_requests_that_accept_stale_data_are_served(server
     servers.stop(2).await;
     // The first of these may still expect a response from the leader.
     create_watch("a").await;
-    servers.wait_for_loss_of_leader(1).await;
+    servers.wait_for_leader_loss(1).await;
     create_watch("a").await;
 
     let requests = [

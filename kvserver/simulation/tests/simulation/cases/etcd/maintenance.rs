@@ -32,8 +32,9 @@ async fn servers_report_equal_hashes_and_move_the_leader(servers: &Servers) {
             servers.etcd(server).await.call("etcdserverpb.Maintenance/Hash", &HashRequest {}).await;
         hashes.push(response.expect("the server answers").hash);
     }
-    let earlier = call(1, "maintenance/hashkv", json!({"revision": 2})).await.expect("the revision exists");
-    assert!(hashes == [hashes[0]; 3] && earlier["hash"] != hashes[0], "{hashes:?}, {earlier}");
+    let earlier_hash =
+        call(1, "maintenance/hashkv", json!({"revision": 2})).await.expect("the revision exists");
+    assert!(hashes == [hashes[0]; 3] && earlier_hash["hash"] != hashes[0], "{hashes:?}, {earlier_hash}");
     for (path, request, code) in [
         ("maintenance/hashkv", json!({"revision": 9}), 11),
         ("maintenance/transfer-leadership", json!({"targetID": 9}), 9),
@@ -60,7 +61,7 @@ async fn an_etcd_snapshot_restores_keys_leases_and_users(servers: &Servers) {
     }
     servers.json(1, "kv/compaction", &json!({"revision": 50})).await.expect("the revision exists");
     let token = add_users(servers).await;
-    let contents = async |token: &str| {
+    let read_contents = async |token: &str| {
         let call =
             async |path, request| servers.json_with_token(1, path, Some(token), &request).await.expect(path);
         let range = call("kv/range", json!({"key": "AA==", "range_end": "AA=="})).await;
@@ -68,7 +69,7 @@ async fn an_etcd_snapshot_restores_keys_leases_and_users(servers: &Servers) {
         let role = call("auth/role/get", json!({"role": "writer"})).await;
         [&range["kvs"], &range["header"]["revision"], &leases["leases"], &role["perm"]].map(Value::clone)
     };
-    let before = contents(&token).await;
+    let before = read_contents(&token).await;
     let client = servers.etcd(1).await;
     let file = super::download_snapshot(&client, &[("token", &token)]).await;
     EtcdSnapshot::read(&file[..file.len() - 1], false).expect_err("the checksum is incomplete");
@@ -80,7 +81,7 @@ async fn an_etcd_snapshot_restores_keys_leases_and_users(servers: &Servers) {
     servers.start().await;
     servers.wait_for_members(&[1, 2, 3]).await;
     let token = log_in(servers, "root", "secret").await.expect("the password is the same");
-    assert_eq!(contents(&token).await, before);
+    assert_eq!(read_contents(&token).await, before);
 }
 
 async fn an_election_passes_to_the_next_candidate_when_the_leader_resigns_or_expires(servers: &Servers) {
@@ -91,9 +92,9 @@ async fn an_election_passes_to_the_next_candidate_when_the_leader_resigns_or_exp
         let request = json!({"name": "ZQ==", "lease": lease, "value": value});
         servers.json(lease, "election/campaign", &request).await.expect("it is elected")["leader"].clone()
     };
-    let leader =
+    let get_leader =
         async || Ok::<_, String>(call("election/leader", json!({"name": "ZQ=="})).await?["kv"].clone());
-    assert_eq!(leader().await, Err("election: no leader".to_owned()));
+    assert_eq!(get_leader().await, Err("election: no leader".to_owned()));
     let client = servers.etcd(2).await;
     let mut observer = client.open("v3electionpb.Election/Observe").await;
     observer.send_message(&LeaderRequest { name: "e".into() });
@@ -108,7 +109,7 @@ async fn an_election_passes_to_the_next_candidate_when_the_leader_resigns_or_exp
     observe("b").await;
     let resign = async {
         sleep(Duration::from_secs(1)).await;
-        assert_eq!(leader().await.expect("there is one")["value"], "Yg==");
+        assert_eq!(get_leader().await.expect("there is one")["value"], "Yg==");
         call("election/resign", json!({"leader": first})).await.expect("it leads");
     };
     futures::join!(campaign(2, 5, "Yw=="), resign);

@@ -18,13 +18,19 @@ pub(super) const CASES: &[Scenario] = &[
     case!(1, a_snapshot_and_a_watch_have_both_changes_of_a_key_in_one_revision),
 ];
 
-async fn member(servers: &Servers, server: u8, verb: &str, request: &Value) -> Result<Value, CallError> {
+async fn call_member_api(
+    servers: &Servers,
+    server: u8,
+    verb: &str,
+    request: &Value,
+) -> Result<Value, CallError> {
     servers.json(server, &format!("cluster/member/{verb}"), request).await
 }
 
 /// Returns each member's ID and state, for example `1 voter, 2 unstarted learner`.
-async fn members(servers: &Servers, server: u8) -> String {
-    let response = member(servers, server, "list", &value!({"linearizable": true})).await.unwrap_or_default();
+async fn describe_members(servers: &Servers, server: u8) -> String {
+    let response =
+        call_member_api(servers, server, "list", &value!({"linearizable": true})).await.unwrap_or_default();
     let describe = |member: &Value| {
         let started = if member["name"].is_string() { "" } else { "unstarted " };
         let role = if member["isLearner"] == true { "learner" } else { "voter" };
@@ -39,47 +45,60 @@ async fn get(servers: &Servers, server: u8, path: &str) -> (u16, String) {
 
 async fn added_members_count_only_once_they_run_and_learners_only_once_promoted(servers: &Servers) {
     servers.start_all(|_| {}).await;
-    let url = |server| value!([format!("http://{}", servers.address(server))]);
-    let error =
-        async |verb, request| member(servers, 1, verb, &request).await.expect_err("the request is invalid").1;
-    member(servers, 1, "add", &value!({"peerURLs": ["http://host2:1"], "isLearner": true}))
+    let urls_of = |server| value!([format!("http://{}", servers.address(server))]);
+    let expect_error = async |verb, request| {
+        call_member_api(servers, 1, verb, &request).await.expect_err("the request is invalid").1
+    };
+    call_member_api(servers, 1, "add", &value!({"peerURLs": ["http://host2:1"], "isLearner": true}))
         .await
         .expect("the URL is new");
-    member(servers, 1, "update", &value!({"ID": 2, "peerURLs": url(2)})).await.expect("the member exists");
-    member(servers, 1, "add", &value!({"peerURLs": url(3)})).await.expect("the URL is new");
-    assert_eq!(members(servers, 1).await, "1 voter, 2 unstarted learner, 3 unstarted voter");
-    assert_eq!(error("add", value!({"peerURLs": url(2)})).await, "etcdserver: Peer URLs already exists");
+    call_member_api(servers, 1, "update", &value!({"ID": 2, "peerURLs": urls_of(2)}))
+        .await
+        .expect("the member exists");
+    call_member_api(servers, 1, "add", &value!({"peerURLs": urls_of(3)})).await.expect("the URL is new");
+    assert_eq!(describe_members(servers, 1).await, "1 voter, 2 unstarted learner, 3 unstarted voter");
     assert_eq!(
-        error("add", value!({"peerURLs": ["kv:7001"]})).await,
+        expect_error("add", value!({"peerURLs": urls_of(2)})).await,
+        "etcdserver: Peer URLs already exists"
+    );
+    assert_eq!(
+        expect_error("add", value!({"peerURLs": ["kv:7001"]})).await,
         "etcdserver: given member URLs are invalid"
     );
-    assert!(error("promote", value!({"ID": 2})).await.ends_with("in sync with leader"));
+    assert!(expect_error("promote", value!({"ID": 2})).await.ends_with("in sync with leader"));
 
     servers.add(2, |_| {}).await;
-    wait_until("the learner", async || members(servers, 2).await == "1 voter, 2 learner, 3 unstarted voter")
-        .await;
+    wait_until("the learner", async || {
+        describe_members(servers, 2).await == "1 voter, 2 learner, 3 unstarted voter"
+    })
+    .await;
     assert_eq!(get(servers, 2, "/readyz/non_learner").await.0, 503);
     // Another change leaves the learner as it is.
     servers.add(3, |_| {}).await;
-    wait_until("the voter", async || members(servers, 3).await == "1 voter, 2 learner, 3 voter").await;
+    wait_until("the voter", async || describe_members(servers, 3).await == "1 voter, 2 learner, 3 voter")
+        .await;
     wait_until("the promotion", async || {
-        member(servers, 3, "promote", &value!({"ID": 2})).await.is_ok()
-            || !members(servers, 1).await.contains("learner")
+        call_member_api(servers, 3, "promote", &value!({"ID": 2})).await.is_ok()
+            || !describe_members(servers, 1).await.contains("learner")
     })
     .await;
-    assert_eq!(error("promote", value!({"ID": 2})).await, "etcdserver: can only promote a learner member");
+    assert_eq!(
+        expect_error("promote", value!({"ID": 2})).await,
+        "etcdserver: can only promote a learner member"
+    );
 
     // IDs are not reused, and members that were removed do not come back as unstarted ones.
     wait_until("the removal", async || {
-        member(servers, 1, "remove", &value!({"ID": 3})).await.is_ok()
-            || members(servers, 1).await == "1 voter, 2 voter"
+        call_member_api(servers, 1, "remove", &value!({"ID": 3})).await.is_ok()
+            || describe_members(servers, 1).await == "1 voter, 2 voter"
     })
     .await;
-    let added =
-        member(servers, 1, "add", &value!({"peerURLs": url(3)})).await.expect("the URL is free again");
-    assert_eq!(added["member"]["ID"], "4");
-    member(servers, 2, "remove", &value!({"ID": 4})).await.expect("the member exists");
-    assert_eq!(members(servers, 1).await, "1 voter, 2 voter");
+    let response = call_member_api(servers, 1, "add", &value!({"peerURLs": urls_of(3)}))
+        .await
+        .expect("the URL is free again");
+    assert_eq!(response["member"]["ID"], "4");
+    call_member_api(servers, 2, "remove", &value!({"ID": 4})).await.expect("the member exists");
+    assert_eq!(describe_members(servers, 1).await, "1 voter, 2 voter");
 }
 
 async fn a_server_that_removes_itself_responds_at_once(servers: &Servers) {
@@ -90,7 +109,8 @@ async fn a_server_that_removes_itself_responds_at_once(servers: &Servers) {
         servers.wait_for_members(&remaining).await;
         remaining.retain(|id| *id != server);
         let request = value!({"ID": server});
-        let response = timeout(Duration::from_secs(1), member(servers, server, "remove", &request)).await;
+        let response =
+            timeout(Duration::from_secs(1), call_member_api(servers, server, "remove", &request)).await;
         let response = response.expect("it responds in time").expect("the member exists");
         let members = response["members"].as_array().expect("the response lists the members");
         let ids: Vec<_> = members.iter().map(|member| member["ID"].clone()).collect();

@@ -6,7 +6,7 @@ use kv_cluster::protocol::NodeError;
 use kv_cluster::{Cluster, NodeClient, Options};
 use kv_node::etcd::messages::*;
 use kv_store::{Command, Operation, Put};
-use kv_testing::etcd::{Client, framed};
+use kv_testing::etcd::{Client, encode_frame};
 use scenario::Scenario;
 use std::cell::Cell;
 use std::time::Duration;
@@ -20,7 +20,7 @@ pub(super) const CASES: &[Scenario] = &[
 /// Writes over gRPC until the server accepts no more calls.
 async fn write_over_grpc(client: &Client, ack_count: &Cell<i64>) {
     while let Ok(mut call) = client.try_open("etcdserverpb.KV/Put", &[]).await {
-        call.send_body(framed(&PutRequest { key: "count".into(), ..PutRequest::default() }).into());
+        call.send_body(encode_frame(&PutRequest { key: "count".into(), ..PutRequest::default() }).into());
         match call.next::<PutResponse>().await {
             Ok(_) => ack_count.set(ack_count.get() + 1),
             // GOAWAY says that the server has not accepted the call.

@@ -34,8 +34,8 @@ async fn watches_share_a_stream_and_report_progress(servers: &Servers) {
     let watch_request =
         |key: &'static str| WatchCreateRequest { key: key.into(), ..WatchCreateRequest::default() };
     create(&mut stream, WatchCreateRequest { start_revision: 1, ..watch_request("a") });
-    let created = next(&mut stream).await;
-    assert_eq!((created.watch_id, created.created), (0, true));
+    let create_response = next(&mut stream).await;
+    assert_eq!((create_response.watch_id, create_response.created), (0, true));
     assert_eq!(next(&mut stream).await.events.len(), 1);
     create(&mut stream, WatchCreateRequest { watch_id: 5, ..watch_request("b") });
     assert_eq!(next(&mut stream).await.watch_id, 5);
@@ -68,9 +68,9 @@ async fn a_compacted_watch_ends_and_a_large_response_is_split(servers: &Servers)
     }
     // A single revision with more than two megabytes of events, including the previous pairs.
     let delete = DeleteRangeRequest { key: "a".into(), range_end: "f".into(), prev_kv: false };
-    let deleted: DeleteRangeResponse =
+    let delete_response: DeleteRangeResponse =
         client.call("etcdserverpb.KV/DeleteRange", &delete).await.expect("the call succeeds");
-    let last = deleted.header.expect("the field is set").revision;
+    let last = delete_response.header.expect("the field is set").revision;
     let mut stream = client.open("etcdserverpb.Watch/Watch").await;
     let watch_all = WatchCreateRequest {
         key: vec![0].into(),
@@ -114,14 +114,14 @@ async fn identical_watches_each_receive_exactly_their_own_revisions(servers: &Se
     let watch_client = servers.etcd(1).await;
     let mut stream = watch_client.open("etcdserverpb.Watch/Watch").await;
     let mut last = put(&client, "k", vec![0]).await;
-    let mut starts = BTreeMap::new();
+    let mut start_revisions = BTreeMap::new();
     for id in 1..=200 {
         // Some start now, some in the past, and some in the future.
         let start_revision = dice.pick(&[0, 0, last, last + 1, last + 2]);
         let request =
             WatchCreateRequest { key: "k".into(), watch_id: id, start_revision, ..Default::default() };
         create(&mut stream, WatchCreateRequest { prev_kv: id % 2 == 0, ..request });
-        starts.insert(id, start_revision);
+        start_revisions.insert(id, start_revision);
         if id % 3 == 0 {
             let cancel_request = Some(WatchCancelRequest { watch_id: id - 2 });
             stream.send_message(&WatchRequest { cancel_request, ..WatchRequest::default() });
@@ -131,28 +131,28 @@ async fn identical_watches_each_receive_exactly_their_own_revisions(servers: &Se
         }
     }
     // The next revision of each open watch.
-    let mut open = BTreeMap::new();
-    let mut end = None;
-    while end.is_none() || open.values().any(|next| Some(*next - 1) < end) {
+    let mut open_watches = BTreeMap::new();
+    let mut end_revision = None;
+    while end_revision.is_none() || open_watches.values().any(|next| Some(*next - 1) < end_revision) {
         let response = next(&mut stream).await;
         let id = response.watch_id;
         let now = response.header.expect("the field is set").revision;
         if response.created {
-            open.insert(id, if starts[&id] == 0 { now + 1 } else { starts[&id] });
+            open_watches.insert(id, if start_revisions[&id] == 0 { now + 1 } else { start_revisions[&id] });
         }
         for event in response.events {
-            let expected = open.get_mut(&id).expect("no event follows a cancellation");
+            let expected = open_watches.get_mut(&id).expect("no event follows a cancellation");
             assert_eq!(event.kv.expect("the field is set").mod_revision, *expected, "watch {id}");
             assert_eq!(event.prev_kv.is_some(), id % 2 == 0 && *expected > 2, "watch {id}");
             *expected += 1;
         }
         if response.canceled {
-            open.remove(&id);
+            open_watches.remove(&id);
         }
         if response.created && id == 200 {
             put(&client, "k", vec![0]).await;
-            end = Some(put(&client, "k", vec![0]).await);
+            end_revision = Some(put(&client, "k", vec![0]).await);
         }
     }
-    assert_eq!(open.len(), 200 - 200 / 3);
+    assert_eq!(open_watches.len(), 200 - 200 / 3);
 }

@@ -26,7 +26,7 @@ pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The retry delay after a quota is exceeded.
 const QUOTA_RETRY_DELAY: Duration = Duration::from_secs(10);
 
-pub(crate) struct Keeper {
+pub(crate) struct Housekeeper {
     folder: Arc<dyn Folder>,
     pool: Arc<Pool>,
     pub(crate) space_gauge: Arc<SpaceGauge>,
@@ -40,7 +40,7 @@ pub(crate) struct Keeper {
     last_problem: String,
 }
 
-impl Keeper {
+impl Housekeeper {
     /// `kept_snapshots` contains the snapshots that the durable log refers to. `reserve` is the number of bytes that
     /// must stay free; by default, the size of two segments and a snapshot.
     pub(crate) fn new(
@@ -50,9 +50,9 @@ impl Keeper {
         kept_snapshots: KeptSnapshots,
         reserve: Option<u64>,
         snapshots: Snapshots,
-    ) -> Keeper {
+    ) -> Housekeeper {
         let verified_index = Cell::default();
-        Keeper {
+        Housekeeper {
             folder,
             pool,
             space_gauge,
@@ -103,8 +103,8 @@ impl Keeper {
             return Err(ErrorKind::QuotaExceeded.into());
         }
         let prepared = self.pool.prepare();
-        let refused = prepared.as_ref().is_err_and(|error| error.kind() == ErrorKind::QuotaExceeded);
-        self.quota_exceeded_at.set(refused.then(Instant::now));
+        let is_over_quota = prepared.as_ref().is_err_and(|error| error.kind() == ErrorKind::QuotaExceeded);
+        self.quota_exceeded_at.set(is_over_quota.then(Instant::now));
         prepared
     }
 
@@ -122,14 +122,17 @@ impl Keeper {
         let is_space_low = self.space_gauge.space().low;
         let can_drop_older = is_space_low && self.is_intact(newest);
         let older_snapshot = self.kept.older.as_ref().filter(|_| !can_drop_older);
-        let counts = [Some(newest), older_snapshot].map(|snapshot| snapshot.map(Descriptor::file_name));
+        let retained_names =
+            [Some(newest), older_snapshot].map(|snapshot| snapshot.map(Descriptor::file_name));
         // Keep any snapshot that is newer than `newest`, because the log might not refer to it yet.
-        let old = |name: &String| {
+        let is_obsolete = |name: &String| {
             let snapshot = name.strip_suffix(PART_SUFFIX).unwrap_or(name);
             let is_snapshot = snapshot.ends_with(".snapshot");
-            is_snapshot && parse_index(name) <= Some(newest.index) && !counts.contains(&Some(name.clone()))
+            is_snapshot
+                && parse_index(name) <= Some(newest.index)
+                && !retained_names.contains(&Some(name.clone()))
         };
-        for name in self.folder.names()?.into_iter().filter(old) {
+        for name in self.folder.names()?.into_iter().filter(is_obsolete) {
             self.folder.remove(&name)?;
         }
         let upto = match older_snapshot {
