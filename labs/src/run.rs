@@ -99,13 +99,14 @@ pub(crate) fn save_results(selected: &[Selection<'_>], rows: &[Row]) {
 ///
 /// # Errors
 /// Returns an error with suggestions if a name does not match any lab.
-pub(crate) fn check_labs(workspace: &Workspace, names: &[String]) -> Result<(), CliError> {
+pub fn check_labs(workspace: &Workspace, names: &[String]) -> Result<(), CliError> {
     // Without the list of parts, no name can be rejected.
     let Ok(list) = StudentFiles::load(&workspace.root) else { return Ok(()) };
     let is_project = |package: &String| workspace.root.join(scenario::PROJECTS_DIR).join(package).is_dir();
     let is_known = |name: &&String| {
         let lab = name.split('_').next().unwrap_or(name);
         list.parts.iter().any(|part| part.lab.starts_with(lab))
+            || workspace.is_store_test(name)
             || scenario::packages_with_part(&workspace.root, name).iter().any(is_project)
     };
     let Some(unknown) = names.iter().find(|name| !is_known(name)) else { return Ok(()) };

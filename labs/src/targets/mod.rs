@@ -96,10 +96,13 @@ impl Workspace {
         self.build_command_for_tests(&[])
     }
 
+    /// Whether this name selects scenarios of the production server. Starters do not have them.
+    pub(crate) fn is_store_test(&self, name: &str) -> bool {
+        name.split('_').next() == Some(STORE_PREFIX) && self.root.join("kvserver/simulation").is_dir()
+    }
+
     fn build_command_for_tests(&self, tests: &[String]) -> Result<Command, CliError> {
-        let is_for_store =
-            !tests.is_empty() && tests.iter().all(|test| test.split('_').next() == Some(STORE_PREFIX));
-        if is_for_store && self.root.join("kvserver/simulation").is_dir() {
+        if !tests.is_empty() && tests.iter().all(|test| self.is_store_test(test)) {
             return Ok(self.build_command_for([STORE_PACKAGE]));
         }
         let packages = self.packages(tests)?;
