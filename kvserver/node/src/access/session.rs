@@ -247,13 +247,14 @@ impl Session {
         if self.with_auth(Auth::version) != version {
             caller = self.identify().await;
         }
-        let caller = caller.map_err(|error| self.error(error))?;
-        if let Err(error) = self.permits(&caller, requirement) {
+        let deny = |caller: &Caller, error| {
             if self.node.settings.audit {
-                audit::record_denial(&self.client, &caller, requirement, error);
+                audit::record_denial(&self.client, caller, requirement, error);
             }
-            return Err(self.error(error));
-        }
+            self.error(error)
+        };
+        let caller = caller.map_err(|error| deny(&Caller::Anonymous, error))?;
+        self.permits(&caller, requirement).map_err(|error| deny(&caller, error))?;
         Ok(caller)
     }
 

@@ -118,6 +118,8 @@ async fn native_calls_check_permissions_and_are_audited_without_secrets(servers:
     let txn =
         json!({"success": [{"request_range": {"key": "Yw=="}}, {"request_delete_range": {"key": "YQ=="}}]});
     servers.json_with_token(3, "kv/txn", Some(&token), &txn).await.expect("root may");
+    let read = json!({"key": "ZA=="});
+    servers.json_with_token(3, "kv/range", Some("forged"), &read).await.expect_err("the token is invalid");
 
     let log = log.take();
     for (user, action, result) in [
@@ -126,6 +128,8 @@ async fn native_calls_check_permissions_and_are_audited_without_secrets(servers:
         ("ann", "write key 'b'", "permission denied"),
         ("ann", "administer", "permission denied"),
         ("ann", "log in", ""),
+        ("(anonymous)", "write key 'a'", ""),
+        ("(anonymous)", "read key 'd'", ""),
         ("root", "delete key 'a'", "ok at revision 3"),
     ] {
         let fields = [format!("user={user:?}"), format!("action={action:?}"), format!("result=\"{result}")];
@@ -135,7 +139,7 @@ async fn native_calls_check_permissions_and_are_audited_without_secrets(servers:
         );
     }
     assert!(
-        !["secret", "guessed", "confidential", &token].iter().any(|secret| log.contains(secret)),
+        !["secret", "guessed", "forged", "confidential", &token].iter().any(|secret| log.contains(secret)),
         "{log}"
     );
 }
