@@ -19,6 +19,7 @@ use kv_store::{Answer, Bytes, Command, CommandError, Keys, LeaseId, Read, Requir
 use kvclient::protocol::{KvCall, KvOutcome, Refusal as KvRefusal, Request, Response, Status};
 use kvclient::remote::Handlers;
 use labrpc::LocalBoxFuture;
+use labrpc::schema::{Event, KvKind, Node};
 use raft::core::{Index, Server};
 use std::pin::pin;
 use tarpc::context::Context;
@@ -358,10 +359,13 @@ impl NodeRpc for Session {
     }
 
     async fn operate_reserved(self, context: Context, call: KvCall) -> Response {
-        match self.reserved_op.take() {
-            Some(op) => Box::pin(Handlers::request(&self, Request { op, call })).await,
-            None => self.node().operate_reserved(context, call).await,
-        }
+        let Some(op) = self.reserved_op.take() else {
+            return self.node().operate_reserved(context, call).await;
+        };
+        // Rule K3 requires the arrival that `KvService` records for other requests.
+        let arrival = Event::KvRecv { kind: KvKind::Request, from: Node::Client(op.client_id), op };
+        self.node.router.host.recorder().record(arrival, None, None);
+        Box::pin(Handlers::request(&self, Request { op, call })).await
     }
 
     async fn give_back(self, context: Context, lease: ClientIdLease) {

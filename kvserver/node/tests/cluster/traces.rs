@@ -1,4 +1,4 @@
-//! The servers' traces show why each get was safe, however it was served. Otherwise, the judge reports a stale read.
+//! The traces of real servers satisfy the judge, however a request was served.
 
 use futures::future::{join, join_all};
 use kv_cluster::auth::{AuthRequest, AuthResponse, Credentials};
@@ -7,7 +7,7 @@ use kv_cluster::{Cluster, Options};
 use kv_store::auth::{AuthChange, ROOT, Secret};
 use kv_testing::block_on;
 use kvclient::Patience;
-use kvclient::protocol::Server;
+use kvclient::protocol::{KvCall, Server};
 use labrpc::real::RealHost;
 use labrpc::schema::{Event, Node, Record, Stamp};
 use labrpc::{Sink, context};
@@ -16,7 +16,7 @@ use std::fs;
 use std::rc::Rc;
 use std::time::{Duration, UNIX_EPOCH};
 use tracecheck::read::Reader;
-use tracecheck::{Offline, Verdict};
+use tracecheck::{Offline, Verdict, Verdicts};
 
 /// The clients' records.
 #[derive(Default)]
@@ -76,7 +76,32 @@ fn traces_verify_every_get() {
     let records = Rc::new(Records::default());
     send_gets(&servers, &records, 1, None, replace_leaders);
     send_gets(&servers, &records, 11, Some(Credentials::Password(root(), password())), enable_auth);
-    let mut records = records.0.take();
+    let verdicts = assert_no_rule_fails(&mut servers, records.0.take());
+    assert!(matches!(verdicts.get("K4"), Some(Verdict::Pass(_))), "{:?}", verdicts.get("K4"));
+}
+
+/// `kv put` and `kv delete` send their request with the handshake, and write no trace.
+#[test]
+fn traces_show_the_arrival_of_single_writes() {
+    let mut servers = kv_testing::Cluster::start_with(3, |settings| {
+        settings.service = Some(kv_node::Service::Lab);
+        settings.trace = Some(settings.data.with_extension("trace"));
+    });
+    block_on(async {
+        let cluster = Cluster::new(servers.members.values().cloned().collect(), Options::default());
+        let key = || "key".to_owned();
+        for call in [KvCall::Put { key: key(), value: "1".to_owned() }, KvCall::Delete { key: key() }] {
+            while !matches!(cluster.write_once(&call, Patience::default()).await, Ok(Ok(_))) {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        }
+    });
+    let verdicts = assert_no_rule_fails(&mut servers, Vec::new());
+    assert!(matches!(verdicts.get("K3"), Some(Verdict::Pass(_))), "{:?}", verdicts.get("K3"));
+}
+
+/// Stops the servers, and judges their traces together with the clients' records.
+fn assert_no_rule_fails(servers: &mut kv_testing::Cluster, mut records: Vec<Record>) -> Verdicts {
     let mut header = None;
     for server in 1..=3 {
         servers.stop(server);
@@ -95,7 +120,7 @@ fn traces_verify_every_get() {
     (1..).zip(records).for_each(|(line, record)| judge.push(line, record));
     let (verdicts, _) = judge.finish(false);
     assert_eq!(verdicts.failed().map(ToString::to_string).collect::<Vec<_>>(), [""; 0]);
-    assert!(matches!(verdicts.get("K4"), Some(Verdict::Pass(_))), "{:?}", verdicts.get("K4"));
+    verdicts
 }
 
 /// Makes gets wait on a leader while it is replaced.
