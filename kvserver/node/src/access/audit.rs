@@ -71,6 +71,11 @@ pub(super) async fn unless_cancelled<T>(
     result
 }
 
+/// Records a request before it runs, so that a client cannot avoid the record by hanging up.
+pub(crate) fn record_start(client: &Client, caller: &Caller, action: &str) {
+    write(client, &caller_name(client, caller), action, "started");
+}
+
 pub(super) fn record_failed_login(client: &Client, user: &str, error: AuthError) {
     write(client, user, "log in", &reason(&error));
 }

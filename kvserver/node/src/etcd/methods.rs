@@ -1,5 +1,6 @@
 //! Dispatches calls to their methods.
 
+use crate::access::audit;
 use crate::etcd::context::ServerContext;
 use crate::etcd::exchange::{RequestStream, ResponseStream, unary, unary_uncancellable};
 use crate::etcd::messages::{HealthCheckRequest, HealthCheckResponse};
@@ -170,6 +171,16 @@ fn requirement(service: &str, method: &str, lacks_certificate: bool) -> Option<R
     }
 }
 
+/// Describes the administrative methods that have no native call, which would record them in the audit log.
+fn audited_action(method: &str) -> Option<&'static str> {
+    match method {
+        "Snapshot" => Some("back up the store"),
+        "MemberAdd" => Some("announce a member"),
+        "MemberUpdate" => Some("update a member's address"),
+        _ => None,
+    }
+}
+
 async fn dispatch(
     ctx: &ServerContext,
     method: &str,
@@ -198,7 +209,7 @@ async fn dispatch_others(
 ) -> Result<(), Status> {
     let (service, method) = method.split_once('/').unwrap_or_default();
     if let Some(requirement) = requirement(service, method, ctx.session.lacks_certificate()) {
-        ctx.session.authorize(requirement).await.map_err(|error| match error {
+        let caller = ctx.session.authorize(requirement).await.map_err(|error| match error {
             // Clients log in again when they see this error.
             NodeError::Auth(AuthError::InvalidToken) => error.into(),
             // For these methods, etcd passes on its internal errors.
@@ -207,6 +218,9 @@ async fn dispatch_others(
             }
             error => error.into(),
         })?;
+        if let Some(action) = audited_action(method) {
+            audit::record_start(&ctx.session.client, &caller, action);
+        }
     }
     // Passes the request to a method of the context, by way of `unary` or `unary_uncancellable`.
     macro_rules! call {

@@ -120,6 +120,9 @@ async fn native_calls_check_permissions_and_are_audited_without_secrets(servers:
     servers.json_with_token(3, "kv/txn", Some(&token), &txn).await.expect("root may");
     let read = json!({"key": "ZA=="});
     servers.json_with_token(3, "kv/range", Some("forged"), &read).await.expect_err("the token is invalid");
+    super::etcd::download_snapshot(&servers.etcd(3).await, &[("token", &token)]).await;
+    let member = json!({"peerURLs": ["http://host4:7001"]});
+    servers.json_with_token(3, "cluster/member/add", Some(&token), &member).await.expect("root may");
 
     let log = log.take();
     for (user, action, result) in [
@@ -131,6 +134,8 @@ async fn native_calls_check_permissions_and_are_audited_without_secrets(servers:
         ("(anonymous)", "write key 'a'", ""),
         ("(anonymous)", "read key 'd'", ""),
         ("root", "delete key 'a'", "ok at revision 3"),
+        ("root", "back up the store", "started"),
+        ("root", "announce a member", "started"),
     ] {
         let fields = [format!("user={user:?}"), format!("action={action:?}"), format!("result=\"{result}")];
         assert!(

@@ -19,7 +19,7 @@ async fn grant_lease(client: &Client, id: i64) {
     response.expect("the lease is granted");
 }
 
-async fn download_snapshot(client: &Client, metadata: &[(&str, &str)]) -> Vec<u8> {
+pub(super) async fn download_snapshot(client: &Client, metadata: &[(&str, &str)]) -> Vec<u8> {
     let mut parts = client.open_with("etcdserverpb.Maintenance/Snapshot", metadata).await;
     parts.send_message(&SnapshotRequest {});
     let mut file = Vec::new();
