@@ -66,7 +66,7 @@ pub enum Command {
     /// Generate questions about each student's own code for a short interview.
     #[command(
         after_help = "Examples:\n  cargo grade interview lab2b\n  cargo grade interview lab2b --student \
-            alice\n\nThis takes about 15 seconds per student, because it builds many slightly modified versions of \
+            alice\n\nThis takes up to a minute per student, because it builds many slightly modified versions of \
             the code."
     )]
     Interview(InterviewArguments),

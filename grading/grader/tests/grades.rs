@@ -325,7 +325,7 @@ fn a_run_protects_final_grades_and_remembers_released_solutions() {
     let error =
         last_released_part(&[], &graded).expect_err("open seeds must not replace final grades").message;
     assert!(error.contains("final grades for lab2a") && error.contains("Add --final"), "{error}");
-    assert_eq!(last_released_part(&["--part", "lab2b"], &graded), Ok(None));
+    assert_eq!(last_released_part(&["--part", "lab2b"], &graded), Ok(Some("lab1".to_owned())));
     assert_eq!(last_released_part(&["--final"], &graded), Ok(Some("lab1".to_owned())));
 }
 
@@ -391,6 +391,11 @@ fn each_part_needs_the_files_of_its_prerequisites() {
     assert!(kit.needs_only_raft("lab2d") && !kit.needs_only_raft("lab3a"));
     assert!(kit.required_files("lab1").iter().all(|file| !file.starts_with("raft/")));
     assert!(kit.required_files("lab3b").contains(&"raft/src/core/snapshot.rs"));
+    let membership = "raft/src/core/membership.rs";
+    assert!(kit.required_files("lab4b").contains(&membership));
+    assert!(!kit.required_files("lab5").contains(&membership));
+    assert!(!kit.required_files("lab6c").contains(&"raft/wal/src/recover.rs"));
+    assert!(kit.required_files("lab6c").contains(&"kvclient/src/shards/assign.rs"));
     let released = kit.released_raft(Some("lab2b")).expect("the part exists");
     assert_eq!(
         released.keys().collect::<Vec<_>>(),

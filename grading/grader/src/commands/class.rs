@@ -155,9 +155,8 @@ pub fn last_released_part(
     graded_students: &[Student],
 ) -> Result<Option<String>, CliError> {
     let mut solved = arguments.solved.clone();
-    let results = graded_students.iter().flat_map(|student| &student.parts);
-    for (part, result) in results.filter(|(part, _)| is_selected(part, &arguments.part)) {
-        if result.conditions.seeds.secret && !arguments.is_final {
+    for (part, result) in graded_students.iter().flat_map(|student| &student.parts) {
+        if result.conditions.seeds.secret && !arguments.is_final && is_selected(part, &arguments.part) {
             return Err(CliError::usage(format!(
                 "{} contains final grades for {part}, which this run would replace. Add --final, grade other parts \
                  with --part, or choose a different folder with --out",

@@ -158,7 +158,8 @@ impl TestResult {
     /// one process per server.
     pub fn replay_command(&self) -> Option<String> {
         let seed = self.seed.filter(|_| self.status == Status::Failed)?;
-        let option = if self.test.starts_with("lab2") { " --apart" } else { "" };
+        let option =
+            if ["lab2", "lab4"].iter().any(|lab| self.test.starts_with(lab)) { " --apart" } else { "" };
         Some(format!("cargo labs replay {} {seed}{option}", self.test))
     }
 

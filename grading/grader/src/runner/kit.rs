@@ -1,6 +1,7 @@
 //! The kit used to grade submissions. It consists of the starter, into which a student's files are copied, and the
 //! reference solution, which must pass first.
 
+use crate::grades::record::lab as lab_of;
 use labs::error::CliError;
 use labs::files::{self, Files};
 use labs::fingerprint;
@@ -20,7 +21,7 @@ pub const OPTIONAL_PARTS: [&str; 6] = ["lab4a", "lab4b", "lab5", "lab6a", "lab6b
 /// generate a starter from.
 pub const BUNDLED_STARTER_DIR: &str = "starter";
 
-/// The program that is built from a submission to grade lab 2.
+/// The program that is built from a submission to grade labs 2 and 4.
 pub const CORES_PATH: &str = "raft/explore/examples/cores.rs";
 
 /// A course's kit.
@@ -97,14 +98,16 @@ impl Kit {
     }
 
     /// Returns the files needed by this part's tests: the part's own files and those of the earlier parts it depends
-    /// on.
+    /// on. The optional labs do not depend on each other.
     pub fn required_files(&self, lab: &str) -> Vec<&str> {
         let count = self.student_files.position(lab).map_or(0, |position| position + 1);
         let parts = &self.student_files.parts[..count];
         let is_raft = |file: &&str| file.starts_with(RAFT_DIR);
         let part_files = parts.last().into_iter().flat_map(files_of_part);
         let needs_only_raft = part_files.clone().all(|file| is_raft(&file));
-        let mut required: Vec<&str> = parts.iter().flat_map(files_of_part).collect();
+        let is_prerequisite =
+            |part: &&Part| !OPTIONAL_PARTS.contains(&part.lab.as_str()) || lab_of(&part.lab) == lab_of(lab);
+        let mut required: Vec<&str> = parts.iter().filter(is_prerequisite).flat_map(files_of_part).collect();
         required.retain(|file| {
             (!needs_only_raft || is_raft(file)) && project_of_file(file) == self.project_of(lab)
         });

@@ -1,6 +1,6 @@
 //! Grades one submission: builds its files and runs the tests of every part.
 //!
-//! Lab 2 is judged by a program that contains no student code. It communicates with the student's cores, each of which
+//! Labs 2 and 4 are judged by a program that contains no student code. It communicates with the student's cores, each of which
 //! runs in its own process. The other labs are judged inside the program that contains the student's service, so code
 //! that could interfere with the judge is rejected before the build.
 
@@ -268,7 +268,7 @@ impl Grader {
     }
 }
 
-/// Returns the program that runs the tests and, for lab 2, the process that hosts the student's cores. Whichever
+/// Returns the program that runs the tests and, for labs 2 and 4, the process that hosts the student's cores. Whichever
 /// contains student code runs in the sandbox.
 ///
 /// # Errors
