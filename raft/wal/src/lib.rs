@@ -34,6 +34,10 @@
 //!
 //! Never: repairs damage by discarding data.
 
+#[allow(unused_imports, reason = "anything that students print is recorded in the trace")]
+#[macro_use(print, println, eprint, eprintln, dbg, note)]
+extern crate labrpc;
+
 mod chunks;
 mod deprecated;
 mod descriptor;
