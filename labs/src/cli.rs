@@ -159,7 +159,7 @@ pub struct RunArguments {
     /// Skip the planted-violation demo that follows a fully passing run.
     #[arg(long)]
     pub no_plant: bool,
-    /// Run each lab 2 server in its own process, as the grader does. Requires Linux.
+    /// Run each server of labs 2 and 4 in its own process, as the grader does. Requires Linux.
     #[arg(long)]
     pub apart: bool,
 }
@@ -247,7 +247,7 @@ pub struct ReplayArguments {
     /// Build with the release profile. This does not change the run.
     #[arg(long)]
     pub release: bool,
-    /// Run each lab 2 server in its own process, as the grader does, so that servers share no memory. Requires Linux.
+    /// Run each server of labs 2 and 4 in its own process, as the grader does. Requires Linux.
     #[arg(long)]
     pub apart: bool,
     /// Use this test program instead of building one.

@@ -197,7 +197,7 @@ const BOUNDS_NEEDING_LOG: [&str; 3] = ["proposals", "snapshots", "failures"];
 
 /// Returns the requested actions that cannot happen within these bounds.
 fn impossible_actions(exploration: &ExploredLine) -> Option<String> {
-    let bound_of = |key: &str| exploration.numbers.get(key).map(|(bound_of, _)| *bound_of);
+    let bound_of = |key: &str| exploration.numbers.get(key).map(|(bound, _)| *bound);
     let requested: Vec<&str> =
         BOUNDS_NEEDING_LOG.into_iter().filter(|key| bound_of(key).is_some_and(|value| value > 0)).collect();
     (bound_of("log") == Some(0) && !requested.is_empty())

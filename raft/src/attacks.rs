@@ -20,7 +20,7 @@
 //!
 //! There are also single steps: `timeout s1 election` (or `heartbeat`, `quorum`) fires a timer, `deliver s1->s2 vote`
 //! (or `prevote`, `heartbeat`, `entries`) delivers one message, `repeat …` delivers it twice, and `drop s1->s2 all`
-//! drops all messages.
+//! drops all messages. `fail`, `transfer` and `joined` are allowed too.
 //!
 //! Every script also runs a second time with no safety step omitted. In that run, impossible steps are skipped, and no
 //! rule may be violated. Scripts are limited to 100 lines.

@@ -118,8 +118,8 @@ pub(crate) enum ClusterCommand {
 
 #[derive(Subcommand)]
 pub(crate) enum TlsCommand {
-    /// Create a certificate authority and certificates for the servers and for `kv`. Run it again to add servers;
-    /// existing files are kept.
+    /// Create a certificate authority and certificates for the servers and for `kv`. To add servers, run it again
+    /// with only their names.
     Init {
         /// Directory for the files.
         #[arg(value_name = "DIR")]

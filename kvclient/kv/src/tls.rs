@@ -35,8 +35,8 @@ pub(crate) fn client(folder: &Path, user: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Creates a certificate authority, a certificate for `kv` and one for each of these servers, skipping any that already
-/// exist.
+/// Creates a certificate authority, a certificate for `kv` and one for each of these servers. The first two are kept
+/// if they exist.
 pub(crate) fn init(folder: &Path, servers: &[String], owner: Option<u32>) -> Result<(), Failure> {
     let mut holders = servers.iter().map(|text| parse_server(text)).collect::<Result<Vec<_>, _>>()?;
     let names_without_hosts: Vec<_> =
@@ -96,7 +96,7 @@ pub(crate) fn renew(folder: &Path, servers: &[String]) -> Result<(), Failure> {
     }
     eprintln!(
         "The keys are unchanged. Replace each server's old certificate with the new one. It takes effect for new \
-         connections without a restart."
+         connections without a restart, except under systemd."
     );
     Ok(())
 }

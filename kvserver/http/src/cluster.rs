@@ -196,8 +196,7 @@ fn json_with_index(status: StatusCode, index: Index, body: &impl Serialize) -> R
 }
 
 impl App {
-    /// Returns the server's status. Servers do not exchange their HTTP addresses, but those may be listed in the
-    /// settings.
+    /// Returns the server's status. The settings may list HTTP addresses that it lacks.
     pub(crate) async fn status(&self) -> Result<NodeStatus, ApiError> {
         let mut status = self.await_response(self.node.status(context())).await?;
         for member in status.members.iter_mut().filter(|member| member.http.is_none()) {

@@ -172,8 +172,8 @@ async fn append_values(
 
 /// Checks that clients read this value through each of these servers.
 async fn check_reads(cluster: &Cluster, servers: &[Server], expected: &str) -> ScenarioResult {
-    for servers in servers {
-        let mut client = cluster.client(*servers);
+    for server in servers {
+        let mut client = cluster.client(*server);
         check_value("get a", &ok("get a", client.get("a").await)?, expected)?;
         client.stop();
     }

@@ -304,8 +304,8 @@ impl Disk for FileDisk {
         let bytes = fs::read(self.inner.dir.join("journal"))?;
         let read_record = |position: &RecordPosition| {
             let start = position.offset as usize + journal::FRAME_HEADER_BYTES;
-            let read_record = bytes.get(start..start + position.length as usize);
-            Ok((position.number, read_record.ok_or(io::ErrorKind::UnexpectedEof)?.to_vec()))
+            let record = bytes.get(start..start + position.length as usize);
+            Ok((position.number, record.ok_or(io::ErrorKind::UnexpectedEof)?.to_vec()))
         };
         state.positions.iter().map(read_record).collect()
     }

@@ -99,8 +99,8 @@ impl Adversary {
         };
         // Such a reply is recent, but is about an old request.
         if answers_held && self.dice.percent(self.messages.held_twice_percent.get()) {
-            let pick_release = Release { event: self.draw_milestone(), at_caller: true, max_count: 3 };
-            return Some(Handling::Hold(latch(pick_release)));
+            let release = Release { event: self.draw_milestone(), at_caller: true, max_count: 3 };
+            return Some(Handling::Hold(latch(release)));
         }
         let rules = self.messages.rules.borrow();
         let (rule, _) = &**rules.iter().find(|entry| {

@@ -121,9 +121,8 @@ fn a_small_part_includes_changes_of_earlier_parts() {
             .collect::<Vec<_>>()
     };
     let changes = [make_changes("lab2b", 30), make_changes("lab2c", 4), make_changes("lab3a", 9)].concat();
-    let count_in = |changes: &[GeneratedMutant], lab: &str| {
-        changes.iter().filter(|make_mutant| make_mutant.lab == lab).count()
-    };
+    let count_in =
+        |changes: &[GeneratedMutant], lab: &str| changes.iter().filter(|change| change.lab == lab).count();
     let small_selection = select_changes(changes.clone(), "lab2c", usize::MAX);
     let expected = (40, 110, 0);
     assert_eq!(
@@ -140,8 +139,8 @@ fn a_small_part_includes_changes_of_earlier_parts() {
     let limited_selection = select_changes(changes, "lab2b", 45);
     assert_eq!(limited_selection.len(), 50);
     assert!(
-        limited_selection.chunks(10).all(|changes| changes
-            .iter()
-            .all(|make_mutant| make_mutant.mutant.body == changes[0].mutant.body))
+        limited_selection
+            .chunks(10)
+            .all(|changes| changes.iter().all(|change| change.mutant.body == changes[0].mutant.body))
     );
 }

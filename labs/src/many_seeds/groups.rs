@@ -46,9 +46,9 @@ impl Group {
 }
 
 /// Groups the failing runs by cause. Larger groups come first, and runs that could not be judged last.
-pub fn group_by_cause(failures: impl IntoIterator<Item = Failures>) -> Vec<Group> {
+pub fn group_by_cause(all_failures: impl IntoIterator<Item = Failures>) -> Vec<Group> {
     let mut by_cause: BTreeMap<(bool, String), Vec<Failures>> = BTreeMap::new();
-    for failures in failures {
+    for failures in all_failures {
         by_cause.entry((failures.not_judged, failures.cause.clone())).or_default().push(failures);
     }
     let mut groups: Vec<Group> = by_cause

@@ -7,7 +7,7 @@ use clap::{Args, Parser, Subcommand};
 use std::num::NonZeroU64;
 use std::path::PathBuf;
 
-/// The command line.
+/// Create and check the repository that students start from.
 #[derive(Debug, Parser)]
 #[command(name = "cargo labs", bin_name = "cargo labs", max_term_width = 80)]
 pub struct Cli {

@@ -34,9 +34,9 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             "Only three of five servers run at a time, and the set keeps changing: no delivered command is lost.", true, rolling_restarts),
         scenario("lab2c_06_lagging_follower", 2, "§5.6", &["D1", "L9"],
             "The leader and a follower crash while the third server lags behind: that server and the restarted \
-             follower keep the cluster running.", true, lagging_follower),
+             leader keep the cluster running.", true, lagging_follower),
         scenario("lab2c_07_figure8", 2, "Figure 8", &["L3", "L6", "L9"],
-            "A thousand times, the leader crashes right after accepting a command: delivered commands never change.", true, figure8),
+            "Again and again, the leader crashes right after accepting a command: delivered commands never change.", true, figure8),
         scenario("lab2c_08_figure8_unreliable", 2, "Figure 8", &["L3", "L5"],
             "Leaders are repeatedly disconnected soon after they accept a command, on a network that loses and \
              reorders messages: delivered commands never change.", true, figure8_unreliable),
@@ -136,7 +136,7 @@ fn lagging_follower(seed: u64) -> Run {
     })
 }
 
-/// Proposes a command to the leader and crashes it soon after, a thousand times. Three of the five servers are always
+/// Proposes a command to the leader and crashes it soon after, again and again. Three of the five servers are always
 /// running.
 fn figure8(seed: u64) -> Run {
     simulate(seed, durable_setup("lab2c_07_figure8", 5), async |cluster| {

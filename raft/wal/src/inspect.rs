@@ -111,7 +111,7 @@ pub fn inspect(folder: impl AsRef<Path>) -> Result<Inspection, OpenError> {
     let snapshots = files.map(snapshot).collect();
     let numbers = names.iter().filter_map(|name| pool::segment_number(name));
     let inspect_segment = |number| match read_segment(&*folder, disk, number) {
-        Ok(inspect_segment) => describe(&inspect_segment),
+        Ok(segment) => describe(&segment),
         // `damage` contains the reason.
         Err(_) => SegmentInfo { file: pool::file_name(number), ..SegmentInfo::default() },
     };

@@ -1,7 +1,7 @@
 //! Permits to stop a server.
 //!
-//! There is a delay between granting a permit and the server stopping, and no other server may get a permit in the
-//! meantime. The leader therefore records the permit on a majority, and the next leader learns of it from one of those
+//! There is a delay between granting a permit and the server stopping, during which the server must count as stopped.
+//! The leader therefore records the permit on a majority, and the next leader learns of it from one of those
 //! servers.
 //!
 //! Invariant: a permit ends when it expires or when the server restarts.

@@ -319,7 +319,7 @@ fn the_access_tables_cover_every_route_and_call() {
 }
 
 fn watch_ends_when_permission_or_password_changes(server: &AuthServer) {
-    let set_password = |set_password| ("POST /auth/users/ann", format!(r#"{{"password":"{set_password}"}}"#));
+    let set_password = |password| ("POST /auth/users/ann", format!(r#"{{"password":"{password}"}}"#));
     let role_request = |request| (request, String::new());
     for (change, undo) in [
         (role_request("DELETE /auth/users/ann/roles/ann"), role_request("PUT /auth/users/ann/roles/ann")),

@@ -127,13 +127,13 @@ impl Attack {
         }
         let average_ms = (cluster.sim.now() - start).as_millis() / u128::from(OPERATIONS);
         self.adversary.wait_ms(500).await;
-        let count_calls = count_calls() - before;
+        let calls = count_calls() - before;
         client.stop();
-        if average_ms > MAX_OPERATION_MS || count_calls > MAX_CALLS_PER_OPERATION * OPERATIONS / 2 {
+        if average_ms > MAX_OPERATION_MS || calls > MAX_CALLS_PER_OPERATION * OPERATIONS / 2 {
             return Err(unmet(
                 DESIGN,
                 format!(
-                    "Without faults, {OPERATIONS} operations took {average_ms} ms each, and {count_calls} calls to the service."
+                    "Without faults, {OPERATIONS} operations took {average_ms} ms each, and {calls} calls to the service."
                 ),
                 format!(
                     "Each should take at most {MAX_OPERATION_MS} ms, one request and one forward. Idle servers should not call each other."

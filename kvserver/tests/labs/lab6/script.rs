@@ -87,15 +87,15 @@ pub(crate) fn play(text: &str) -> anyhow::Result<Run> {
         exemptions: &["K2"],
         ..Setup::new("script", 3, &[G1])
     };
-    let has_snapshots = steps.iter().any(|(_, parse_step)| matches!(parse_step, Step::Snapshot(_)));
+    let has_snapshots = steps.iter().any(|(_, step)| matches!(step, Step::Snapshot(_)));
     Ok(simulate(0, Setup { snapshots: has_snapshots, ..setup }, async move |world| {
         let mut client = world.client_with(world.layout(), Duration::from_secs(2));
         let mut controllers = Vec::new();
-        for (line, parse_step) in steps {
+        for (line, step) in steps {
             print(&world, format!("> {line}"));
-            if let Step::Operation(call) = parse_step {
+            if let Step::Operation(call) = step {
                 client.try_run(call).await;
-            } else if !run_step(&world, &mut controllers, parse_step).await? {
+            } else if !run_step(&world, &mut controllers, step).await? {
                 let expected = "A step should name a controller that is running, and one of its waiting messages. At \
                     least one group must remain.";
                 return Err(unmet(
