@@ -15,6 +15,7 @@ const DELAY_MS: u64 = 30;
 #[derive(Clone)]
 pub(crate) struct Clients {
     running: Rc<Cell<bool>>,
+    delay_ms: Rc<Cell<u64>>,
 }
 
 impl Clients {
@@ -25,7 +26,7 @@ impl Clients {
 
     /// Like [`start`](Clients::start), with the given delay in virtual milliseconds between a client's commands.
     pub(crate) fn with_delay(cluster: &Cluster, count: u32, delay_ms: u64) -> Self {
-        let clients = Clients { running: Rc::new(Cell::new(true)) };
+        let clients = Clients { running: Rc::new(Cell::new(true)), delay_ms: Rc::new(Cell::new(delay_ms)) };
         for number in 1..=count {
             let host = cluster.sim.start(Node::Client(number));
             let clients = clients.clone();
@@ -36,11 +37,17 @@ impl Clients {
                         return;
                     }
                     propose(&cluster, format!("c{number} {n}").into_bytes()).await;
-                    cluster.sleep_ms(delay_ms).await;
+                    cluster.sleep_ms(clients.delay_ms.get()).await;
                 }
             }));
         }
         clients
+    }
+
+    /// Reduces the load to what a leader that sends one entry per round trip can handle. Returns whether it was higher.
+    pub(crate) fn slow_down(&self) -> bool {
+        const SLOW_DELAY_MS: u64 = 300;
+        self.delay_ms.replace(SLOW_DELAY_MS) < SLOW_DELAY_MS
     }
 
     /// Stops every client after its current command.

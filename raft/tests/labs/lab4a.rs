@@ -328,14 +328,15 @@ fn under_load(seed: u64) -> Run {
     simulate(seed, setup, async |cluster| {
         let clients = Clients::start(&cluster, 3);
         let servers = cluster.all();
+        let change = async |members| cluster.change_under_load(&servers, members, Some(&clients)).await;
         for _ in 0..10 {
-            cluster.change(&servers, voters_only(1..=5)).await?;
+            change(voters_only(1..=5)).await?;
             let leader = cluster.leader_among(&servers).unwrap_or(Server(1));
             // The leader may be among the servers that stay or among those that are removed.
             let remaining = [leader.0, 1 + leader.0 % 5, 1 + (leader.0 + 1) % 5];
-            cluster.change(&servers, voters_only(remaining)).await?;
-            cluster.change(&servers, voters_only(1..=5)).await?;
-            cluster.change(&servers, voters_only(1..=3)).await?;
+            change(voters_only(remaining)).await?;
+            change(voters_only(1..=5)).await?;
+            change(voters_only(1..=3)).await?;
         }
         clients.stop();
         let initial_voters = voters(1..=3);

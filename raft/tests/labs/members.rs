@@ -1,5 +1,6 @@
 //! Membership helpers for scenarios: requesting a change and waiting for it to complete.
 
+use crate::clients::Clients;
 use crate::cluster::Cluster;
 use raft::Raft;
 use raft::core::{ChangeError, Index, Membership, Server};
@@ -122,7 +123,18 @@ impl Cluster {
 
     /// Requests a membership change from the current leader among `via`, retrying until the change is complete.
     pub(crate) async fn change(&self, via: &[Server], members: Membership) -> ScenarioResult {
-        let end = self.sim.now().as_millis() as u64 + CHANGE_TIMEOUT_MS;
+        self.change_under_load(via, members, None).await
+    }
+
+    /// Like [`change`](Self::change). On a lossy network, a correct leader may replicate no faster than these clients
+    /// propose, and give up on a new server (thesis §4.2.1). The clients then slow down, and the time limit starts again.
+    pub(crate) async fn change_under_load(
+        &self,
+        via: &[Server],
+        members: Membership,
+        clients: Option<&Clients>,
+    ) -> ScenarioResult {
+        let mut end = self.sim.now().as_millis() as u64 + CHANGE_TIMEOUT_MS;
         let mut last_error = "there was no leader".to_owned();
         let mut seen = None;
         while (self.sim.now().as_millis() as u64) < end {
@@ -136,7 +148,14 @@ impl Cluster {
                             "{leader} answered `Busy`, although it had answered all earlier requests, and committed its whole log"
                         );
                     }
-                    Err(error) => last_error = format!("{leader} answered: {error}"),
+                    Err(error) => {
+                        if matches!(error, ChangeError::Behind { .. })
+                            && clients.is_some_and(Clients::slow_down)
+                        {
+                            end = self.sim.now().as_millis() as u64 + CHANGE_TIMEOUT_MS;
+                        }
+                        last_error = format!("{leader} answered: {error}");
+                    }
                 }
             } else if self.was_completed(&members, &mut seen) {
                 return Ok(());
