@@ -9,7 +9,7 @@ use crate::edit::{self, Edit};
 use crate::json_lines::Header;
 use anyhow::Context;
 use labs::error::CliError;
-use labs::files::{self, Files};
+use labs::files::Files;
 use labs::git::Git;
 use labs::run::{self, Suite};
 use labs::targets::Workspace;
@@ -32,7 +32,7 @@ impl Course {
     /// Finds the workspace that contains the current directory.
     pub fn discover() -> Result<Course, CliError> {
         let workspace = Workspace::current()?;
-        let files = files::read_workspace(&workspace.root)?;
+        let files = labs::kit_files::read(&workspace.root)?;
         Ok(Course { workspace, files })
     }
 }

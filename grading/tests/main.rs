@@ -15,7 +15,7 @@ mod source_check;
 use grading::corpus::Mutant;
 use grading::edit::Edit;
 use grading::json_lines::{Finding, Header, MutantLine, MutantVerdict, Observation};
-use labs::files::{self, Files};
+use labs::files::Files;
 use scenario::line::{Cause, CauseKind};
 use std::path::Path;
 
@@ -25,7 +25,7 @@ fn root() -> &'static Path {
 
 /// Returns the files of the workspace.
 fn files() -> Files {
-    files::read_workspace(root()).expect("the workspace is readable")
+    labs::kit_files::read(root()).expect("the workspace is readable")
 }
 
 fn edit() -> Edit {

@@ -14,9 +14,9 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("grading is in the workspace").to_owned()
 }
 
-/// Returns the text files that git would commit, with their paths relative to the root.
+/// Returns the kit's text files, with their paths relative to the root.
 fn text_files() -> Vec<(String, String)> {
-    let files = labs::files::read_workspace(&root()).expect("the workspace is readable");
+    let files = labs::kit_files::read(&root()).expect("the workspace is readable");
     assert!(files.len() > 50, "the tidy test found almost no files");
     files.into_iter().filter_map(|(name, bytes)| Some((name, String::from_utf8(bytes).ok()?))).collect()
 }

@@ -13,15 +13,14 @@ pub type Files = BTreeMap<String, Vec<u8>>;
 /// The folder that holds copies of the course, used to build modified versions.
 pub const COPIES_DIR: &str = ".copies";
 
-/// Returns every file of the workspace at `root`: in a checkout, the files that git would commit; otherwise, everything
-/// except build output.
+/// Returns every file of a published starter, including those that the instructor has added: in a checkout, the files
+/// that git would commit; otherwise, everything except build output. For a course, use [`crate::kit_files::read`].
 ///
 /// # Errors
 /// Returns an error if git refuses to read the checkout or a file cannot be read. There is no fallback to listing all
 /// files, because ignored files may be private.
-pub fn read_workspace(root: &Path) -> anyhow::Result<Files> {
-    let paths = if in_checkout(root) { git_paths(root)? } else { None };
-    read(root, paths.map_or_else(|| paths_below(root), Ok)?)
+pub fn read_published(root: &Path) -> anyhow::Result<Files> {
+    read(root, not_ignored(root)?.map_or_else(|| paths_below(root), Ok)?)
 }
 
 /// Reads the files at these paths, skipping any that do not exist.
@@ -48,9 +47,12 @@ fn in_checkout(root: &Path) -> bool {
     root.ancestors().any(|directory| directory.join(".git").exists())
 }
 
-/// Returns the tracked files and the new files that are not ignored; `None` in a directory that the surrounding
-/// checkout ignores.
-fn git_paths(root: &Path) -> anyhow::Result<Option<Vec<String>>> {
+/// Returns the tracked files and the new files that are not ignored; `None` outside a checkout, and in a directory that
+/// the surrounding checkout ignores.
+pub(crate) fn not_ignored(root: &Path) -> anyhow::Result<Option<Vec<String>>> {
+    if !in_checkout(root) {
+        return Ok(None);
+    }
     let paths = Git::at(root).paths(&["ls-files", "-z", "--cached", "--others", "--exclude-standard"]);
     let paths = paths.with_context(|| format!("cannot list the files of {}", root.display()))?;
     Ok(paths.iter().any(|path| path == "Cargo.toml").then_some(paths))

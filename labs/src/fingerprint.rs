@@ -1,38 +1,25 @@
-//! Source fingerprints: [`code`] covers everything that affects a run and is included in soak reports; [`kit`] covers
-//! only the kit and is included in shrunk-run files.
+//! Source fingerprints. [`code`] covers everything that can change the result of a test, and decides whether results and
+//! builds are reused. [`kit`] covers only what gives the numbers in a shrunk run's file their meaning.
 //!
 //! Changes to comments, documentation and formatting do not affect a fingerprint, and neither do `#` comments in
-//! scripts and lists. Any other change does. Cargo.lock is excluded because most of it does not affect a run.
+//! scripts and lists. Any other change does.
 
 use crate::files::Files;
+use crate::kit_files::crates::{self, MANIFEST, Manifest};
+use crate::kit_files::folders_of;
 use anyhow::{Context, anyhow};
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
+use std::collections::BTreeSet;
 use xxhash_rust::xxh3::Xxh3;
 
-/// The folders containing code that affects runs and verdicts.
-const CODE_DIRS: [&str; 18] = [
-    "kvclient/src/",
-    "kvserver/src/",
-    "kvserver/tests/labs/",
-    "labrpc/src/",
-    "labrpc/sim/src/",
-    "labrpc/tokio/src/",
-    "labrpc/types/src/",
-    "labs/adversary/src/",
-    "labs/monitors/src/",
-    "labs/projects/",
-    "labs/protocol/",
-    "labs/scenario/src/",
-    "raft/explore/src/",
-    "raft/src/",
-    "raft/tests/labs/",
-    "tracecheck/src/",
-    "tracecheck/judge/src/",
-    "tracecheck/schema/src/",
-];
-/// The parts of these folders that are not used in simulated runs.
-const EXCLUDED_PATHS: [&str; 4] =
-    ["labrpc/src/process.rs", "labrpc/src/real", "labrpc/src/tcp", "tracecheck/src/bin/"];
+/// The files outside the crates that affect every build.
+const BUILD_SETTINGS: [&str; 5] =
+    [MANIFEST, "Cargo.lock", ".cargo/config.toml", "rust-toolchain", "rust-toolchain.toml"];
+/// Where a crate has its scenarios.
+const TEST_PROGRAMS: [&str; 2] = ["/tests/labs/main.rs", "/tests/labs.rs"];
+
+/// The parts of [`KIT_DIRS`] that are not used in simulated runs.
+const EXCLUDED_PATHS: [&str; 3] = ["labrpc/src/process.rs", "labrpc/src/real", "labrpc/src/tcp"];
 
 /// The folders that contain the scenarios, their harness and the simulation. The numbers in a shrunk run's file are
 /// only meaningful for this code.
@@ -47,12 +34,28 @@ const KIT_DIRS: [&str; 8] = [
     "raft/tests/labs/",
 ];
 
-/// Returns the hash of all code that affects a run, in hexadecimal.
+/// Returns the hash of everything that the test programs are built from: the crates with scenarios, the crates that they
+/// depend on, the files that those include, and the build settings. `files` are [the kit's](crate::kit_files).
 ///
 /// # Errors
 /// Returns an error if a source file is not valid Rust.
 pub fn code(files: &Files) -> anyhow::Result<String> {
-    hash_files(files, |path| is_in_folders(path, &CODE_DIRS) && !is_in_folders(path, &EXCLUDED_PATHS))
+    let workspace =
+        Manifest::parse(files, "")?.with_context(|| format!("the workspace has no {MANIFEST}"))?;
+    let tested =
+        files.keys().filter_map(|path| TEST_PROGRAMS.iter().find_map(|suffix| path.strip_suffix(suffix)));
+    let tested = tested.map(str::to_owned).collect();
+    let used_crates = crates::with_dependencies(&workspace, tested, |folder| Manifest::parse(files, folder))?;
+
+    let mut inputs: BTreeSet<String> = BUILD_SETTINGS.map(str::to_owned).into();
+    for (path, bytes) in files.iter().filter(|(path, _)| !path.ends_with(".md")) {
+        let owner = folders_of(path).find(|folder| files.contains_key(&format!("{folder}/{MANIFEST}")));
+        if owner.is_some_and(|folder| used_crates.contains_key(folder)) {
+            inputs.insert(path.clone());
+            inputs.extend(crates::referenced_files(path, bytes));
+        }
+    }
+    hash_files(files, |path| inputs.contains(path))
 }
 
 /// Returns the hash of the kit: the code that affects a run and is not written by students.
@@ -60,7 +63,10 @@ pub fn code(files: &Files) -> anyhow::Result<String> {
 /// # Errors
 /// Returns an error if a source file is not valid Rust.
 pub fn kit(files: &Files) -> anyhow::Result<String> {
-    hash_files(files, |path| is_in_folders(path, &KIT_DIRS) && !is_in_folders(path, &EXCLUDED_PATHS))
+    let is_source = |path: &str| [".rs", ".script", ".toml"].iter().any(|suffix| path.ends_with(suffix));
+    hash_files(files, |path| {
+        is_source(path) && is_in_folders(path, &KIT_DIRS) && !is_in_folders(path, &EXCLUDED_PATHS)
+    })
 }
 
 fn is_in_folders(path: &str, folders: &[&str]) -> bool {
@@ -68,7 +74,7 @@ fn is_in_folders(path: &str, folders: &[&str]) -> bool {
 }
 
 /// The additional folders covered by a package's scenarios.
-const DEPENDENCIES: [(&str, &[&str]); 1] = [("kvserver", &["kvclient/src/", "raft/src/"])];
+const DEPENDENCIES: [(&str, &[&str]); 1] = [("kvserver", &["kvclient/src/", "raft/src/", "raft/wal/src/"])];
 
 /// Returns the folders covered by this package's scenarios.
 pub fn tested_dirs(package: &str) -> Vec<String> {
@@ -85,17 +91,17 @@ pub fn packages(files: &Files) -> Vec<String> {
     files.keys().filter_map(package).filter(|package| !package.starts_with(scenario::PROJECTS_DIR)).collect()
 }
 
-/// Returns the hash of the `is_included` files. Only `.rs`, `.script` and `.toml` files count.
+/// Returns the hash of the `is_included` files.
 pub fn hash_files(files: &Files, is_included: impl Fn(&str) -> bool) -> anyhow::Result<String> {
     let mut hasher = Xxh3::new();
     for (path, bytes) in files.iter().filter(|(path, _)| is_included(path)) {
         let text = String::from_utf8_lossy(bytes);
         let normalized = match path.rsplit_once('.').map(|(_, extension)| extension) {
-            Some("rs") => tokens(&text).with_context(|| format!("{path} is not valid Rust"))?,
-            Some("script" | "toml") => significant_lines(&text),
-            _ => continue,
+            Some("rs") => tokens(&text).with_context(|| format!("{path} is not valid Rust"))?.into_bytes(),
+            Some("script" | "toml") => significant_lines(&text).into_bytes(),
+            _ => bytes.clone(),
         };
-        for part in [path.as_bytes(), normalized.as_bytes()] {
+        for part in [path.as_bytes(), &normalized] {
             hasher.update(&(part.len() as u64).to_le_bytes());
             hasher.update(part);
         }

@@ -17,6 +17,7 @@ pub mod git;
 pub mod help;
 pub mod hint;
 pub mod hint_files;
+pub mod kit_files;
 mod layout;
 pub mod many_seeds;
 pub mod new;

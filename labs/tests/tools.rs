@@ -8,7 +8,8 @@ fn main() -> std::process::ExitCode {
     testkit::run(testkit::tests![
         files::ignored_files_are_excluded,
         files::an_unreadable_checkout_is_an_error,
-        files::without_a_repository_all_files_are_included,
+        files::private_files_are_left_out_whatever_git_knows,
+        files::no_source_text_adds_a_file_that_it_does_not_name,
         step::an_election_can_be_played_and_explained,
         step::an_impossible_step_is_explained_and_not_added,
         step::a_scripted_test_needs_no_seed,

@@ -1,7 +1,6 @@
 //! Builds the student's code and all of its mutants into one program.
 
 use labs::error::CliError;
-use labs::files;
 use labs::fingerprint;
 use labs::run::{Suite, list_suites};
 use labs::student_files::StudentFiles;
@@ -52,7 +51,7 @@ impl MutatedProgram {
         part: &str,
         max_changes: Option<usize>,
     ) -> Result<MutatedProgram, CliError> {
-        let files = files::read_workspace(&workspace.root)?;
+        let files = labs::kit_files::read(&workspace.root)?;
         let sources = Sources::read(&workspace.root, &files)?;
         let student_files = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
         let position_of = |lab: &str| student_files.parts.iter().position(|part| part.lab == lab);

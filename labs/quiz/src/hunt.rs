@@ -131,7 +131,7 @@ fn plant(
     program: &MutatedProgram,
     dir: &Path,
 ) -> Result<(), CliError> {
-    let mut files = files::read_workspace(&workspace.root)?;
+    let mut files = labs::kit_files::read(&workspace.root)?;
     files.insert(change.path.clone(), change.mutant.apply(program.sources.text(&change.path)).into_bytes());
     Ok(files::write(&files, dir)?)
 }
@@ -228,7 +228,7 @@ fn compiles_without_warnings(
     change: &GeneratedMutant,
     program: &MutatedProgram,
 ) -> Result<bool, CliError> {
-    let files = files::read_workspace(&workspace.root)?;
+    let files = labs::kit_files::read(&workspace.root)?;
     let mut tree = Tree::open(&workspace.root, &files)?;
     let packages = BTreeSet::from([program.sources.package(&change.path)]);
     let original = program.sources.text(&change.path).to_owned();

@@ -11,7 +11,7 @@ use crate::git::Git;
 use crate::layout::row;
 use crate::run::{self, Suite};
 use crate::targets::Workspace;
-use crate::{files, fingerprint, table};
+use crate::{fingerprint, table};
 use indicatif::HumanCount;
 use scenario::line::Listed;
 use serde::{Deserialize, Serialize};
@@ -122,7 +122,7 @@ pub struct Sources {
 impl Sources {
     /// Returns the sources of the workspace at `root`.
     pub fn from_workspace(root: &Path) -> Sources {
-        let code = files::read_workspace(root).and_then(|files| fingerprint::code(&files));
+        let code = crate::kit_files::read(root).and_then(|files| fingerprint::code(&files));
         Sources { code: code.ok(), commit: Git::at(root).head_commit().ok() }
     }
 }

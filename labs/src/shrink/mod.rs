@@ -12,9 +12,9 @@ pub use text::{changes, render};
 
 use crate::cli::{Format, ShrinkArguments};
 use crate::error::CliError;
+use crate::fingerprint;
 use crate::run::{self, Suite};
 use crate::targets::{Binary, Workspace};
-use crate::{files, fingerprint};
 use indicatif::{ProgressBar, ProgressStyle};
 use scenario::Plan;
 use scenario::line::{Line, RunLine, ShrunkLine};
@@ -53,7 +53,7 @@ pub(crate) fn suites(
 
 /// Returns the fingerprint of the kit in this workspace; `None` if its files cannot be read.
 pub(crate) fn kit_fingerprint(workspace: &Workspace) -> Option<String> {
-    files::read_workspace(&workspace.root).ok().and_then(|files| fingerprint::kit(&files).ok())
+    crate::kit_files::read(&workspace.root).ok().and_then(|files| fingerprint::kit(&files).ok())
 }
 
 /// Returns the default directory for shrunk runs, given the build directory.

@@ -18,7 +18,7 @@ mod vendor;
 
 use anyhow::{anyhow, bail};
 use clap::ValueEnum;
-use labs::files::{self, Files};
+use labs::files::Files;
 use labs::student_files::{self, Part, StudentFiles};
 use mutants::regions::{self, Region};
 use std::collections::BTreeMap;
@@ -100,7 +100,7 @@ pub fn generate(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Files> {
             part.lab
         );
     }
-    let course = files::read_workspace(root)?;
+    let course = labs::kit_files::read(root)?;
     let regions = regions_by_file(&course, &list).map_err(|problems| anyhow!(problems.join("\n       ")))?;
     let mut files = selection::select(&course);
     // The root file of each crate that contains student code, and whether the crate has stubs.
@@ -140,7 +140,7 @@ pub fn generate(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Files> {
 /// # Errors
 /// Returns an error if the workspace or the list of students' files cannot be read.
 pub fn invalid_markers(root: &Path) -> anyhow::Result<Vec<String>> {
-    let course = files::read_workspace(root)?;
+    let course = labs::kit_files::read(root)?;
     let list = StudentFiles::load(root)?;
     Ok(regions_by_file(&course, &list).err().unwrap_or_default())
 }

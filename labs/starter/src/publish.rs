@@ -39,11 +39,17 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
                 out.display()
             ))
         })?;
+    if let Some(message) = labs::kit_files::describe_left_out(&workspace.root)? {
+        println!("{message}\n");
+    }
     let vendor_note = if arguments.vendor { ", with all dependencies" } else { "" };
     println!(
         "Created the starter in {}: {count} files{vendor_note}. Its README.md explains the first steps.",
         out.display()
     );
+    if let Some(part) = &arguments.solved {
+        println!("It contains solutions. When you publish it, tell the grader: cargo grade release {part}");
+    }
     println!("{repository}");
     Ok(ExitCode::SUCCESS)
 }
@@ -60,7 +66,7 @@ fn reject_nonempty(directory: &Path) -> Result<(), CliError> {
     Err(CliError::usage(format!("{} {message}; choose an empty or new directory", directory.display())))
 }
 
-/// Rejects a directory in the course's own tree, because the next starter would contain it. The build directory is
+/// Rejects a directory in the course's own tree, where git and Cargo would mix up the two. The build directory is
 /// allowed.
 fn reject_inside_course(root: &Path, out: &Path) -> Result<(), CliError> {
     let canonicalize = |path: &Path| path.canonicalize().ok();

@@ -36,10 +36,11 @@ fn a_starter_is_one_commit_that_can_be_upgraded() {
         let (code, stdout, stderr) = starter(&arguments, course.path());
         assert!(code == Some(0), "{stdout}{stderr}");
         assert!(stdout.ends_with("It is a git repository with one commit.\n"), "{stdout}{stderr}");
+        assert!(stdout.contains("\n  class/\n") && stdout.contains("\n  seeds.json\n"), "{stdout}");
         let git = Git::at(&out);
         assert_eq!(git.run(&["status", "--porcelain"]).expect("git runs"), "");
         let starter =
-            Starter::from_files(files::read_workspace(&out).expect("files")).expect("`upgrade` accepts it");
+            Starter::from_files(files::read_published(&out).expect("files")).expect("`upgrade` accepts it");
         assert_eq!(starter.record.solved, ["lab2a"]);
         git.run(&["rev-parse", "HEAD"]).expect("a commit")
     });

@@ -35,13 +35,16 @@ pub(crate) fn workspace(changes: &[(&str, &str)]) -> TempDir {
         ("grading/Cargo.toml", "[package]\nname = \"grading\"\n"),
         ("grading/src/lib.rs", "// the mutants\n"),
         ("labs/student-files.toml", LIST),
+        ("labs/kit-files.txt", include_str!("../../kit-files.txt")),
+        ("seeds.json", "secret"),
+        ("class/ana/raft/src/election.rs", ELECTION),
         ("raft/Cargo.toml", "[package]\nname = \"raft\"\n"),
-        ("raft/src/lib.rs", "//! Raft.\n\nmod election;\n"),
+        ("raft/src/lib.rs", "//! Raft.\n\nmod election;\nmod node;\n"),
         ("raft/src/election.rs", ELECTION),
         ("raft/src/log.rs", LOG),
         ("raft/tests/labs/main.rs", "//! The tests.\n\nmod lab2a;\nmod lab2b;\n"),
         ("raft/tests/labs/lab2a.rs", "// every test of 2A\n"),
-        ("raft/tests/labs/lab2b.rs", "// every test of 2B\n"),
+        ("raft/tests/labs/lab2b.rs", "// every test of 2B\nmod more;\n"),
         ("raft/tests/labs/lab2b/more.rs", "// and more\n"),
         ("raft/tests/labs/split.golden", "expected"),
         ("labs/book/src/start.md", "# Start here\n"),
@@ -84,6 +87,7 @@ fn a_starter_contains_the_right_files() {
         "README.md",
         "clippy.toml",
         "labs/book/src/start.md",
+        "labs/kit-files.txt",
         "labs/student-files.toml",
         "raft/Cargo.toml",
         "raft/src/election.rs",
@@ -116,7 +120,7 @@ fn stubs_replace_the_solution_and_nothing_else_changes() {
     assert!(text(&files, "raft/src/log.rs").starts_with(ALLOW_IN_FILE));
     assert_eq!(
         text(&files, "raft/src/lib.rs"),
-        format!("//! Raft.\n{ALLOW_IN_CRATE}{WARN_IN_CRATE}\nmod election;\n")
+        format!("//! Raft.\n{ALLOW_IN_CRATE}{WARN_IN_CRATE}\nmod election;\nmod node;\n")
     );
     // With the two lines removed, the file is still rustfmt-clean: no blank line at the top, and no consecutive blank
     // lines.
@@ -137,7 +141,10 @@ fn solutions_can_be_included_part_by_part() {
     assert!(text(&files, "raft/src/log.rs").contains("not_implemented"));
     let files = generate(workspace.path(), &solved_handout("lab2b")).expect("a good workspace");
     assert_eq!(text(&files, "raft/src/log.rs"), LOG);
-    assert_eq!(text(&files, "raft/src/lib.rs"), format!("//! Raft.\n{WARN_IN_CRATE}\nmod election;\n"));
+    assert_eq!(
+        text(&files, "raft/src/lib.rs"),
+        format!("//! Raft.\n{WARN_IN_CRATE}\nmod election;\nmod node;\n")
+    );
     let error =
         generate(workspace.path(), &solved_handout("lab9")).expect_err("the part does not exist").to_string();
     assert_eq!(error, "unknown part `lab9`; known parts: lab2a, lab2b");
@@ -232,9 +239,9 @@ fn leaks_are_found() {
             "labs/book/src/start.md",
             "# Start\n\n  let majority = (self.voters.len() + 1) / 2 - 1; // one short\n",
         ),
-        ("raft/src/notes.rs", &format!("//! Notes.\n\n/*\n{line}\n*/\n")),
+        ("raft/src/node.rs", &format!("//! Notes.\n\n/*\n{line}\n*/\n")),
     ]);
-    let course = files::read_workspace(workspace.path()).expect("the files are readable");
+    let course = labs::kit_files::read(workspace.path()).expect("the files are readable");
     let starter = generate(workspace.path(), &Handout::default()).expect("a good workspace");
     let leaks = leaks::find(&course, &starter).expect("good markers");
     assert_eq!(leaks.len(), 2, "{leaks:?}");
@@ -242,7 +249,7 @@ fn leaks_are_found() {
         leaks[0].starts_with("labs/book/src/start.md:3: contains a line from grading/mutants/01.toml: "),
         "{leaks:?}"
     );
-    assert!(leaks[1].starts_with("raft/src/notes.rs:4: contains a line from "), "{leaks:?}");
+    assert!(leaks[1].starts_with("raft/src/node.rs:4: contains a line from "), "{leaks:?}");
 }
 
 /// Each invalid change to the workspace, and its error message.

@@ -28,30 +28,39 @@ fn comments_documentation_and_layout_do_not_change_the_fingerprint() {
 }
 
 #[test]
-fn only_code_that_affects_runs_changes_the_fingerprint() {
-    let code = |path: &str, text: &str| code(&files(path, text)).expect("a fingerprint");
+fn only_inputs_of_the_test_programs_change_the_fingerprint() {
+    let workspace = [
+        ("Cargo.toml", "[workspace.dependencies]\nwal.path = 'raft/wal'\n"),
+        ("raft/Cargo.toml", "[dev-dependencies]\nwal.workspace = true\n"),
+        ("raft/tests/labs/main.rs", "const A: &str = include_str!(\"../../../labs/table.md\");\n"),
+        ("raft/wal/Cargo.toml", "[dependencies]\nclock = { path = '../../clock' }\n"),
+        ("raft/tool/Cargo.toml", ""),
+        ("clock/Cargo.toml", ""),
+        ("labs/Cargo.toml", ""),
+    ];
+    let code = |path: &str, text: &str| {
+        let mut files: Files =
+            workspace.iter().map(|(path, text)| (path.to_string(), (*text).into())).collect();
+        files.entry(path.to_owned()).or_default().extend(text.bytes());
+        code(&files).expect("a fingerprint")
+    };
     let baseline = code("README.md", "");
-    for path in [
-        "labs/src/run.rs",
-        "labrpc/src/tcp.rs",
-        "labrpc/src/real/disk.rs",
-        "raft/benches/x.rs",
-        "raft/src/x.md",
-    ] {
+    for path in ["labs/src/run.rs", "labs/hints/lab1.toml", "raft/tool/src/main.rs", "raft/src/x.md"] {
         assert_eq!(code(path, SOURCE), baseline, "{path}");
     }
     let scripts = "raft/tests/labs/scripts/a.script";
     for path in [
         "raft/src/a.rs",
-        "kvclient/src/a.rs",
-        "kvserver/tests/labs/a.rs",
-        "tracecheck/src/a.rs",
-        "labs/scenario/src/a.rs",
-        "labrpc/sim/src/a.rs",
-        "labrpc/tokio/src/a.rs",
+        "raft/wal/src/lib.rs",
+        "raft/Cargo.toml",
+        "clock/src/names.txt",
+        "labs/table.md",
+        "Cargo.toml",
+        "Cargo.lock",
+        ".cargo/config.toml",
         scripts,
     ] {
-        assert_ne!(code(path, SOURCE), baseline, "{path}");
+        assert_ne!(code(path, "a = 1\n"), baseline, "{path}");
     }
     assert_ne!(code("raft/src/a.rs", SOURCE), code("raft/src/b.rs", SOURCE), "a file's name counts");
     assert_eq!(code(scripts, "# a\nreal s1\n"), code(scripts, "# b\nreal s1\n"));
@@ -61,7 +70,7 @@ fn only_code_that_affects_runs_changes_the_fingerprint() {
 #[test]
 fn fingerprints_are_stable() {
     let sources = files("raft/tests/labs/lab2a.rs", SOURCE);
-    assert_eq!(code(&sources).expect("valid Rust"), "0f6c194dcffd514cae5792a4bf32373e");
+    assert_eq!(hash_files(&sources, |_| true).expect("valid Rust"), "0f6c194dcffd514cae5792a4bf32373e");
     assert_eq!(kit(&sources).expect("valid Rust"), "c467f466385b3dd717d37686ec0c23a1");
 }
 

@@ -29,7 +29,7 @@ use std::process::ExitCode;
 /// Runs `archive`.
 pub fn main(arguments: &ArchiveArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
-    let kit = files::read_workspace(&Workspace::current()?.root)?;
+    let kit = labs::kit_files::read(&Workspace::current()?.root)?;
     let paths = files::paths_below(&store.path)?;
     let grades = files::read(&store.path, paths)?;
     let path = &arguments.file;

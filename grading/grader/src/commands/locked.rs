@@ -40,8 +40,10 @@ pub fn main(command_line: &[OsString]) -> Result<ExitCode, CliError> {
         return run_directly(program, arguments);
     }
     let current_dir = std::env::current_dir().map_err(|error| spawn_error(program, &error))?;
+    // A checkout is usually inside the course, whose solution, seeds and grades must stay unreadable.
     let root = current_dir
         .ancestors()
+        .take_while(|folder| !folder.join("grading/grader").is_dir())
         .filter(|folder| folder.join("Cargo.lock").is_file())
         .last()
         .unwrap_or(&current_dir)

@@ -24,6 +24,11 @@ pub const BUNDLED_STARTER_DIR: &str = "starter";
 /// The program that is built from a submission to grade labs 2 and 4.
 pub const CORES_PATH: &str = "raft/explore/examples/cores.rs";
 
+/// The grader's own code that decides results: how submissions are built, run and confined.
+const RUNNER_DIRS: [&str; 2] = ["grading/grader/src/runner/", "grading/grader/src/sandbox/"];
+/// The same in the starter: what holds a submission for review, and how the test programs' output is read.
+const TOOL_DIRS: [&str; 2] = ["labs/src/forbidden/", "labs/src/targets/"];
+
 /// A course's kit.
 #[derive(Clone, Debug)]
 pub struct Kit {
@@ -35,7 +40,7 @@ pub struct Kit {
     pub cores: Files,
     /// The files that students write, by part.
     pub student_files: StudentFiles,
-    /// The solution's version of these files; empty in a bundle.
+    /// The solution's version of these files. A bundle has only the released ones.
     pub reference: Files,
     /// A hash of everything that affects a run, except student code.
     pub version: String,
@@ -56,7 +61,8 @@ impl Kit {
     /// See [`Kit::discover`].
     pub fn load(root: &Path) -> Result<Kit, CliError> {
         let bundled = root.join(BUNDLED_STARTER_DIR);
-        let is_bundle = bundled.is_dir();
+        // An instructor may keep a clone of the starter in the checkout.
+        let is_bundle = bundled.is_dir() && !root.join(labs::student_files::PATH).exists();
         let starter = if is_bundle {
             files::paths_below(&bundled).and_then(|paths| files::read(&bundled, paths))
         } else {
@@ -66,9 +72,9 @@ impl Kit {
         let cores = files::read(root, [CORES_PATH.to_owned()])?;
         let student_files =
             StudentFiles::load(if is_bundle { &bundled } else { root }).map_err(CliError::usage)?;
-        let paths = student_files.files().into_iter().map(str::to_owned).filter(|_| !is_bundle);
+        let paths = student_files.files().into_iter().map(str::to_owned);
         let reference = files::read(root, paths)?;
-        let version = fingerprint::code(&starter)?;
+        let version = version(root, &starter, &cores)?;
         Ok(Kit { root: root.to_owned(), starter, cores, student_files, reference, version })
     }
 
@@ -153,6 +159,19 @@ impl Kit {
         let actual = signatures::interface(text).ok()?;
         signatures::missing(&required, &actual).into_iter().next()
     }
+}
+
+/// Returns the hash of everything in the kit that can change a result. It is the same in a course and in its bundles.
+fn version(root: &Path, starter: &Files, cores: &Files) -> anyhow::Result<String> {
+    let is_in =
+        |folders: [&'static str; 2]| move |path: &str| folders.iter().any(|folder| path.starts_with(folder));
+    let hashes = [
+        fingerprint::code(starter)?,
+        fingerprint::hash_files(cores, |_| true)?,
+        fingerprint::hash_files(starter, is_in(TOOL_DIRS))?,
+        fingerprint::hash_files(&labs::kit_files::read(root)?, is_in(RUNNER_DIRS))?,
+    ];
+    Ok(labs::upgrade::kit_record::hash(hashes.concat().as_bytes()))
 }
 
 fn project_of_file(file: &str) -> Option<&str> {

@@ -5,7 +5,6 @@ use crate::question::deletions;
 use anyhow::Context;
 use fastrand::Rng;
 use labs::error::CliError;
-use labs::files;
 use labs::student_files::StudentFiles;
 use labs::targets::{Binary, Workspace};
 use mutants::program::{self, Program};
@@ -65,7 +64,7 @@ impl StepProgram {
         seed: u64,
         reference: Option<&Path>,
     ) -> Result<(StepProgram, Sources, Vec<Version>), CliError> {
-        let files = files::read_workspace(&workspace.root)?;
+        let files = labs::kit_files::read(&workspace.root)?;
         let sources = Sources::read(&workspace.root, &files)?;
         let student_files = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
         let paths = &student_files.parts[student_files.position(part).map_err(CliError::usage)?].files;

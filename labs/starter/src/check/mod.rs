@@ -14,7 +14,7 @@ use crate::cli::CheckArguments;
 use crate::{Handout, Style, generate};
 use anyhow::Context;
 use labs::error::CliError;
-use labs::files::{self, Files};
+use labs::files::Files;
 use labs::signatures;
 use labs::student_files::{Part, StudentFiles};
 use labs::targets::{self, Workspace};
@@ -67,7 +67,7 @@ fn report(check: impl FnOnce() -> Result<String, CliError>) -> Result<(), CliErr
 
 /// Checks that a starter contains no secrets, and returns its files.
 fn check_leaks(course: &Workspace, handout: &Handout<'_>) -> Result<Files, CliError> {
-    let course_files = files::read_workspace(&course.root)?;
+    let course_files = labs::kit_files::read(&course.root)?;
     let starter = generate(&course.root, handout).map_err(CliError::usage)?;
     let leaks = leaks::find(&course_files, &starter).map_err(CliError::usage)?;
     if leaks.is_empty() {
@@ -78,7 +78,7 @@ fn check_leaks(course: &Workspace, handout: &Handout<'_>) -> Result<Files, CliEr
 
 /// Checks the files: they contain no secrets, and students' files match the kit.
 fn check_files(course: &Workspace, list: &StudentFiles) -> Result<String, CliError> {
-    let course_files = files::read_workspace(&course.root)?;
+    let course_files = labs::kit_files::read(&course.root)?;
     let starter = check_leaks(course, &Handout::default())?;
     let interface_of = |files: &Files, path: &str| {
         let text = files.get(path).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();

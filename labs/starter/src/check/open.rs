@@ -37,7 +37,7 @@ pub(super) fn check(
         Ok(format!("an empty core: all {count} scored lab 2 scenarios fail with a one-line message"))
     })?;
     report(|| {
-        let course_files = files::read_workspace(&course.root)?;
+        let course_files = labs::kit_files::read(&course.root)?;
         let others = list.files().into_iter().filter(|path| !path.starts_with(CORE_DIR)).map(str::to_owned);
         let mut solution = files::read(&course.root, others)?;
         solution.insert(OWN_CORE.to_owned(), merge_into_one_file(&course_files).into_bytes());

@@ -2,8 +2,8 @@
 
 use crate::{Handout, generate};
 use labs::error::CliError;
+use labs::files::Files;
 use labs::files::mirror;
-use labs::files::{self, Files};
 use labs::student_files::{self, StudentFiles};
 use labs::targets::{self, Workspace};
 use mutants::sharing::{self, ModifiedPackages};
@@ -28,7 +28,7 @@ pub(super) struct Tree<'a> {
 impl<'a> Tree<'a> {
     /// Returns an empty directory, or the one left by an earlier command.
     pub(super) fn open(course: &'a Workspace, list: &'a StudentFiles) -> Result<Tree<'a>, CliError> {
-        let course_files = files::read_workspace(&course.root)?;
+        let course_files = labs::kit_files::read(&course.root)?;
         let root = sharing::copy_directory(&course.root, "starter")?;
         let workspace = Workspace { root, target_directory: Some(targets::directory(&course.root)) };
         Ok(Tree { course, course_files, list, workspace, modified_packages: ModifiedPackages::default() })

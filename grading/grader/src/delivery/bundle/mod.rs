@@ -98,6 +98,9 @@ pub fn main(arguments: &BundleArguments) -> Result<ExitCode, CliError> {
     hosts::files(tree::files(&kit, &config)?, &config, &arguments.image)
         .and_then(|files| write(&files, path))
         .map_err(|error| CliError::usage(format!("cannot write {}: {error}", path.display())))?;
+    if let Some(message) = labs::kit_files::describe_left_out(&kit.root)? {
+        say!("{message}\n");
+    }
     say!(
         "{} grades {}, running each test with seeds {} to {}.\n\n{}\nThen make a test submission, so that you \
          know before the deadline whether the platform can isolate students' programs.",

@@ -7,7 +7,7 @@ use super::{BundleConfig, CONFIG_FILE};
 use crate::delivery::cli::Host;
 use crate::runner::kit::{BUNDLED_STARTER_DIR, Kit};
 use labs::error::CliError;
-use labs::files::{self, Files};
+use labs::files::Files;
 use std::collections::BTreeSet;
 use std::process::Command;
 use toml_edit::{Array, DocumentMut, Item, TableLike, Value};
@@ -35,7 +35,7 @@ const RUN_SCRIPT: &str = include_str!("run_autograder");
 /// # Errors
 /// Returns an error if a course file cannot be read.
 pub fn files(kit: &Kit, bundle_config: &BundleConfig) -> Result<Files, CliError> {
-    let course_files = files::read_workspace(&kit.root)?;
+    let course_files = labs::kit_files::read(&kit.root)?;
     let mut tree: Files = kit
         .starter
         .iter()
