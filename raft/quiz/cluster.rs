@@ -105,6 +105,18 @@ pub(crate) fn collect_steps(part: &str, seed: u64) -> std::thread::Result<Vec<St
     Ok(steps.into_iter().take(MAX_STEPS).map(|(_, step)| step).collect())
 }
 
+/// Sorts the requests among a step's effects. Each process must collect the same steps, although a core may send in the
+/// order of a `HashSet`.
+fn sort_by_recipient(effects: &mut [Effect]) {
+    let recipient = |effect: &Effect| if let Effect::Send { to, .. } = effect { Some(*to) } else { None };
+    let mut sorted: Vec<Effect> =
+        effects.iter().filter(|effect| recipient(effect).is_some()).cloned().collect();
+    sorted.sort_by_key(recipient);
+    for (slot, send) in effects.iter_mut().filter(|effect| recipient(effect).is_some()).zip(sorted) {
+        *slot = send;
+    }
+}
+
 enum Event {
     Request {
         from: Server,
@@ -219,7 +231,8 @@ impl Cluster<'_> {
     }
 
     fn run_step(&mut self, server: Server, step: Step) {
-        let (core, effects) = step.run();
+        let (core, mut effects) = step.run();
+        sort_by_recipient(&mut effects);
         let rank = self.draw(0..=u64::from(u32::MAX));
         let shape = hash(&(step.shape(&core, &effects), rank % STEPS_PER_SHAPE));
         if self.steps.get(&shape).is_none_or(|(lowest_rank, _)| rank < *lowest_rank) {

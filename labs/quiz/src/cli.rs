@@ -54,6 +54,9 @@ pub struct Arguments {
     /// Raft parts.
     #[arg(long)]
     pub page: bool,
+    /// Ask about whole runs instead of single steps, also in Raft parts.
+    #[arg(long)]
+    pub runs: bool,
     /// Port to serve the page on [default: any free port].
     #[arg(long, value_name = "PORT", default_value = "0", hide_default_value = true, requires = "page")]
     pub port: u16,

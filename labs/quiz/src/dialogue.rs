@@ -41,6 +41,7 @@ pub fn main(arguments: &Arguments) -> Result<ExitCode, CliError> {
     let mut next_question: Box<dyn FnMut(usize) -> Result<Option<Question>, CliError>> = if RAFT_PARTS
         .contains(&part)
         && !arguments.page
+        && !arguments.runs
     {
         let mut quiz = StepQuiz::open(&workspace, part, seed, arguments.reference.as_deref())?;
         Box::new(move |number| quiz.question(number))

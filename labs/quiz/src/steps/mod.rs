@@ -142,8 +142,7 @@ impl StepQuiz {
                 if failed_replays == MAX_FAILED_REPLAYS {
                     return Err(CliError::usage(
                         "the code behaves differently when the same step is repeated, so questions about it have \
-                         no single answer. Keep all state in the core's fields, and do not use random numbers \
-                         or the order of a HashMap",
+                         no single answer. Add --runs for questions about whole runs",
                     ));
                 }
             }
