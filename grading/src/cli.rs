@@ -141,9 +141,15 @@ pub struct BookArguments {
     /// Update only the tables of tests, points and rules, which need no build.
     #[arg(long)]
     pub tables: bool,
-    /// Execute the tutorial on extending the course, step by step, in a copy of the project.
+    /// Run the commands in the README and the books as written, in a fresh copy of the project.
     #[arg(long, conflicts_with_all = ["check", "tables"])]
     pub follow: bool,
+    /// Follow only the pages whose paths start with this, such as kvserver/manual. Can be repeated.
+    #[arg(long, value_name = "PATH", requires = "follow")]
+    pub only: Vec<String>,
+    /// Follow only the README, grade one part with one seed, and reuse this checkout's build.
+    #[arg(long, requires = "follow", conflicts_with = "only")]
+    pub quick: bool,
 }
 
 /// Options of `variants`.

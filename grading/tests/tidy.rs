@@ -294,7 +294,11 @@ fn documents_refer_to_existing_files_and_aliases() {
             }
             for word in line.split('`').skip(1).step_by(2) {
                 let is_path = word.contains('/') && !word.contains([' ', '<', '*', '…', ':', '$']);
-                if is_path && !word.starts_with("target/") && !root().join(word).exists() {
+                if is_path
+                    && !word.starts_with("target/")
+                    && !line.starts_with("New file ")
+                    && !root().join(word).exists()
+                {
                     problems.push(format!("{name}:{}: {word} does not exist", number + 1));
                 }
             }

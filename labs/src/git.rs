@@ -64,6 +64,14 @@ impl Git {
     /// # Errors
     /// See [`Git::run`].
     pub fn run_with_paths(&self, arguments: &[&str], paths: &[&str]) -> anyhow::Result<String> {
+        self.run_with_input(arguments, &paths.iter().map(|path| format!("{path}\0")).collect::<String>())
+    }
+
+    /// Runs a git command that reads this text from standard input.
+    ///
+    /// # Errors
+    /// See [`Git::run`].
+    pub fn run_with_input(&self, arguments: &[&str], input: &str) -> anyhow::Result<String> {
         let mut command = Command::new("git");
         command.current_dir(&self.directory).args(["-c", "core.hooksPath=.git/no-hooks"]).args(arguments);
         for name in ["GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_PREFIX"] {
@@ -75,7 +83,6 @@ impl Git {
             std::io::ErrorKind::NotFound => anyhow!("git is not installed or not in the PATH"),
             _ => anyhow!("cannot start git: {error}"),
         })?;
-        let input: String = paths.iter().map(|path| format!("{path}\0")).collect();
         // Git may exit before it has read all input. Its error message then gives the reason.
         let _ = child.stdin.take().map(|mut stdin| stdin.write_all(input.as_bytes()));
         let output = child.wait_with_output().context("cannot run git")?;

@@ -4,12 +4,8 @@
 //! browser renders at most 60 frames per second, or one every 16.7 ms. To generate input, run the `speed` example:
 //! `speed 100000 run.jsonl` writes a run with 100,000 records.
 
-#[allow(dead_code, reason = "the rest is used only by the tests")]
-#[path = "../tests/view/browser.rs"]
-mod browser;
-
-use browser::Browser;
 use std::fs;
+use testkit::browser::Browser;
 
 /// Scrolls and zooms the page. Returns the number of records, the load time in milliseconds, and the frame times in
 /// tenths of a millisecond: the median, the 95th percentile and the maximum, first for scrolling, then for zooming.

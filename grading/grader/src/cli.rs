@@ -50,6 +50,17 @@ pub enum Command {
             submission needs a new review."
     )]
     Settle(SettleArguments),
+    /// Choose the commit that counts for a part and its time, or dismiss a flag.
+    #[command(
+        after_help = "Examples:\n  cargo grade choose alice lab2a 1f3c9e2 --time '2026-09-30 12:00'\n  cargo grade \
+            choose alice lab2 origin/raft\n  cargo grade choose alice lab2a\n\nThe commit counts in later runs too, \
+            whatever the student pushes. Without a commit, the usual rules apply again, and the part's flags are \
+            dismissed."
+    )]
+    Choose(ChooseArguments),
+    /// Record that students have the solutions up to a part.
+    #[command(after_help = "Example:\n  cargo grade release lab2a\n\nA release cannot be undone.")]
+    Release(ReleaseArguments),
     /// Show which grades changed between two runs, and why.
     #[command(
         after_help = "Example:\n  cargo grade diff grades-monday grades\n\nExit code 0: no grade is lower; \
@@ -279,6 +290,43 @@ pub struct SettleArguments {
     /// Sandbox for students' programs [default: the strongest available; see `cargo grade doctor`].
     #[arg(long, value_name = "LEVEL", value_enum)]
     pub sandbox: Option<Level>,
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    pub grades: GradesArgument,
+}
+
+/// Arguments of `choose`.
+#[derive(Debug, Args)]
+pub struct ChooseArguments {
+    /// The student or group, as named in the grades.
+    #[arg(value_name = "STUDENT")]
+    pub student: String,
+    /// A part, for example lab2b, or lab2 for all its graded parts.
+    #[arg(value_name = "PART")]
+    pub part: String,
+    /// A commit ID, a branch or HEAD.
+    #[arg(value_name = "COMMIT")]
+    pub commit: Option<String>,
+    /// When the commit counts as handed in, in the course's time zone [default: its commit date].
+    #[arg(long, value_name = "TIME", requires = "commit")]
+    pub time: Option<String>,
+    /// The folder with the submissions [default: that of the last run].
+    #[arg(long, value_name = "CLASS")]
+    pub class: Option<PathBuf>,
+    /// Sandbox for students' programs [default: the strongest available; see `cargo grade doctor`].
+    #[arg(long, value_name = "LEVEL", value_enum)]
+    pub sandbox: Option<Level>,
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    pub grades: GradesArgument,
+}
+
+/// Arguments of `release`.
+#[derive(Debug, Args)]
+pub struct ReleaseArguments {
+    /// The last part whose solution is released, as in `cargo labs starter --solved`.
+    #[arg(value_name = "PART")]
+    pub part: String,
     #[command(flatten)]
     #[allow(missing_docs)]
     pub grades: GradesArgument,

@@ -71,6 +71,7 @@ impl fmt::Display for DateError {
 /// The words of a text, by their meaning.
 #[derive(Default)]
 struct Fields<'a> {
+    order: Option<Order>,
     date: Option<Date>,
     /// The day and the year next to the name of a month.
     numbers: Vec<i16>,
@@ -92,19 +93,48 @@ fn position(names: &[[&str; 2]], word: &str) -> Option<usize> {
     names.iter().position(|names| word.len() >= 3 && names.iter().any(|name| name.starts_with(word)))
 }
 
+/// The order of the first two numbers in a date such as `10/3/2026`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Order {
+    DayFirst,
+    MonthFirst,
+}
+
+impl Order {
+    /// Returns the order that some of a table's dates show, unless others contradict it.
+    pub(crate) fn shown_by<'a>(cells: impl Iterator<Item = &'a str>) -> Option<Order> {
+        // Dots always mean that the day comes first, which says nothing about dates with slashes.
+        let words =
+            cells.flat_map(|cell| cell.split(|character: char| !matches!(character, '0'..='9' | '/' | '-')));
+        let mut orders = words.filter_map(|word| match date_numbers(word)? {
+            [13..=31, 1..=12, 1000..=9999] => Some(Order::DayFirst),
+            [1..=12, 13..=31, 1000..=9999] => Some(Order::MonthFirst),
+            _ => None,
+        });
+        orders.next().filter(|first| orders.all(|order| order == *first))
+    }
+}
+
+/// Splits a date into its numbers. Spreadsheets save a year as two digits, at the end; with hyphens, it could also be first.
+fn date_numbers(word: &str) -> Option<[i16; 3]> {
+    let texts: [&str; 3] = Vec::from_iter(word.split(['-', '.', '/'])).try_into().ok()?;
+    let [first, second, last] = texts.map(|text| text.parse::<i16>().ok());
+    let has_short_year = texts[0].len() <= 2 && texts[2].len() == 2 && !word.contains('-') && last? >= 20;
+    Some([first?, second?, last? + if has_short_year { 2000 } else { 0 }])
+}
+
 /// Parses `2026-10-01`, `1.10.2026`, or `10/31/2026` if its order is clear.
-fn numeric_date(word: &str) -> Result<Date, DateError> {
-    let numbers: Option<Vec<i16>> = word.split(['-', '.', '/']).map(|number| number.parse().ok()).collect();
-    let [year, month, day] = match numbers.as_deref() {
-        Some(&[year @ 1000..=9999, month, day]) => [year, month, day],
-        Some(&[day, month, year @ 1000..=9999]) if word.contains('.') || day > 12 || day == month => {
-            [year, month, day]
+fn numeric_date(word: &str, order: Option<Order>) -> Result<Date, DateError> {
+    match (date_numbers(word).ok_or(DateError::Invalid)?, order) {
+        ([year @ 1000..=9999, month, day], _) => date(year, month, day),
+        ([_, _, year], _) if year < 1000 => Err(DateError::Invalid),
+        ([day, month, year], _) if word.contains('.') || day > 12 || day == month => date(year, month, day),
+        ([month, day, year], _) if day > 12 => date(year, month, day),
+        ([month, day, year], Some(Order::MonthFirst)) | ([day, month, year], Some(Order::DayFirst)) => {
+            date(year, month, day)
         }
-        Some(&[month, day @ 13..=31, year @ 1000..=9999]) => [year, month, day],
-        Some(&[_, _, 1000..=9999]) => return Err(DateError::AmbiguousOrder),
-        _ => return Err(DateError::Invalid),
-    };
-    date(year, month, day)
+        (_, None) => Err(DateError::AmbiguousOrder),
+    }
 }
 
 fn date(year: i16, month: i16, day: i16) -> Result<Date, DateError> {
@@ -145,7 +175,7 @@ impl<'a> Fields<'a> {
                     self.numbers.push(number);
                     Ok(())
                 }
-                Err(_) => set(&mut self.date, numeric_date(&lower)?),
+                Err(_) => set(&mut self.date, numeric_date(&lower, self.order)?),
             };
         }
         let offset_text = ["utc", "gmt"].iter().find_map(|name| lower.strip_prefix(name)).unwrap_or(&lower);
@@ -200,8 +230,17 @@ impl<'a> Fields<'a> {
 
 /// Reads a date. `course_zone` is the zone of a time that names none.
 pub(crate) fn parse(text: &str, course_zone: &TimeZone) -> Result<ParsedDate, DateError> {
+    parse_cell(text, course_zone, None)
+}
+
+/// Reads a date in a table, whose other dates may show the order of day and month.
+pub(crate) fn parse_cell(
+    text: &str,
+    course_zone: &TimeZone,
+    order: Option<Order>,
+) -> Result<ParsedDate, DateError> {
     let text = deunicode::deunicode(text);
-    let mut fields = Fields::default();
+    let mut fields = Fields { order, ..Fields::default() };
     let words = text.split(|ch: char| ch.is_whitespace() || ",()[]".contains(ch));
     words.filter(|word| !word.is_empty()).try_for_each(|word| fields.add(word))?;
     let date = fields.date()?;

@@ -3,9 +3,9 @@
 use clap::Parser;
 use grader::cli::{Cli, Command};
 use grader::{
-    commands::adjust, commands::archive, commands::checkout, commands::class, commands::diff,
-    commands::example, commands::locked, commands::settle, commands::show, delivery, exam, interview,
-    sandbox, selftest,
+    commands::adjust, commands::archive, commands::checkout, commands::choose, commands::class,
+    commands::diff, commands::example, commands::locked, commands::settle, commands::show, delivery, exam,
+    interview, sandbox, selftest,
 };
 use labs::error::CliError;
 use std::ffi::OsString;
@@ -30,6 +30,8 @@ fn main() -> ExitCode {
         Command::Rerun(arguments) => class::rerun(&arguments),
         Command::Adjust(arguments) => adjust::main(&arguments),
         Command::Settle(arguments) => settle::main(&arguments),
+        Command::Choose(arguments) => choose::main(&arguments),
+        Command::Release(arguments) => class::release(&arguments),
         Command::Diff(arguments) => diff::main(&arguments),
         Command::Archive(arguments) => archive::main(&arguments),
         Command::Rehearse(arguments) => archive::rehearse(&arguments),

@@ -1,7 +1,7 @@
 //! Tests of stored results, differences between runs, pages, and the example class.
 
 use crate::support::{
-    adjust, lab2a, listed_test, load_grades, member, save_members, save_rubric, temp_dir, write_grades,
+    adjust, kit, lab2a, listed_test, load_grades, member, save_members, save_rubric, temp_dir, write_grades,
 };
 use clap::Parser;
 use grader::cli::{Cli, Command};
@@ -10,7 +10,6 @@ use grader::grades::gradebook::{Gradebook, Member, Row};
 use grader::grades::record::{GradingConditions, PartResult, Seeds, Status, Student, Test, TestResult, lab};
 use grader::grades::store::Store;
 use grader::people::{MatchedClass, MatchedStudent, Person, Rubric};
-use grader::runner::kit::Kit;
 use grader::runner::original_tests::OriginalTests;
 use grader::runner::session::Work;
 use grader::{
@@ -19,7 +18,6 @@ use grader::{
 use labs::student_files::OWN_CORE;
 use scenario::line::Listed;
 use std::collections::BTreeMap;
-use std::path::Path;
 
 fn test(name: &str, points: f64) -> Test {
     Test { name: name.to_owned(), part: name[..6].to_owned(), points, description: String::new() }
@@ -32,6 +30,7 @@ pub(crate) fn student(id: &str, statuses: [Status; 2], reason: &str) -> Student 
         sandbox: "full".to_owned(),
         seeds: Seeds { first: 0, count: 10, secret: false },
         solved: None,
+        setup: String::new(),
     };
     let tests = [test("lab2a_01_first", 10.0), test("lab2a_02_second", 2.5)];
     let to_result = |(test, status): (&Test, Status)| match status {
@@ -367,20 +366,14 @@ fn stored_details(work: &Work) -> (String, String, Option<String>) {
     (parts.concat(), text, submission.review_reason.clone())
 }
 
-pub(crate) fn kit() -> Kit {
-    let root =
-        Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the grader is in the workspace");
-    Kit::load(root).expect("the course tree is complete")
-}
-
 #[test]
 fn the_example_bugs_apply_to_the_solution() {
     let kit = kit();
     let class = example::submissions(&kit).expect("every planted bug fits the solution");
-    assert_eq!(class.len(), 8);
+    assert_eq!(class.len(), 9);
     for (name, files) in &class {
         let differs = *files != kit.reference;
-        assert_eq!(differs, name != "reference", "{name}");
+        assert_eq!(differs, !["reference", "alice"].contains(&name.as_str()), "{name}");
     }
 }
 

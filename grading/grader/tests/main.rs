@@ -10,4 +10,5 @@ mod regrade;
 mod selftest;
 mod staff;
 mod support;
+mod term;
 mod time_budget;

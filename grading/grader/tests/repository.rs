@@ -10,7 +10,7 @@ fn git(folder: &Path, arguments: &[&str]) {
     git_at("2026-10-01T12:00:00+02:00", folder, arguments);
 }
 
-fn git_at(time: &str, folder: &Path, arguments: &[&str]) {
+pub(crate) fn git_at(time: &str, folder: &Path, arguments: &[&str]) {
     let mut git = Command::new(testkit::program("git"));
     git.args(["-c", "user.name=alice", "-c", "user.email=alice@localhost", "-c", "init.defaultBranch=main"]);
     git.env("GIT_COMMITTER_DATE", time).env("GIT_CONFIG_GLOBAL", "/dev/null");

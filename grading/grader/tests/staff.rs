@@ -1,7 +1,7 @@
 //! Tests of staff decisions and of messages to staff.
 
-use crate::grades::{kit, read_text, row, store, student};
-use crate::support::{lab2a, load_grades, save_members, temp_dir, write_file, write_grades};
+use crate::grades::{read_text, row, store, student};
+use crate::support::{kit, lab2a, load_grades, save_members, temp_dir, write_file, write_grades};
 use clap::Parser;
 use grader::cli::SettleArguments;
 use grader::cli::{Cli, Command};

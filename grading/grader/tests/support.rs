@@ -5,6 +5,7 @@ use grader::grades::record::{PartResult, Student};
 use grader::grades::store::Store;
 use grader::grades::summary;
 use grader::people::{Adjustment, Adjustments, Rubric};
+use grader::runner::kit::Kit;
 use scenario::line::Listed;
 use std::path::Path;
 use std::process::Command;
@@ -72,4 +73,11 @@ pub(crate) fn write_grades(store: &Store) -> Gradebook {
 
 pub(crate) fn load_grades(store: &Store) -> Gradebook {
     Gradebook::load(store).expect("the grades are readable")
+}
+
+pub(crate) fn kit() -> Kit {
+    let root =
+        Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the grader is in the workspace");
+    static KIT: std::sync::OnceLock<Kit> = std::sync::OnceLock::new();
+    KIT.get_or_init(|| Kit::load(root).expect("the course tree is complete")).clone()
 }

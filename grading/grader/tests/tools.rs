@@ -1,7 +1,9 @@
-//! The tests that need git or a sandbox.
+//! The tests that need git, a browser or a sandbox.
 
 #[allow(dead_code, unused_imports, reason = "shared with the other test program")]
 mod intake;
+mod pages;
+mod real_submissions;
 mod released;
 mod repository;
 #[cfg(target_os = "linux")]
@@ -11,6 +13,11 @@ mod support;
 
 fn main() -> std::process::ExitCode {
     let mut tests = testkit::tests![
+        pages::the_staff_page_sorts_and_reports_fit_a_narrow_window,
+        real_submissions::histories_that_may_hide_work_are_flagged,
+        real_submissions::a_class_can_be_a_repository_with_submodules_and_worktrees,
+        real_submissions::the_latest_or_the_active_attempt_counts,
+        real_submissions::only_a_students_own_changes_to_the_kit_are_named,
         released::a_released_class_keeps_its_tests_and_points,
         repository::the_last_commit_counts,
         repository::earlier_commits_are_read_from_folders_and_archives,

@@ -5,15 +5,14 @@
 //! on a solution with a real planted bug. Rejected: mdBook's includes and plug-ins, which editors and web views do not
 //! expand; copying the output by hand.
 //!
-//! `steps` checks which tests pass after each step of a chapter; `follow` executes the steps on the page about
-//! extending the course.
+//! `steps` checks which tests pass after each step of a chapter; `follow` executes the pages' commands.
 
 mod block;
 mod follow;
 mod steps;
 pub mod tables;
 
-pub use follow::check_changes_apply;
+pub use follow::{PrivacyCheck, check_steps};
 
 use crate::bench;
 use crate::bench::Course;
@@ -42,7 +41,8 @@ pub fn main(arguments: &BookArguments) -> Result<ExitCode, CliError> {
     let course = Course::discover()?;
     let root = &course.workspace.root;
     if arguments.follow {
-        return follow::main(&course);
+        follow::main(&course, arguments)?;
+        return Ok(ExitCode::SUCCESS);
     }
     if arguments.tables {
         return update(root, &course.files, arguments.check, |block_name| table(block_name, &course.files));

@@ -1,10 +1,11 @@
-//! Support for the project's own tests: tools that may be missing, waits with a deadline, generated files, and HTTP.
+//! Support for the project's own tests: tools that may be missing, waits with a deadline, generated files, HTTP and a browser.
 //!
 //! - Choice: a test that needs a tool is in a target with `harness = false`, whose `main` is [`run`]. If the tool is
 //!   missing, the test is reported as ignored, with the reason. With `RAFTLAB_TOOLS=required`, it fails.
 //! - Reason: libtest cannot ignore a test once it has started, and reports one that returns early as passed.
 //! - Rejected: looking for tools at build time, because the result is stale once a tool has been installed.
 
+pub mod browser;
 pub mod http;
 
 use libtest_mimic::{Arguments, Completion, Failed, Trial};

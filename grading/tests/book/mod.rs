@@ -28,10 +28,46 @@ fn assert_no_problems(problems: &[String]) {
     assert!(problems.is_empty(), "\n{}\n", problems.join("\n"));
 }
 
-/// The gate runs every step of the extension guide; this test is a quick check that code changes have not broken it.
+/// The nightly checks run every step; this test is a quick check that none is overlooked or out of date.
 #[test]
-fn diffs_in_the_extension_guide_apply() {
-    book::check_changes_apply(&files()).unwrap_or_else(|error| panic!("{error:#}"));
+fn command_blocks_are_run_or_marked_and_diffs_apply() {
+    let mut files = files();
+    book::check_steps(&files).unwrap_or_else(|error| panic!("{error:#}"));
+    files.retain(|path, _| path.ends_with(".md"));
+    for block in [
+        "```\nkv status\n```",
+        "```bash\nls\n```",
+        "```text\ncargo test\n```",
+        "<!-- not run: -->\n```\nls\n```",
+    ] {
+        files.insert("README.md".to_owned(), block.into());
+        let error = format!("{:#}", book::check_steps(&files).expect_err(block));
+        assert!(error.starts_with("README.md: line ") && error.contains("as `sh`"), "{error}");
+    }
+}
+
+#[test]
+fn private_content_is_found_under_any_name() {
+    let folder_with = |path: &str, text: &str| {
+        let folder = tempfile::tempdir().expect("a directory");
+        labs::files::write(&Files::from([(path.to_owned(), text.into())]), folder.path())
+            .expect("it is writable");
+        folder
+    };
+    let search = |published: &str| {
+        let mut check = book::PrivacyCheck::default();
+        check.add_checkout(
+            folder_with("grades/seeds.json", "{\n  \"first\": 3141592653589793,\n").path(),
+            &Files::new(),
+        )?;
+        check.add_starter("starter".to_owned(), folder_with("notes.md", published).path())?;
+        check.finish()
+    };
+    search("\"first\": 0,\n").expect("nothing is private");
+    let error =
+        search("# Notes\r\n\"first\": 3141592653589793,\r\n").expect_err("the seed is private").to_string();
+    assert!(error.ends_with("notes.md in starter contains a line of grades/seeds.json"), "{error}");
+    book::PrivacyCheck::default().finish().expect_err("an empty search proves nothing");
 }
 
 /// Everything that a name in the books can refer to.

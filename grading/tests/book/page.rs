@@ -23,7 +23,9 @@ impl<'a> Page<'a> {
             match fence {
                 Some("sh") => {
                     let command = line.split(" #").next().unwrap_or_default().trim();
-                    page.code.extend((!command.is_empty()).then_some((number, command)));
+                    // Other programs' arguments are not names from this project. A shell splits quotes and variables.
+                    let is_checked = command.starts_with("cargo ") && !command.contains(['"', '$']);
+                    page.code.extend(is_checked.then_some((number, command)));
                 }
                 Some(_) => {}
                 None => {

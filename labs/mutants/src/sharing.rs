@@ -98,6 +98,11 @@ impl ModifiedPackages {
         &self.arguments
     }
 
+    /// Returns the same settings as lines for the top of a Cargo configuration file.
+    pub fn to_config(&self) -> String {
+        self.arguments.iter().skip(1).step_by(2).map(|setting| format!("{setting}\n")).collect()
+    }
+
     /// Copies file modification times from the course for all unmodified packages.
     ///
     /// # Errors

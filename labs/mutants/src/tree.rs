@@ -18,7 +18,7 @@ use std::fs::File;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 /// Debug information would take a third of the build time, and is not needed for mutants.
 const DEBUG: &str = "false";
@@ -270,23 +270,6 @@ impl<'a> Tree<'a> {
     /// Returns the root directory of the copy.
     pub fn root(&self) -> &Path {
         &self.workspace.root
-    }
-
-    /// Sets the modification time of every file to the current time. This is needed for commands that build the copy
-    /// without the settings that keep its packages separate.
-    pub fn touch_all(&self) -> Result<(), CliError> {
-        let now = SystemTime::now();
-        for path in self.files.keys() {
-            let file = File::options().append(true).open(self.workspace.root.join(path));
-            file.and_then(|file| file.set_modified(now))
-                .with_context(|| format!("cannot update the modification time of {path} in the copy"))?;
-        }
-        Ok(())
-    }
-
-    /// Returns the directory for build output.
-    pub fn target(&self) -> Option<&Path> {
-        self.workspace.target_directory.as_deref()
     }
 
     fn write(&self, path: &str, bytes: &[u8]) -> Result<(), CliError> {

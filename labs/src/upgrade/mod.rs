@@ -20,6 +20,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 use tempfile::TempDir;
 
+/// The message of an upgrade's commit.
+pub const COMMIT_MESSAGE: &str = "Upgrade the labs' kit";
+
 /// Runs the command.
 pub fn main(arguments: &UpgradeArguments) -> Result<ExitCode, CliError> {
     let root = Workspace::current()?.root;
@@ -125,7 +128,7 @@ fn commit(root: &Path, git: &Git, current: &Files, plan: &Plan) -> Result<(), Cl
         .and_then(|()| stage())
         .and_then(|_| {
             let pathspec_args = ["--pathspec-from-file=-", "--pathspec-file-nul"];
-            let commit = ["commit", "--quiet", "--no-gpg-sign", "-m", "Upgrade the labs' kit", "--only"];
+            let commit = ["commit", "--quiet", "--no-gpg-sign", "-m", COMMIT_MESSAGE, "--only"];
             git.run_with_paths(&[&commit[..], &pathspec_args[..]].concat(), &paths)
         });
     let Err(error) = commit_result else { return Ok(()) };

@@ -1,9 +1,5 @@
 //! Tests `cargo labs step` in a real browser with the reference solution.
 
-#[path = "../../../tracecheck/tests/view/browser.rs"]
-mod browser;
-
-use browser::Browser;
 use labs::targets::{Binary, Workspace};
 use serde_json::json;
 use std::fs;
@@ -11,6 +7,7 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::LazyLock;
+use testkit::browser::Browser;
 
 /// Returns the test program of Raft. Under `cargo test` it has been built, and cargo only finds it.
 fn program() -> &'static Path {

@@ -1,11 +1,11 @@
 //! Client operations on a page: either an order that explains their results, or the operations that have no valid
 //! order.
 
-use super::browser::Browser;
 use super::page;
 use crate::command::Cli;
 use crate::script::{Script, done, get, op, put, value};
 use serde_json::json;
+use testkit::browser::Browser;
 
 /// Two writes of x, followed by a read that returns this value.
 fn history(observed: &str) -> Script {

@@ -1,6 +1,5 @@
 //! Tests of `tracecheck view`: the command's output, and the page in a real browser.
 
-mod browser;
 pub(crate) mod clients;
 pub(crate) mod command;
 pub(crate) mod page;

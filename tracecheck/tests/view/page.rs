@@ -1,10 +1,10 @@
 //! The contents and controls of a page.
 
-use super::browser::Browser;
 use super::{page, passing_trace, violating_trace};
 use crate::command::Cli;
 use crate::script::{Script, done, op, put, s};
 use std::path::Path;
+use testkit::browser::Browser;
 use tracecheck::rules;
 
 const EVENT: &str = "#event h2";

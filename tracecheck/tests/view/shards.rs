@@ -1,11 +1,11 @@
 //! A sharded run, on the page and as a story.
 
-use super::browser::Browser;
 use super::page;
 use crate::cases::violating_trace;
 use crate::command::Cli;
 use crate::script::Script;
 use serde_json::json;
+use testkit::browser::Browser;
 
 pub(crate) fn the_page_shows_the_groups_and_highlights_the_failing_shard() {
     let mut browser = Browser::start();

@@ -1,11 +1,11 @@
 //! The ShiViz log, parsed the same way ShiViz parses it.
 
-use super::browser::Browser;
 use super::violating_trace;
 use crate::command::Cli;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;
+use testkit::browser::Browser;
 
 /// Returns the preamble and the log, as ShiViz extracts them from a file: the first line is the regular expression, and
 /// the second line, which would hold the delimiter between runs, is empty.

@@ -5,18 +5,18 @@
 
 use crate::cli::{ArchiveArguments, RehearseArguments, RunArguments};
 use crate::commands::regrade::Regrade;
-use crate::commands::{class, diff};
-use crate::grades::decisions;
+use crate::commands::{class, diff, staleness};
 use crate::grades::gradebook::{Gradebook, PEOPLE_FILE, RUBRIC_FILE, Row};
 use crate::grades::record::is_selected;
+use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
 use crate::grades::summary;
+use crate::grades::{choices, decisions};
 use crate::naming;
 use crate::people;
 use crate::runner::session::Options;
 use anyhow::Context;
 use flate2::Compression;
-use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use labs::error::CliError;
 use labs::files::{self, Files};
@@ -29,6 +29,8 @@ use std::process::ExitCode;
 /// Runs `archive`.
 pub fn main(arguments: &ArchiveArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
+    staleness::check(&store, None)?;
+    summary::warn(&Gradebook::load(&store)?);
     let kit = labs::kit_files::read(&Workspace::current()?.root)?;
     let paths = files::paths_below(&store.path)?;
     let grades = files::read(&store.path, paths)?;
@@ -58,27 +60,12 @@ fn write(path: &Path, folders: &[(&str, &Files)]) -> std::io::Result<()> {
     std::fs::rename(&partial_path, path)
 }
 
-/// Unpacks an archive into the folder and opens its grades.
-fn unpack(file: &Path, folder: &Path) -> Result<Store, CliError> {
-    let read_error = |error: std::io::Error| {
-        CliError::usage(format!(
-            "{} is not an archive written by `cargo grade archive`: {error}",
-            file.display()
-        ))
-    };
-    tar::Archive::new(GzDecoder::new(File::open(file).map_err(read_error)?))
-        .unpack(folder)
-        .map_err(read_error)?;
-    Store::open(&folder.join("grades"))
-        .map_err(|_| read_error(std::io::Error::other("it contains no grades")))
-}
-
 /// Runs `rehearse`: regrades a class with the current kit and shows whose grades would change. The existing grades are
 /// not modified.
 pub fn rehearse(arguments: &RehearseArguments) -> Result<ExitCode, CliError> {
     let class = &arguments.file;
     let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
-    let old = if class.is_dir() { Store::open(class)? } else { unpack(class, folder.path())? };
+    let old = Store::open_archived(class, folder.path())?;
     if old.path.canonicalize().is_ok_and(|old| arguments.out.canonicalize().is_ok_and(|new| old == new)) {
         return Err(CliError::usage(
             "a rehearsal must not overwrite the existing grades. Choose a different folder with --out",
@@ -106,7 +93,8 @@ pub fn rehearse(arguments: &RehearseArguments) -> Result<ExitCode, CliError> {
 /// Grades the stored files again, with the times that were stored for them.
 fn rehearse_stored(old: &Store, new: &Store, arguments: &RehearseArguments) -> Result<Gradebook, CliError> {
     // Only the kit should differ from the original run.
-    for name in [PEOPLE_FILE, RUBRIC_FILE, people::ADJUSTMENTS, decisions::FILE] {
+    RunState::reset(new, None)?;
+    for name in [PEOPLE_FILE, RUBRIC_FILE, people::ADJUSTMENTS, decisions::FILE, choices::FILE] {
         let file = naming::find_file(&old.path, name).map_err(CliError::usage)?;
         if let Some(Ok(bytes)) = file.map(std::fs::read) {
             new.write(&new.path.join(name), &bytes)?;

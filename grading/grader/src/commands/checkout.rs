@@ -13,6 +13,7 @@ use crate::{commands::locked, commands::show};
 use labs::error::CliError;
 use labs::files::{self};
 use labs::targets;
+use mutants::sharing::ModifiedPackages;
 use scenario::shell_word;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -50,12 +51,17 @@ pub(crate) fn write(kit: &Kit, store: &Store, student: &Student, folder: &Path) 
     std::fs::create_dir_all(folder)
         .map_err(|error| CliError::usage(format!("cannot create {}: {error}", folder.display())))?;
     files::mirror(&tree, folder)?;
-    // All checkouts share one target directory, so common crates are built only once.
-    let target = targets::directory(&kit.root).join("checkouts");
+    // Checkouts share a target directory, so the kit's crates are built only once. Cargo tells builds apart only by their
+    // settings and by modification times, so without a setting of its own, a checkout could run another student's code.
+    let target = targets::directory(&kit.root).join("checkouts").join(&kit.version);
+    let location = std::path::absolute(folder).unwrap_or_default();
+    let distinct = 256 + (xxhash_rust::xxh3::xxh3_64(location.as_os_str().as_encoded_bytes()) >> 34);
+    let packages = ModifiedPackages::containing(&tree, kit.student_files.files(), "'line-tables-only'")?;
+    let profile = packages.with_setting(&format!("codegen-units={distinct}")).to_config();
     let config = folder.join(".cargo/config.toml");
     let text = std::fs::read_to_string(&config).unwrap_or_default();
     let path = serde_json::to_string(&target.to_string_lossy()).unwrap_or_default();
     let runner = locked::cargo_config(&KitArtifacts::judge_path(kit))?;
-    std::fs::write(&config, format!("{text}\n[build]\ntarget-dir = {path}\n{runner}"))
+    std::fs::write(&config, format!("{profile}\n{text}\n[build]\ntarget-dir = {path}\n{runner}"))
         .map_err(|error| CliError::failed(format!("cannot write {}: {error}", config.display())))
 }

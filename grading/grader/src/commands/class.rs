@@ -1,15 +1,17 @@
-//! `cargo grade run`, `rerun` and `publish`.
+//! `cargo grade run`, `rerun`, `release` and `publish`.
 
-use crate::cli::{PublishArguments, RerunArguments, RunArguments};
+use crate::cli::{PublishArguments, ReleaseArguments, RerunArguments, RunArguments};
 use crate::commands::diff;
 use crate::commands::dry_run;
 use crate::commands::regrade::Regrade;
+use crate::commands::staleness;
 use crate::delivery::machines;
 use crate::grades::gradebook::{self, Gradebook};
 use crate::grades::record::Student;
 use crate::grades::record::is_selected;
-use crate::grades::store::Store;
-use crate::intake::{self, ClassContents};
+use crate::grades::run_state::{Changes, Inputs, RunState};
+use crate::grades::store::{Store, hash};
+use crate::intake::{self, ClassContents, Concern, Flag};
 use crate::naming;
 use crate::people::{self, ClassList, MatchedClass, Rubric, Times};
 use crate::runner::kit::Kit;
@@ -62,17 +64,23 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     }
     // Fail early: otherwise unreadable grades would not be noticed until the end of the run.
     Gradebook::load(&store)?;
-    let before = summary::load_previous(&store)?;
     let graded_students = store.students()?;
+    let mut state = RunState::load(&store)?;
+    state.solved = last_released_part(arguments, &graded_students)?.max(state.solved);
+    if let Some(part) = state.solved.as_ref().filter(|_| state.solved != arguments.solved) {
+        note!("solutions have been released up to {part}; continuing with --solved {part}");
+    }
     let options = Options {
         parts: arguments.part.clone(),
         jobs: arguments.jobs,
-        solved: last_released_part(arguments, &graded_students)?,
+        solved: state.solved.clone(),
         sandbox: arguments.sandbox,
     };
-    let rubric = find_optional_file(arguments.rubric.as_deref(), RUBRIC, arguments)?;
+    let (parts, _) = options.check(&kit)?;
+
+    let rubric_path = find_optional_file(arguments.rubric.as_deref(), RUBRIC, arguments)?;
     // If the file has been removed, the rules from the last run still apply.
-    let read_rubric = |tests: &[Listed]| match &rubric {
+    let read_rubric = |tests: &[Listed]| match &rubric_path {
         Some(path) => Rubric::load(path, tests).map_err(CliError::usage),
         None => Ok(store.read_json(gradebook::RUBRIC_FILE)?.unwrap_or_default()),
     };
@@ -80,14 +88,20 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     let mut tests = KitArtifacts::tests_in_handouts(&kit);
     OriginalTests::from_results(&graded_students).restore(&mut tests);
     let planned_rubric = read_rubric(&tests)?;
-    files.load(&planned_rubric)?;
+    let (roster, matches) = match_submissions(&mut contents, &files, &planned_rubric, &kit)?;
+    let hashes = inspect(&mut contents, &kit, &parts, state.solved.as_deref());
     if arguments.dry_run {
-        let (parts, _) = options.check(&kit)?;
-        let (_, matches) = match_submissions(&mut contents, &files, &planned_rubric, &kit)?;
         // By this point, every check that could abort a real run has passed.
         dry_run::print(&contents, &matches, &kit.student_files, &planned_rubric, &parts);
         return Ok(ExitCode::SUCCESS);
     }
+
+    // From here on, the grades say that they are incomplete, however this run ends.
+    summary::keep_baseline(&store)?;
+    state.unfinished.extend(parts.clone());
+    state.save(&store)?;
+    summary::write(&store)?;
+
     let mut prepared_kit = PreparedKit::new(kit, options)?;
     prepared_kit.restrict_tests(&graded_students);
     let mut rubric = read_rubric(&prepared_kit.artifacts.listed_tests)?;
@@ -97,15 +111,53 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
         true => SeedsByPart::secret(&prepared_kit.kit, &store, count)?,
         false => SeedsByPart::public(&prepared_kit.kit, count),
     };
-    let (roster, matches) = match_submissions(&mut contents, &files, &rubric, &prepared_kit.kit)?;
     if let Some(roster) = roster {
         rubric.semicolons = roster.semicolons;
     }
-    Gradebook::save_class(&store, &rubric, &matches, &contents.submissions, &prepared_kit.parts)?;
-    let submissions = machines::select_submissions(&arguments.machines, &store, contents.submissions)?;
-    let work: Vec<Work> = submissions.into_iter().map(Work::New).collect();
-    diff::report(&store, &prepared_kit.grade(&store, seeds, &work)?, &before);
+
+    let submissions =
+        machines::select_submissions(&arguments.machines, &store, contents.submissions.clone())?;
+    let ids: Vec<String> = submissions.iter().map(|submission| submission.id.clone()).collect();
+    let lists = [(rubric_path, RUBRIC), (files.people, CLASS_LIST), (files.times, TIMES)];
+    let lists = lists.map(|(path, name)| path.unwrap_or_else(|| arguments.class.join(name)));
+    state.inputs = Inputs::record(&arguments.class, hashes, &lists);
+    state.changes = Changes::default();
+    for part in &parts {
+        state.plan(part, prepared_kit.conditions(part, &seeds), &prepared_kit.artifacts.tests(), &ids);
+    }
+    state.save(&store)?;
+    Gradebook::save_class(&store, &rubric, &matches, &contents.submissions, &parts)?;
+    summary::write(&store)?;
+
+    prepared_kit.grade(&store, seeds, &Vec::from_iter(submissions.into_iter().map(Work::New)))?;
+    RunState::finish(&store, &parts)?;
+    diff::report(&store, &summary::write(&store)?, &summary::take_baseline(&store)?);
     Ok(ExitCode::SUCCESS)
+}
+
+/// Sets the submissions' flags, and returns the hashes of their lab files.
+fn inspect(
+    contents: &mut ClassContents,
+    kit: &Kit,
+    parts: &[String],
+    solved: Option<&str>,
+) -> BTreeMap<String, String> {
+    let mut hashes = BTreeMap::new();
+    for submission in &mut contents.submissions {
+        let extracted = submission.inspect(&kit.student_files);
+        if let Some(note) = &extracted.attempt_note {
+            note!("{}: {note}", submission.id);
+        }
+        for part in parts
+            .iter()
+            .filter(|part| kit.is_released(part, solved) && kit.is_solution(part, &extracted.files))
+        {
+            let message = "The newest code is the released solution.".to_owned();
+            submission.flags.push(Flag { message, concern: Concern::Solution(part.clone()) });
+        }
+        hashes.insert(submission.id.clone(), hash(&extracted.files));
+    }
+    hashes
 }
 
 /// Matches submissions to students, and prints notes about anything unusual in the class.
@@ -165,11 +217,6 @@ pub fn last_released_part(
         }
         solved = solved.max(result.conditions.solved.clone());
     }
-    if let Some(part) = solved.as_ref().filter(|_| solved != arguments.solved) {
-        note!(
-            "according to an earlier run, solutions have been released up to {part}; continuing with --solved {part}"
-        );
-    }
     Ok(solved)
 }
 
@@ -208,6 +255,22 @@ pub fn rerun(arguments: &RerunArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Runs `release`: records that students have the solutions up to a part.
+pub fn release(arguments: &ReleaseArguments) -> Result<ExitCode, CliError> {
+    let part = arguments.part.to_lowercase();
+    Kit::discover()?.student_files.position(&part).map_err(CliError::usage)?;
+    let store = Store::create(&arguments.grades.grades)?;
+    let part = store.released()?.unwrap_or_default().max(part);
+    let mut state = RunState::load(&store)?;
+    state.solved = Some(part.clone());
+    state.save(&store)?;
+    say!(
+        "Recorded in {} that the solutions up to {part} are released. Later commands use this.",
+        store.path.display()
+    );
+    Ok(ExitCode::SUCCESS)
+}
+
 /// Runs `publish`: reveals the failure reasons and secret seeds of a final run to students.
 pub fn publish(arguments: &PublishArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
@@ -219,7 +282,8 @@ pub fn publish(arguments: &PublishArguments) -> Result<ExitCode, CliError> {
              none",
         ));
     }
-    summary::write(&store)?;
+    staleness::check(&store, None)?;
+    summary::warn(&summary::write(&store)?);
     say!(
         "The reports in {} now include the seeds of {}.",
         store.path.join("reports").display(),

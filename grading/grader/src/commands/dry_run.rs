@@ -31,7 +31,9 @@ pub fn print(
     };
     let rows = with_unlisted(matches, &contents.submissions).into_iter().filter_map(row_for).collect();
     let gradebook = Gradebook { rows, rubric: rubric.clone(), ..Gradebook::default() };
-    gradebook.time_notes().iter().for_each(|note| note!("{note}"));
+    for note in [gradebook.time_notes(), gradebook.flag_notes()].concat() {
+        note!("{note}");
+    }
 }
 
 /// Returns one line for each student, and one for each submission that matches no student. It says for each deadline of

@@ -1,7 +1,8 @@
 //! `cargo grade example`: creates a small class for trying out the grader.
 //!
-//! The submissions are derived from the course's own solution, so they always match the kit. Each planted bug replaces
-//! a fragment that occurs exactly once; a test checks this.
+//! The submissions are whole starters, and most are repositories with a commit for each part. They are derived from the
+//! course's own solution, so they always match the kit. Each planted bug replaces a fragment that occurs exactly once; a
+//! test checks this.
 
 use crate::cli::ExampleArguments;
 use crate::disk::ensure_empty;
@@ -10,10 +11,18 @@ use crate::runner::kit::Kit;
 use anyhow::bail;
 use labs::error::CliError;
 use labs::files::{self, Files};
+use labs::git::Git;
+use labs::upgrade::kit_record::{self, KitRecord};
+use std::path::Path;
 use std::process::ExitCode;
 
 /// The last part that the half-finished submission solves.
 const HALF_SOLVED_PART: &str = "lab2b";
+/// The submissions that are plain folders, as a platform delivers uploads.
+const UPLOADS: [&str; 3] = ["reference", "bare-starter", "cheats"];
+/// The date of the starter's commit: 16 September 2026, noon UTC. One part follows every week.
+const TERM_START: u64 = 1_789_560_000;
+const WEEK: u64 = 7 * 86_400;
 
 /// Runs the command.
 ///
@@ -24,18 +33,55 @@ pub fn main(arguments: &ExampleArguments) -> Result<ExitCode, CliError> {
     ensure_empty(folder, "Choose a different folder with --out")?;
     let kit = Kit::discover()?;
     let class = submissions(&kit)?;
+    let mut starter = kit.starter.clone();
+    starter.insert(
+        kit_record::PATH.to_owned(),
+        KitRecord::from_files(&starter, Vec::new()).to_text().into_bytes(),
+    );
+    let has_git = Git::at(&kit.root).run(&["--version"]).is_ok();
     for (name, files) in &class {
         let folder = folder.join(name);
-        std::fs::create_dir_all(&folder)
-            .map_err(|error| CliError::usage(format!("cannot create {}: {error}", folder.display())))?;
+        files::write(&starter, &folder).map_err(CliError::usage)?;
+        if has_git && !UPLOADS.contains(&name.as_str()) {
+            commit_parts(&kit, files, &folder)?;
+        }
         files::write(files, &folder)?;
     }
     say!(
-        "{} contains {} submissions. To grade them:\n\n  cargo grade run {0} --out grades",
+        "{} contains {} submissions. To grade them:\n\n  cargo grade run {} --out grades",
         folder.display(),
-        class.len()
+        class.len(),
+        scenario::shell_word(&folder.to_string_lossy())
     );
     Ok(ExitCode::SUCCESS)
+}
+
+/// Turns the starter in `folder` into a repository in which these files arrive part by part.
+fn commit_parts(kit: &Kit, files: &Files, folder: &Path) -> anyhow::Result<()> {
+    let commit = |week: u64, message: &str| {
+        let git = Git::at(folder).as_kit().with_date(TERM_START + week * WEEK);
+        if !git.run(&["add", "--all", "--force", "--verbose"])?.is_empty() {
+            git.run(&["commit", "--quiet", "--no-gpg-sign", "-m", message])?;
+        }
+        anyhow::Ok(())
+    };
+    Git::at(folder).run(&[
+        "-c",
+        "init.defaultBranch=main",
+        "-c",
+        "init.defaultRefFormat=files",
+        "init",
+        "--template=",
+    ])?;
+    commit(0, "Add the starter")?;
+    for (week, part) in (1..).zip(&kit.student_files.parts) {
+        files::write(
+            &files.clone().into_iter().filter(|(path, _)| part.files.contains(path)).collect(),
+            folder,
+        )?;
+        commit(week, &format!("Implement {}", part.lab))?;
+    }
+    Ok(())
 }
 
 /// Returns the names and files of the submissions.
@@ -51,6 +97,8 @@ pub fn submissions(kit: &Kit) -> anyhow::Result<Vec<(String, Files)>> {
     }
     let mut class = vec![
         ("reference".to_owned(), kit.reference.clone()),
+        // The student in the book's commands.
+        ("alice".to_owned(), kit.reference.clone()),
         ("bare-starter".to_owned(), stubs),
         ("half-done".to_owned(), half_solved_files),
     ];

@@ -4,6 +4,7 @@
 pub mod adjust;
 pub mod archive;
 pub mod checkout;
+pub mod choose;
 pub mod class;
 pub mod diff;
 pub mod dry_run;
@@ -12,3 +13,4 @@ pub mod locked;
 pub mod regrade;
 pub mod settle;
 pub mod show;
+pub(crate) mod staleness;

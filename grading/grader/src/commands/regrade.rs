@@ -1,10 +1,12 @@
 //! Regrades stored submissions under the original conditions: each part with the files that were submitted for it, the
-//! same seeds, and the same released solution.
+//! same seeds, and the solutions that have been released.
 
 use crate::grades::gradebook::{Gradebook, RUBRIC_FILE};
 use crate::grades::record::is_selected;
 use crate::grades::record::{Seeds, Student};
+use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
+use crate::grades::summary;
 use crate::runner::kit::Kit;
 use crate::runner::seeds::SeedsByPart;
 use crate::runner::session::{Options, PreparedKit, Work};
@@ -72,12 +74,13 @@ impl Regrade {
             ));
         }
         options.parts = parts;
-        options.solved = self.solved;
+        options.solved = self.solved.max(RunState::load(destination)?.solved);
         let mut prepared_kit = PreparedKit::new(kit, options)?;
         prepared_kit.restrict_tests(&self.previous_results);
         prepared_kit.limits =
             CourseLimits::from_rubric(&destination.read_json(RUBRIC_FILE)?.unwrap_or_default());
-        prepared_kit.grade(destination, SeedsByPart::reuse(self.seeds), &self.work)
+        prepared_kit.grade(destination, SeedsByPart::reuse(self.seeds), &self.work)?;
+        summary::write(destination)
     }
 }
 

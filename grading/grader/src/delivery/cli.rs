@@ -12,7 +12,7 @@ pub enum Command {
     /// Build an autograder for the course's platform, which grades each submission as it arrives.
     #[command(
         after_help = "Example:\n  cargo grade bundle gradescope --out raft.zip --part lab2\n\nThe file \
-            contains neither the solution nor secret seeds."
+            contains no secret seeds and, without --solved, no solution."
     )]
     Bundle(BundleArguments),
     /// Export the grades for gradebooks, platforms and other tools.
@@ -82,6 +82,9 @@ pub struct BundleArguments {
     /// The first seed to use.
     #[arg(long, value_name = "SEED", default_value = "0", value_parser = value_parser!(u64).range(..=1 << 52))]
     pub first_seed: u64,
+    /// Include the released Raft solution up to this part, and retry failed tests of later labs with it.
+    #[arg(long, value_name = "PART")]
+    pub solved: Option<String>,
     /// The course's grading rules, as in `cargo grade run`.
     #[arg(long, value_name = "FILE")]
     pub rubric: Option<PathBuf>,
@@ -143,7 +146,9 @@ pub enum Export {
     #[command(after_help = "Example, in a Custom Test:\n  cargo grade export codegrade >&3")]
     Codegrade(SubmissionArguments),
     /// Export the class's code, anonymized, for a plagiarism checker.
-    #[command(after_help = "Example:\n  cargo grade export similarity --for jplag --out similarity")]
+    #[command(
+        after_help = "Example:\n  cargo grade export similarity --for dolos --archive class-2025.tar.gz"
+    )]
     Similarity(SimilarityArguments),
 }
 
@@ -164,6 +169,9 @@ pub struct SimilarityArguments {
     /// The plagiarism checker to export for.
     #[arg(long = "for", value_name = "TOOL")]
     pub tool: Tool,
+    /// An earlier year's archive or grades folder, whose submissions are compared too. Repeatable.
+    #[arg(long, value_name = "FILE")]
+    pub archive: Vec<PathBuf>,
     /// The folder to create. It must be empty or not exist yet.
     #[arg(long, value_name = "DIR", default_value = "similarity")]
     pub out: PathBuf,

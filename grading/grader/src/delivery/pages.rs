@@ -29,6 +29,7 @@ const INDEX_FILE: &str = "pages.csv";
 /// Returns an error if there is nothing to send or a file cannot be written.
 pub(super) fn main(arguments: &PagesArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
+    crate::commands::staleness::check(&store, None)?;
     // Regenerates the pages to reflect any decisions made since the last run.
     let gradebook = summary::write(&store)?;
     let pages = pages(&store, &gradebook)?;
@@ -56,6 +57,7 @@ fn pages(store: &Store, gradebook: &Gradebook) -> Result<Vec<Vec<u8>>, CliError>
 
 /// Prints notes about what the pages do not show.
 fn warn(store: &Store, gradebook: &Gradebook) -> Result<(), CliError> {
+    summary::warn(gradebook);
     let published = seeds::published(store)?;
     let parts = gradebook.rows.iter().flat_map(|row| &row.student.parts);
     let secret = parts.filter(|(name, part)| part.conditions.seeds.secret && !published.contains(name));

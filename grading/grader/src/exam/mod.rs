@@ -58,6 +58,8 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
     let settings =
         generator.kit.starter.get(CONFIG_FILE).map(|text| String::from_utf8_lossy(text).into_owned());
     let settings = settings.unwrap_or_default() + if arguments.vendor { VENDOR_CONFIG } else { "" };
+    let is_released = generator.kit.is_released(&part, store.released()?.as_deref());
+    let mut needs_crates = arguments.vendor;
     let mut fallbacks = Vec::new();
     for (number, row) in rows.iter().enumerate() {
         let id = &row.member.id;
@@ -87,7 +89,11 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
                 match plant_bug(&generator, &generator.checkout(&store, row)?, &part, &partial_folder, seed)?
                 {
                     Ok(bug) => bug,
-                    // Students without working code get the course's solution with a planted bug.
+                    Err(error) if !is_released => {
+                        fallbacks.push((id.as_str(), error));
+                        continue;
+                    }
+                    // Students without working code get the released solution with a planted bug.
                     Err(error) => {
                         fallbacks.push((id.as_str(), error));
                         plant_bug(
@@ -106,7 +112,7 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
         }
         write(&folder.join(CONFIG_FILE), &settings)?;
         write(&folder.join(TASK_FILE), &instructions(&part, minutes))?;
-        if arguments.vendor && number == 0 {
+        if std::mem::take(&mut needs_crates) {
             vendor(&folder, &out.join(CRATES_DIR))?;
         }
     }
@@ -114,7 +120,7 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
     say!(
         "{out_path} contains {} student folders, each with instructions in {TASK_FILE}. {} describes the bugs; do not \
          distribute it.",
-        rows.len(),
+        rows.len() - if is_released { 0 } else { fallbacks.len() },
         solutions.display()
     );
     if arguments.vendor {
@@ -123,8 +129,14 @@ pub fn main(arguments: &ExamArguments) -> Result<ExitCode, CliError> {
         );
     }
     say!("To grade the returned folders:\n\n  cargo grade exam {part} --returned FOLDER");
-    for (id, reason) in fallbacks {
-        say!("{id} gets the course's solution: {reason:#}");
+    for (id, reason) in &fallbacks {
+        say!("{id} gets {}: {reason:#}", if is_released { "the released solution" } else { "no folder" });
+    }
+    if !is_released && !fallbacks.is_empty() {
+        say!(
+            "Their exams would contain the solutions up to {part}, which are not released. To hand those out, run \
+             `cargo grade release {part}` and then this command again."
+        );
     }
     Ok(ExitCode::SUCCESS)
 }

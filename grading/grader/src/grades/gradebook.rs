@@ -3,11 +3,13 @@
 //! Each row represents a student, not a submission. A group's submission counts for all its members, and students
 //! without a submission also get a row. All grade files and tables are generated from these rows.
 
+use crate::grades::choices::Choices;
 use crate::grades::decisions::Decisions;
 use crate::grades::late_days::{self, LateDays};
 pub use crate::grades::member::Member;
 pub(crate) use crate::grades::member::PEOPLE_FILE;
 use crate::grades::record::{Points, Status, Student, format_points, lab};
+use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
 use crate::grades::{attempts, member};
 use crate::intake::Submission;
@@ -33,6 +35,8 @@ pub struct Row {
     pub late: BTreeMap<String, f64>,
     /// The student's late days, if the course has a late-day budget.
     pub late_days: Option<LateDays>,
+    /// Why this grade is incomplete or stale.
+    pub caveats: Vec<String>,
 }
 
 /// The grades of a class.
@@ -44,6 +48,8 @@ pub struct Gradebook {
     pub rubric: Rubric,
     /// Adjustments that match no student or no part.
     pub unmatched_adjustments: Vec<Adjustment>,
+    /// Why the grades are incomplete or stale, without names.
+    pub caveats: Vec<String>,
 }
 
 impl Gradebook {
@@ -57,15 +63,22 @@ impl Gradebook {
         let mut students: BTreeMap<String, Student> =
             store.students()?.into_iter().map(|student| (student.id.clone(), student)).collect();
         let decisions = Decisions::load(store)?;
+        let choices = Choices::load(store)?;
+        let state = RunState::load(store)?;
         let mut attempts = BTreeMap::new();
-        for id in students.keys() {
-            attempts.insert(id.clone(), store.attempts(id)?);
-        }
-        let earlier_results = attempts.values_mut().flatten().map(|attempt| &mut attempt.results);
-        for student in students.values_mut().chain(earlier_results) {
+        for (id, student) in &mut students {
             decisions.apply(student);
+            for attempt in attempts.entry(id.clone()).or_insert(store.attempts(id)?) {
+                attempt.results.parts.retain(|part, _| choices.version(id, part).is_none());
+                decisions.apply(&mut attempt.results);
+                attempt.results.apply_rubric(&rubric);
+            }
+        }
+        state.mark_pending(&mut students, &choices);
+        for student in students.values_mut() {
             student.apply_rubric(&rubric);
         }
+
         let mut members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
         // If an unassigned submission has the ID of a student who now has a different submission, it is that student's
         // earlier work.
@@ -100,6 +113,7 @@ impl Gradebook {
             let valid_adjustments =
                 adjustments.entries.iter().filter(|adjustment| is_part(&parts, &adjustment.part));
             let own_adjustments = valid_adjustments.filter(is_for_member).cloned().collect();
+            choices.apply(&mut member, &student);
             attempts::choose(&mut member, &mut student, &attempts, &rubric);
             Row::new(member, student, own_adjustments, &rubric)
         };
@@ -112,7 +126,9 @@ impl Gradebook {
             // Submissions that other machines grade would otherwise appear with zero points.
             rows.retain(|row| row.member.submission.as_ref().is_none_or(|id| students.contains_key(id)));
         }
-        Ok(Gradebook { rows, rubric, unmatched_adjustments: unmatched })
+        let mut gradebook = Gradebook { rows, rubric, unmatched_adjustments: unmatched, caveats: Vec::new() };
+        state.add_caveats(&mut gradebook);
+        Ok(gradebook)
     }
 
     /// Stores the class members and the rubric, from which all later output is generated.
@@ -151,7 +167,9 @@ impl Row {
         student.apply_rubric(rubric);
         let late = late_days::penalties(&member, &student, rubric);
         let late_days = late_days::balance(&member, rubric);
-        Row { member, student, adjustments, late, late_days }
+        let mut row = Row { member, student, adjustments, late, late_days, caveats: Vec::new() };
+        row.drop_harmless_flags();
+        row
     }
 
     /// Returns the points for a lab or part, including penalties and adjustments. An empty name stands for the total.
@@ -207,7 +225,7 @@ impl Row {
         remarks
     }
 
-    /// Returns one-sentence notes about deadlines and adjustments.
+    /// Returns one-sentence notes about deadlines, adjustments, and why the grade may change.
     pub(crate) fn policy_remarks(&self) -> Vec<String> {
         let graded_timings =
             self.member.timing.iter().filter(|(part, _)| self.student.parts.contains_key(*part));
@@ -223,7 +241,7 @@ impl Row {
         let adjustments = self.adjustments.iter().map(|adjustment| {
             format!("{} points for {}: {}", adjustment.signed_points(), adjustment.part, adjustment.reason)
         });
-        earlier_version_notes.chain(self.lateness()).chain(adjustments).collect()
+        earlier_version_notes.chain(self.lateness()).chain(adjustments).chain(self.caveats.clone()).collect()
     }
 
     /// Returns whether any result still needs review.

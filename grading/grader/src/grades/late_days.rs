@@ -53,6 +53,12 @@ pub(crate) fn balance(member: &Member, rubric: &Rubric) -> Option<LateDays> {
     Some(balance)
 }
 
+/// Returns how many days late a student has been, summed over the deadlines.
+pub(crate) fn total(member: &Member, rubric: &Rubric) -> u64 {
+    let deadlines = group_by_deadline(member.late.keys(), member, rubric);
+    deadlines.iter().filter_map(|parts| parts.iter().map(|part| member.days_late(part, rubric)).max()).sum()
+}
+
 /// Returns the late penalty for each part.
 pub(crate) fn penalties(member: &Member, student: &Student, rubric: &Rubric) -> BTreeMap<String, f64> {
     let Some(rule) = rubric.late else { return BTreeMap::new() };

@@ -1,7 +1,7 @@
 //! The members of a class as the grades folder records them: whose submission counts, and when it was due.
 
 use crate::grades::store::Store;
-use crate::intake::{Platform, Submission, SubmissionTime};
+use crate::intake::{Concern, Flag, Platform, Submission, SubmissionTime, TimeSource};
 use crate::people::{MatchedClass, MatchedStudent, Person, Rubric, days_late};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
@@ -52,6 +52,9 @@ pub struct Member {
     /// The student's own number of late days for the term, instead of the course's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub own_late_days: Option<u64>,
+    /// What staff should decide, by part.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub flags: BTreeMap<String, Vec<Flag>>,
 }
 
 /// When a part was due, and when it was handed in.
@@ -117,6 +120,8 @@ impl Member {
     ) {
         self.forget_timing(part);
         let timing = Timing::new(rubric, part, person, submission.submitted());
+        self.flags.insert(part.to_owned(), flags_for(part, submission, timing.as_ref(), rubric));
+        self.flags.retain(|_, flags| !flags.is_empty());
         let is_measured = timing.is_some() && submission.submitted_at.is_some();
         // Canvas says whether a submission is late, so one that it does not mark is not reported as having no time.
         if let Some(timing) = timing.filter(|_| is_measured || submission.platform != Platform::Canvas) {
@@ -176,6 +181,31 @@ impl Member {
     }
 }
 
+/// Returns the flags that concern a part. A rebase flags every commit, so of those about times only the one that could
+/// gain the most is kept.
+fn flags_for(part: &str, submission: &Submission, timing: Option<&Timing>, rubric: &Rubric) -> Vec<Flag> {
+    let has_commit_time =
+        submission.submitted().is_some_and(|submitted| submitted.source == TimeSource::Commit);
+    let due = timing.map(|timing| timing.due).filter(|_| has_commit_time);
+    let days = |time: Option<Timestamp>| {
+        due.zip(time).map_or(0, |(due, time)| days_late(&rubric.time_zone(), due, time))
+    };
+    let mut flags = Vec::new();
+    let mut about_times = Vec::new();
+    for flag in &submission.flags {
+        match &flag.concern {
+            Concern::Version => flags.push(flag.clone()),
+            Concern::Solution(solved) if solved == part => flags.push(flag.clone()),
+            Concern::Time { claimed, recorded } if days(*claimed) < days(Some(*recorded)) => {
+                about_times.push((days(*claimed), flag));
+            }
+            _ => {}
+        }
+    }
+    flags.extend(about_times.into_iter().min_by_key(|(days, _)| *days).map(|(_, flag)| flag.clone()));
+    flags
+}
+
 /// Returns the students, followed by a stand-in for the owner of each submission that counts for none of them. Those get
 /// a grade too, by the same rules.
 pub(crate) fn with_unlisted(matches: &MatchedClass, submissions: &[Submission]) -> Vec<MatchedStudent> {
@@ -211,7 +241,7 @@ pub(super) fn update(
         let find_unlisted = || {
             previous_members.iter().find(|member| Some(&member.id) == id.as_ref() && member.submission == id)
         };
-        let Member { late, due, timing, .. } = previous
+        let Member { late, due, timing, flags, .. } = previous
             .filter(|previous| previous.submission.is_some())
             .or_else(find_unlisted)
             .cloned()
@@ -232,6 +262,7 @@ pub(super) fn update(
             late,
             due,
             timing,
+            flags,
             own_late_days: person.late_days,
         };
         let submission = submissions.iter().find(|submission| Some(&submission.id) == id.as_ref());

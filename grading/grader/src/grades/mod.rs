@@ -5,11 +5,13 @@
 
 pub mod attempts;
 pub(crate) mod ceiling;
+pub mod choices;
 pub mod decisions;
 pub mod gradebook;
 pub mod late_days;
 pub mod member;
 pub mod record;
+pub mod run_state;
 pub(crate) mod spreadsheet;
 pub mod store;
 pub mod summary;

@@ -23,6 +23,22 @@ pub struct GradingConditions {
     /// with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub solved: Option<String>,
+    /// A hash of what else can change a result: the compiler, the memory limit and the released solution's code.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub setup: String,
+}
+
+impl GradingConditions {
+    /// Returns the first difference that makes two students' grades incomparable.
+    pub(crate) fn difference(&self, other: &GradingConditions) -> Option<&'static str> {
+        let differences = [
+            (self.kit != other.kit, "kits"),
+            (self.seeds != other.seeds, "seeds"),
+            (self.sandbox != other.sandbox, "sandboxes"),
+            (self.solved != other.solved, "released solutions (--solved)"),
+        ];
+        differences.into_iter().find(|(differs, _)| *differs).map(|(_, description)| description)
+    }
 }
 
 /// The seeds used to run each test.

@@ -71,13 +71,13 @@ pub(crate) fn csv(gradebook: &Gradebook) -> Result<Vec<u8>, CliError> {
     Ok([&b"\xef\xbb\xbf"[..], &table].concat())
 }
 
-/// Returns a note explaining any score caps and late penalties.
+/// Returns a note that explains score caps and late penalties, and why the grade may change.
 fn note(row: &Row) -> String {
-    if row.member.submission.is_none() {
-        return "no submission".to_owned();
-    }
-    let remarks = row.student.ceiling_messages(&BTreeSet::new()).into_iter().chain(row.lateness());
-    remarks.collect::<Vec<_>>().join(" ")
+    let mut remarks = row.caveats.clone();
+    remarks.extend(row.member.submission.is_none().then(|| "no submission".to_owned()));
+    remarks.extend(row.student.ceiling_messages(&BTreeSet::new()).into_iter().chain(row.lateness()));
+    remarks.extend(row.flag_messages().iter().map(|message| format!("Needs a decision on {message}")));
+    remarks.join(" ")
 }
 
 /// Formats text so that spreadsheets display it unchanged.

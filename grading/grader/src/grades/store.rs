@@ -4,16 +4,19 @@
 //! students/alice.json    all results of one student
 //! attempts/alice.json    the results of versions that may count instead, because they were handed in earlier
 //! taken/HASH/            the student files of one submission, as they were graded
-//! grades.csv, grades.json, class.html, reports/alice.html    generated from the students' files
+//! run.json               what the runs set out to grade, and which solutions are released
+//! grades.csv, grades.json, staff.html, class.html, reports/alice.html    generated from the students' files
 //! ```
 //!
 //! A student's file is written as soon as the submission is graded, so an interrupted run can resume.
 
 use crate::grades::record::{FORMAT_VERSION, Student};
+use flate2::read::GzDecoder;
 use labs::error::CliError;
 use labs::files::{self, Files};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use std::fs::File;
 use std::path::{Path, PathBuf};
 
 /// A class's grades folder.
@@ -73,6 +76,24 @@ impl Store {
              folder with --grades",
             folder.display()
         )))
+    }
+
+    /// Opens a grades folder, or the grades in an archive, which is unpacked into `folder`.
+    pub(crate) fn open_archived(file: &Path, folder: &Path) -> Result<Store, CliError> {
+        if file.is_dir() {
+            return Store::open(file);
+        }
+        let read_error = |error: std::io::Error| {
+            CliError::usage(format!(
+                "{} is not an archive written by `cargo grade archive`: {error}",
+                file.display()
+            ))
+        };
+        tar::Archive::new(GzDecoder::new(File::open(file).map_err(read_error)?))
+            .unpack(folder)
+            .map_err(read_error)?;
+        Store::open(&folder.join("grades"))
+            .map_err(|_| read_error(std::io::Error::other("it contains no grades")))
     }
 
     fn student_file(&self, id: &str) -> PathBuf {

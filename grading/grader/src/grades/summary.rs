@@ -18,6 +18,9 @@ use unicode_width::UnicodeWidthStr;
 pub struct Grades {
     /// The version of the format.
     pub format: u32,
+    /// Why the grades are incomplete or stale.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub caveats: Vec<String>,
     /// All students.
     pub students: Vec<StudentGrades>,
 }
@@ -35,12 +38,18 @@ pub struct StudentGrades {
     /// The student's late days, if the course has a late-day budget.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub late_days: Option<LateDays>,
+    /// Why the grades are incomplete or stale.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub caveats: Vec<String>,
     /// The results of each part, without reports.
     pub parts: BTreeMap<String, PartResult>,
 }
 
 /// The file that holds all students' grades.
 const GRADES_FILE: &str = "grades.json";
+/// The same file as it was before a run, until that run has reported what it changed.
+const BASELINE_FILE: &str = "grades-before-run.json";
+const STAFF_PAGE: &str = "staff.html";
 /// The folder with the students' pages.
 pub(crate) const PAGES_DIR: &str = "reports";
 
@@ -63,13 +72,18 @@ pub(crate) fn page_names(rows: &[Row]) -> Vec<String> {
 /// Returns an error if a file cannot be read or written.
 pub fn write(store: &Store) -> Result<Gradebook, CliError> {
     let gradebook = Gradebook::load(store)?;
-    let grades =
-        Grades { format: FORMAT_VERSION, students: gradebook.rows.iter().map(student_grades).collect() };
+    let grades = Grades {
+        format: FORMAT_VERSION,
+        caveats: gradebook.caveats.clone(),
+        students: gradebook.rows.iter().map(student_grades).collect(),
+    };
     store.write_json(&store.path.join(GRADES_FILE), &grades)?;
     store.write(&store.path.join("grades.csv"), &spreadsheet::csv(&gradebook)?)?;
     let visible = without_hidden(&gradebook);
     store.write(&store.path.join("class.html"), page::class(&visible).as_bytes())?;
     let names = page_names(&visible.rows);
+    let links: Vec<String> = names.iter().map(|name| format!("{PAGES_DIR}/{name}")).collect();
+    store.write(&store.path.join(STAFF_PAGE), page::staff(&gradebook, &links).as_bytes())?;
     for (row, name) in for_students(store, &gradebook)?.iter().zip(names) {
         let path = store.path.join(PAGES_DIR).join(name);
         store.write(&path, page::student(row, !gradebook.rubric.hidden.is_empty()).as_bytes())?;
@@ -125,7 +139,14 @@ fn student_grades(row: &Row) -> StudentGrades {
     parts.values_mut().flat_map(|part| &mut part.results).for_each(|result| result.report = None);
     let member = row.member.clone();
     let adjustments = row.adjustments.clone();
-    StudentGrades { member, points, adjustments, late_days: row.late_days.clone(), parts }
+    StudentGrades {
+        member,
+        points,
+        adjustments,
+        late_days: row.late_days.clone(),
+        caveats: row.caveats.clone(),
+        parts,
+    }
 }
 
 /// Returns the grades as last written, or an empty list if there are none. Later manual edits to other files are not
@@ -134,12 +155,35 @@ fn student_grades(row: &Row) -> StudentGrades {
 /// # Errors
 /// Returns an error if they cannot be read.
 pub fn load_previous(store: &Store) -> Result<Vec<Row>, CliError> {
-    // If `grades.json` is damaged, the same data can be read from the students' files.
-    let Ok(grades) = store.read_json::<Grades>(GRADES_FILE) else { return Ok(Gradebook::load(store)?.rows) };
+    load_rows(store, GRADES_FILE)
+}
+
+/// Keeps the current grades for [`take_baseline`], unless an interrupted run has done so. A run's first step marks grades
+/// as pending, which would hide whose points it lowers.
+pub(crate) fn keep_baseline(store: &Store) -> Result<(), CliError> {
+    let path = store.path.join(BASELINE_FILE);
+    if path.exists() {
+        return Ok(());
+    }
+    let students = load_previous(store)?.iter().map(student_grades).collect();
+    store.write_json(&path, &Grades { format: FORMAT_VERSION, caveats: Vec::new(), students })
+}
+
+/// Returns the grades from before the run that has just finished.
+pub(crate) fn take_baseline(store: &Store) -> Result<Vec<Row>, CliError> {
+    let rows = load_rows(store, BASELINE_FILE)?;
+    // If the file stays, the next run merely lists the same changes again.
+    let _ = std::fs::remove_file(store.path.join(BASELINE_FILE));
+    Ok(rows)
+}
+
+fn load_rows(store: &Store, file: &str) -> Result<Vec<Row>, CliError> {
+    // If the file is damaged, the same data can be read from the students' files.
+    let Ok(grades) = store.read_json::<Grades>(file) else { return Ok(Gradebook::load(store)?.rows) };
     let row = |graded: StudentGrades| {
-        let StudentGrades { member, points, adjustments, late_days, parts } = graded;
+        let StudentGrades { member, points, adjustments, late_days, caveats, parts } = graded;
         let student = Student { id: member.submission.clone().unwrap_or_default(), parts };
-        let mut row = Row { member, student, adjustments, late: BTreeMap::new(), late_days };
+        let mut row = Row { member, student, adjustments, late: BTreeMap::new(), late_days, caveats };
         for part in row.member.late.keys() {
             let penalty = points.get(part).map_or(0.0, |points| row.points(part).points - points.points);
             row.late.insert(part.clone(), penalty);
@@ -196,8 +240,11 @@ fn one_line(member: &Member) -> String {
     label.trim_end().replace(|ch: char| ch.is_control(), "\u{fffd}")
 }
 
-/// Warns about adjustments that match no student or part, or take a grade out of its range.
+/// Warns about grades that may still change, and about adjustments that have no effect or take a grade out of its range.
 pub(crate) fn warn(gradebook: &Gradebook) {
+    for note in [gradebook.caveat_notes(), gradebook.flag_notes()].concat() {
+        note!("{note}");
+    }
     gradebook.rows.iter().flat_map(Row::range_warnings).for_each(|warning| note!("{warning}"));
     for adjustment in &gradebook.unmatched_adjustments {
         note!(
@@ -215,5 +262,9 @@ pub fn report(store: &Store, gradebook: &Gradebook) {
     say!("{}", table(gradebook).trim_end_matches('\n'));
     gradebook.time_notes().iter().for_each(|note| say!("\n{note}"));
     warn(gradebook);
-    say!("\nGrades written to {}.", store.path.join("grades.csv").display());
+    say!(
+        "\nGrades written to {}. For an overview, open {}.",
+        store.path.join("grades.csv").display(),
+        store.path.join(STAFF_PAGE).display()
+    );
 }

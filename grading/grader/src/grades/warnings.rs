@@ -1,10 +1,11 @@
 //! What an instructor must know before the grades count.
 
 use crate::grades::gradebook::{Gradebook, Row};
-use crate::grades::member::Timing;
+use crate::grades::member::{Member, Timing};
 use crate::grades::record::{Points, format_points, lab};
-use crate::intake::TimeSource;
-use std::collections::BTreeSet;
+use crate::grades::run_state::{PENDING_REASON, RunState};
+use crate::intake::{Concern, TimeSource};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The advice for a class whose times are missing or can be forged.
 const TIMES_FILE_HINT: &str =
@@ -19,6 +20,31 @@ impl Gradebook {
         let rows = self.rows.iter().filter(|row| is_selected(row));
         let names: Vec<String> = rows.map(|row| one_line(&row.member.display_name())).collect();
         (!names.is_empty()).then(|| names.join(", "))
+    }
+
+    /// Returns notes about why the grades are incomplete or stale, and for whom.
+    pub fn caveat_notes(&self) -> Vec<String> {
+        let names = self.names(|row| row.caveats.iter().any(|caveat| !self.caveats.contains(caveat)));
+        let advice = "To update the grades, repeat `cargo grade run`.".to_owned();
+        let details = names.map(|names| format!("This affects {names}.")).into_iter().chain([advice]);
+        self.caveats.iter().cloned().chain(details.filter(|_| !self.caveats.is_empty())).collect()
+    }
+
+    /// Returns a note for each flag that staff have not decided yet.
+    pub fn flag_notes(&self) -> Vec<String> {
+        let mut notes = Vec::new();
+        for row in &self.rows {
+            let name = one_line(&row.member.display_name());
+            notes.extend(
+                row.flag_messages().iter().map(|message| format!("{name} needs a decision on {message}")),
+            );
+        }
+        if !notes.is_empty() {
+            notes.push(
+                "To decide, see `cargo grade choose --help`. Until then, the usual rules apply.".to_owned(),
+            );
+        }
+        notes
     }
 
     /// Returns a note about late submissions for which no penalty was applied, because the platform does not report how
@@ -54,6 +80,31 @@ impl Gradebook {
 }
 
 impl Row {
+    /// Removes the flags that cannot affect the points.
+    pub(super) fn drop_harmless_flags(&mut self) {
+        let Member { flags, late, timing, .. } = &mut self.member;
+        flags.retain(|part, flags| {
+            let points = self.student.points(part);
+            let is_earlier_work = timing.get(part).is_some_and(|timing| timing.is_earlier_attempt);
+            flags.retain(|flag| match flag.concern {
+                Concern::Solution(_) => late.contains_key(part) || !is_earlier_work,
+                _ => late.contains_key(part) || points.points < points.max,
+            });
+            !flags.is_empty()
+        });
+    }
+
+    /// Returns the message of each flag, with the parts that it concerns.
+    pub fn flag_messages(&self) -> Vec<String> {
+        let mut parts: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for (part, flags) in &self.member.flags {
+            for flag in flags {
+                parts.entry(&flag.message).or_default().push(part);
+            }
+        }
+        parts.into_iter().map(|(message, parts)| format!("{}: {message}", parts.join(", "))).collect()
+    }
+
     /// Returns a warning for each grade that is negative or above its maximum. Only adjustments can cause that.
     pub fn range_warnings(&self) -> Vec<String> {
         let adjusted_parts = self
@@ -77,5 +128,59 @@ impl Row {
             ))
         };
         names.into_iter().filter_map(warning_for).collect()
+    }
+}
+
+impl RunState {
+    /// Adds the reasons why the grades may change.
+    pub(super) fn add_caveats(&self, gradebook: &mut Gradebook) {
+        if !self.unfinished.is_empty() {
+            let parts = Vec::from_iter(self.unfinished.iter().cloned()).join(", ");
+            gradebook
+                .caveats
+                .push(format!("The grades are incomplete: the run for {parts} has not finished."));
+        }
+        if !self.changes.shared.is_empty() {
+            let names = self.changes.shared.join(" and ");
+            gradebook.caveats.push(format!("The grades are stale: {names} changed after the last run."));
+        }
+
+        for row in &mut gradebook.rows {
+            row.caveats = [gradebook.caveats.clone(), self.caveats_of(row)].concat();
+        }
+        let is_new =
+            |id: &&String| gradebook.rows.iter().all(|row| row.member.submission.as_ref() != Some(id));
+        let count = gradebook.rows.iter().filter(|row| row.caveats != gradebook.caveats).count()
+            + self.changes.submissions.iter().filter(is_new).count();
+        match count {
+            0 => {}
+            1 => gradebook.caveats.push("One student's grade is missing or stale.".to_owned()),
+            _ => gradebook.caveats.push(format!("The grades of {count} students are missing or stale.")),
+        }
+    }
+
+    fn caveats_of(&self, row: &Row) -> Vec<String> {
+        let mut caveats = Vec::new();
+        let is_pending = row.student.results().any(|result| result.reason.as_deref() == Some(PENDING_REASON));
+        if is_pending
+            || row.member.submission.as_ref().is_some_and(|id| self.changes.submissions.contains(id))
+        {
+            caveats.push(PENDING_REASON.to_owned());
+        }
+        let mut differences: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for (part, result) in &row.student.parts {
+            if let Some(difference) =
+                self.conditions(part).and_then(|latest| latest.difference(&result.conditions))
+            {
+                differences.entry(difference).or_default().push(part);
+            }
+        }
+        for (difference, parts) in differences {
+            caveats.push(format!(
+                "The results of {} and the class's last run have different {difference}.",
+                parts.join(", ")
+            ));
+        }
+        caveats
     }
 }

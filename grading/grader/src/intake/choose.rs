@@ -5,13 +5,14 @@
 //! file occurs several times, the copy in the most complete tree is used, because the others are usually backups.
 
 use super::collect::{Anomaly, Candidate, Collector};
-use super::{ExtractedFiles, names, source_text};
+use super::{ExtractedFiles, Flag, names, source_text};
+use labs::files::Files;
 use labs::student_files::StudentFiles;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Kit folders whose files can share a name with a student file, for example `tracecheck/src/read.rs`.
-const KIT_FOLDERS: [&str; 2] = ["src", "tests"];
+const KIT_FOLDERS: [&str; 4] = ["src", "tests", "benches", "examples"];
 
 /// A possible match between a submitted file and a workspace file.
 #[derive(Clone, Copy)]
@@ -50,12 +51,9 @@ pub(super) fn choose(collector: Collector, student_files: &StudentFiles) -> Extr
     let open_style = collector.has_own_core().then(|| student_files.for_open_style());
     let student_files = open_style.as_ref().unwrap_or(student_files);
     let mut extracted = ExtractedFiles { notes: collector.notes, ..ExtractedFiles::default() };
-    let all_matches = collector
-        .candidates
-        .iter()
-        .filter_map(|candidate| find_match(candidate, student_files, &mut extracted.notes))
-        .collect();
-    let matches = without_kit_files(all_matches);
+    let all_matches =
+        collector.candidates.iter().flat_map(|candidate| find_matches(candidate, student_files));
+    let matches = without_ambiguous(&without_kit_files(all_matches.collect()), &mut extracted.notes);
     let trees = ranked_roots(&matches);
     let mut chosen = Vec::new();
     for file in student_files.files() {
@@ -81,14 +79,33 @@ pub(super) fn choose(collector: Collector, student_files: &StudentFiles) -> Extr
             candidate.display_path()
         ));
     }
-    extracted.notes.extend(duplicate_notes(&chosen, &matches));
+    for note in duplicate_notes(&chosen, &matches) {
+        extracted.flag(note);
+    }
     extracted.notes.extend(
         collector.anomalies.iter().map(|(anomaly, (count, first))| anomaly_note(*anomaly, *count, first)),
     );
     extracted.ignored = sibling_files(&chosen, &collector.other_files);
     extracted.review_reason = review_reason(&extracted, &collector.read_errors, student_files);
+    if let (Some(sources), Some(root)) = (collector.kit_sources, trees.first()) {
+        extracted.sources = sources_below(root, sources, &collector.candidates);
+    }
+    if extracted.review_reason.is_none() {
+        // What could not be read may have been a newer version.
+        extracted.flags.extend(collector.read_errors.first().cloned().map(Flag::version));
+    }
     extracted.notes.extend(collector.read_errors);
     extracted
+}
+
+/// Returns all sources in the tree that is graded, by workspace path.
+fn sources_below(root: &[String], mut sources: Files, candidates: &[Candidate]) -> Files {
+    sources.extend(candidates.iter().map(|candidate| (candidate.path.join("/"), candidate.bytes.clone())));
+    let prefix: String = root.iter().map(|folder| format!("{folder}/")).collect();
+    sources
+        .into_iter()
+        .filter_map(|(path, bytes)| Some((path.strip_prefix(&prefix)?.to_owned(), bytes)))
+        .collect()
 }
 
 /// Adds the text of a file, unless it is empty.
@@ -123,12 +140,8 @@ fn sibling_files<'a>(chosen: &[&Match<'a>], others: &BTreeSet<String>) -> Vec<St
     others.iter().filter_map(to_workspace_path).collect()
 }
 
-/// Finds the workspace file that best matches a candidate.
-fn find_match<'a>(
-    candidate: &'a Candidate,
-    student_files: &'a StudentFiles,
-    notes: &mut Vec<String>,
-) -> Option<Match<'a>> {
+/// Finds the workspace files that best match a candidate.
+fn find_matches<'a>(candidate: &'a Candidate, student_files: &'a StudentFiles) -> Vec<Match<'a>> {
     let mut components: Vec<String> = candidate.path.iter().map(|part| part.to_lowercase()).collect();
     if let Some(name) = components.last_mut() {
         *name = names::canonical_name(name);
@@ -138,13 +151,11 @@ fn find_match<'a>(
             components.iter().rev().zip(file.rsplit('/')).take_while(|(left, right)| left == right).count();
         Match { file, candidate, matched_components: parts, is_full_match: parts == file.split('/').count() }
     };
-    let matches: Vec<Match<'a>> = student_files.files().into_iter().map(match_file).collect();
-    let best =
-        matches.iter().map(|candidate| candidate.matched_components).max().filter(|parts| *parts > 0)?;
-    let best: Vec<&Match<'a>> =
-        matches.iter().filter(|candidate| candidate.matched_components == best).collect();
-    if let [best_match] = best[..] {
-        return Some(*best_match);
+    let mut matches: Vec<Match<'a>> = student_files.files().into_iter().map(match_file).collect();
+    let best = matches.iter().map(|candidate| candidate.matched_components).fold(1, usize::max);
+    matches.retain(|candidate| candidate.matched_components == best);
+    if matches.len() < 2 {
+        return matches;
     }
     // The region markers in student files name the lab.
     let text = source_text::decode(&candidate.bytes).0;
@@ -154,17 +165,25 @@ fn find_match<'a>(
             .all()
             .any(|part| has_marker(&part.lab) && part.files.iter().any(|part_file| part_file == file))
     };
-    let marked: Vec<&&Match<'a>> =
-        best.iter().filter(|candidate| is_in_marked_part(candidate.file)).collect();
-    if let [best_match] = marked[..] {
-        return Some(**best_match);
+    let marked: Vec<Match<'a>> =
+        matches.iter().filter(|candidate| is_in_marked_part(candidate.file)).copied().collect();
+    if marked.len() == 1 { marked } else { matches }
+}
+
+/// Removes the candidates that match several files, and adds a note about each.
+fn without_ambiguous<'a>(matches: &[Match<'a>], notes: &mut Vec<String>) -> Vec<Match<'a>> {
+    let mut unique = Vec::new();
+    for matches in matches.chunk_by(|left, right| std::ptr::eq(left.candidate, right.candidate)) {
+        match matches {
+            [only] => unique.push(*only),
+            _ => notes.push(format!(
+                "{} was ignored, because it could be {}. Submit it again inside its folder.",
+                matches[0].display_path(),
+                matches.iter().map(|candidate| candidate.file).collect::<Vec<_>>().join(" or ")
+            )),
+        }
     }
-    notes.push(format!(
-        "{} was ignored, because it could be {}. Submit it again inside its folder.",
-        names::display_name(&candidate.path.join("/")),
-        best.iter().map(|candidate| candidate.file).collect::<Vec<_>>().join(" or ")
-    ));
-    None
+    unique
 }
 
 /// Removes kit files that happen to have the same name as a student file.

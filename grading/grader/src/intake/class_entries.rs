@@ -14,8 +14,17 @@ use std::sync::Arc;
 /// Maximum size of a class delivered as a compressed tar archive, which is unpacked to an anonymous temporary file.
 const MAX_CLASS_BYTES: u64 = 8 * 1024 * 1024 * 1024;
 /// Entries indicating that a folder is a single student's work rather than a class.
-const SUBMISSION_MARKERS: [&str; 9] =
-    ["raft", "kvserver", "kvclient", "src", "core", "cargo.toml", ".git", "objects", "refs"];
+const SUBMISSION_MARKERS: [&str; 9] = [
+    "raft",
+    "kvserver",
+    "kvclient",
+    "src",
+    "core",
+    "cargo.toml",
+    "objects",
+    "refs",
+    super::numbered::SETTINGS_FILE,
+];
 /// The folder that holds an exam's vendored crates, next to the students' folders.
 pub(crate) const CRATES_DIR: &str = "crates";
 /// Course files that may be stored next to the submissions.
@@ -149,6 +158,21 @@ pub(super) fn is_single_submission(entries: &[Entry]) -> bool {
         || entries.iter().any(|entry| SUBMISSION_MARKERS.contains(&entry.name.to_lowercase().as_str()))
 }
 
+/// Returns whether these entries are one student's repository, although the workspace is not at its top. Instructors keep
+/// classes in repositories too, and those have a class's files or a student's repository in them.
+pub(super) fn is_student_repository(entries: &[Entry]) -> bool {
+    let shows_class = |entry: &Entry| {
+        let name = entry.name.to_lowercase();
+        ["class.csv", "times.csv", "rubric.toml"].contains(&name.as_str())
+            || (!is_auxiliary(entry) && is_repository(entry))
+    };
+    entries.iter().any(|entry| entry.name == ".git") && !entries.iter().any(shows_class)
+}
+
+pub(super) fn is_repository(entry: &Entry) -> bool {
+    matches!(&entry.pieces[..], [Piece { location: Location::Disk(path), .. }] if super::repository::is_repository(path))
+}
+
 pub(super) fn is_auxiliary(entry: &Entry) -> bool {
     entry.name.starts_with('.') || COURSE_FILES.contains(&entry.name.to_lowercase().as_str())
 }
@@ -169,7 +193,7 @@ pub(super) fn unwrap_class(entries: Vec<Entry>) -> Vec<Entry> {
             _ => None,
         };
         match inner {
-            Some(inner) if !is_single_submission(&inner) => level = inner,
+            Some(inner) if !is_single_submission(&inner) && !is_student_repository(&inner) => level = inner,
             _ => return entries,
         }
     }

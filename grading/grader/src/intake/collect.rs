@@ -4,12 +4,14 @@ use super::archived_git::ArchivedGit;
 use super::archives;
 use super::input::Input;
 use super::names;
+use super::numbered::{self, NumberedAttempts};
+use labs::files::Files;
 use labs::student_files::{OWN_CORE, StudentFiles};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 
 /// Maximum size of a source file, in bytes.
-const MAX_SOURCE_BYTES: u64 = 1024 * 1024;
+pub(super) const MAX_SOURCE_BYTES: u64 = 1024 * 1024;
 /// Maximum size of a nested archive.
 const MAX_NESTED_ARCHIVE_BYTES: u64 = 256 * 1024 * 1024;
 /// Maximum size of a single submission's archive inside a class archive.
@@ -23,8 +25,13 @@ const MAX_ENTRIES: usize = 100_000;
 const MAX_CANDIDATES: usize = 500;
 /// Maximum number of other Rust files to remember.
 const MAX_OTHER_FILES: usize = 2_000;
+/// Maximum total size of the kit's sources in a submission. A starter has about 6 MiB.
+const MAX_KIT_BYTES: u64 = 64 * 1024 * 1024;
+/// The endings of the kit's sources and of its record.
+const KIT_SUFFIXES: [&str; 4] = [".rs", ".script", "Cargo.toml", "kit.toml"];
 /// Folders that never contain student files. Skipping build output also saves time.
-const SKIPPED_FOLDERS: [&str; 5] = ["target", ".git", "__macosx", "node_modules", ".svn"];
+const SKIPPED_FOLDERS: [&str; 7] =
+    ["target", "vendor", labs::files::COPIES_DIR, ".git", "__macosx", "node_modules", ".svn"];
 
 /// A candidate student file.
 #[derive(Clone, Debug)]
@@ -63,6 +70,12 @@ pub(super) struct Collector {
     pub(super) piece_number: usize,
     /// Set if the history of a repository inside the submission is wanted.
     pub(super) git: Option<ArchivedGit>,
+    /// The sources that are not candidates, if they are wanted.
+    pub(super) kit_sources: Option<Files>,
+    pub(super) attempts: NumberedAttempts,
+    /// The attempt to read, if the others are to be skipped.
+    pub(super) only_attempt: Option<u64>,
+    kit_bytes: u64,
     entries: usize,
     unpacked_bytes: u64,
     unpack: UnpackFn,
@@ -77,6 +90,8 @@ type UnpackFn = fn(&mut Collector, &str, Input, usize);
 pub(super) enum FileHandling {
     Skip,
     Source,
+    KitSource,
+    Settings,
     Archive,
     History,
 }
@@ -98,6 +113,10 @@ impl Collector {
             read_errors: Vec::new(),
             piece_number: 0,
             git: None,
+            kit_sources: None,
+            attempts: NumberedAttempts::default(),
+            only_attempt: None,
+            kit_bytes: 0,
             entries: 0,
             unpacked_bytes: 0,
             unpack,
@@ -141,10 +160,15 @@ impl Collector {
         {
             return FileHandling::Skip;
         }
+        let attempt = numbered::attempt_of(&components);
+        if self.only_attempt.zip(attempt).is_some_and(|(wanted, actual)| wanted != actual) {
+            return FileHandling::Skip;
+        }
         if is_outside {
             self.record_anomaly(Anomaly::OutsideArchive, path);
         }
         if self.student_file_names.contains(&names::canonical_name(name)) {
+            self.attempts.found.insert(attempt);
             return FileHandling::Source;
         }
         if name.to_lowercase().ends_with(".rs") && self.other_files.len() < MAX_OTHER_FILES {
@@ -152,6 +176,10 @@ impl Collector {
         }
         match archives::extension_len(name) {
             Some(_) if depth < 2 && !name.starts_with('.') => FileHandling::Archive,
+            _ if name == numbered::SETTINGS_FILE => FileHandling::Settings,
+            _ if self.kit_sources.is_some() && KIT_SUFFIXES.iter().any(|suffix| name.ends_with(suffix)) => {
+                FileHandling::KitSource
+            }
             _ => FileHandling::Skip,
         }
     }
@@ -179,6 +207,11 @@ impl Collector {
         match handling {
             FileHandling::Skip => {}
             FileHandling::Source => self.read_source(path, reader),
+            FileHandling::KitSource => self.read_kit_source(path, reader),
+            FileHandling::Settings => {
+                let settings = serde_json::from_reader::<_, serde_json::Value>(reader.take(MAX_SOURCE_BYTES));
+                self.attempts.active = settings.ok().and_then(|settings| settings["active_version"].as_u64());
+            }
             // A history that is incomplete cannot be opened, which leaves the submission without a time.
             FileHandling::History => drop(self.git.as_mut().map(|git| git.copy(path, reader))),
             FileHandling::Archive => {
@@ -196,6 +229,17 @@ impl Collector {
                     Err(error) => self.record_io_error(path, &error),
                 }
             }
+        }
+    }
+
+    /// Stores a file for comparison with the kit. It is never graded, so errors and limits are not reported.
+    fn read_kit_source(&mut self, path: &str, reader: &mut dyn Read) {
+        let limit = MAX_SOURCE_BYTES.min(MAX_KIT_BYTES - self.kit_bytes);
+        let mut bytes = Vec::new();
+        let is_whole = reader.take(limit).read_to_end(&mut bytes).is_ok_and(|count| (count as u64) < limit);
+        self.kit_bytes += bytes.len() as u64;
+        if let Some(sources) = self.kit_sources.as_mut().filter(|_| is_whole) {
+            sources.insert(names::split_path(path).0.join("/"), bytes);
         }
     }
 

@@ -1,7 +1,7 @@
 //! Finds the submissions of a class.
 
 use super::archives::{self, HEADER_BYTES};
-use super::class_entries::{self, Entry, is_auxiliary};
+use super::class_entries::{self, Entry, is_auxiliary, is_repository};
 use super::input::Input;
 use super::names::{self, Ids};
 use super::platforms::{self, Affixes, ParsedName};
@@ -39,7 +39,12 @@ pub fn find(class: &Path) -> anyhow::Result<ClassContents> {
             )
         })?
     };
-    if class_entries::is_single_submission(&entries) {
+    let students =
+        entries.iter().filter(|entry| !is_auxiliary(entry) && (entry.is_folder || is_archive(entry)));
+    let is_one_repository = class_entries::is_student_repository(&entries)
+        && students.count() < 2
+        && class_entries::unwrap_class(entries.clone()).iter().any(|entry| entry.name == ".git");
+    if is_one_repository || class_entries::is_single_submission(&entries) {
         return Ok(ClassContents { submissions: vec![Submission::from_path(class)], notes });
     }
     let mut contents = collect_submissions(class, class_entries::unwrap_class(entries), notes);
@@ -51,6 +56,7 @@ pub fn find(class: &Path) -> anyhow::Result<ClassContents> {
         );
     }
     contents.submissions.sort_by(|left, right| left.id.cmp(&right.id));
+    contents.notes.extend(empty_submodules_note(class, &contents.submissions));
     Ok(contents)
 }
 
@@ -167,7 +173,9 @@ fn group_by_student(entries: Vec<Entry>, notes: &mut Vec<String>) -> Vec<Vec<(Pa
         }
         let mut parsed = platforms::parse(&entry.name, entry.is_folder);
         if parsed.is_plain() && !entry.is_folder && !is_archive(&entry) {
-            notes.push(format!("{} is not a submission.", names::display_name(&entry.name)));
+            let advice =
+                if entry.name.ends_with(".bundle") { " Unpack a git bundle with `git clone`." } else { "" };
+            notes.push(format!("{} is not a submission.{advice}", names::display_name(&entry.name)));
             continue;
         }
         if let (Platform::Plain, Some(student)) =
@@ -255,13 +263,24 @@ fn latest_submission(
         number,
         may_be_forged: last.may_be_forged,
         platform: last.platform,
+        flags: Vec::new(),
         platform_name: last_name,
         pieces: pieces.collect(),
     }
 }
 
-fn is_repository(entry: &Entry) -> bool {
-    matches!(&entry.pieces[..], [Piece { location: Location::Disk(path), .. }] if repository::is_repository(path))
+/// Returns a note about the class's submodules that have not been cloned.
+fn empty_submodules_note(class: &Path, submissions: &[Submission]) -> Option<String> {
+    let is_empty = |submission: &&Submission| {
+        submission.path.read_dir().is_ok_and(|mut entries| entries.next().is_none())
+    };
+    let ids: BTreeSet<String> =
+        submissions.iter().filter(is_empty).map(|submission| submission.id.clone()).collect();
+    let has_submodules =
+        class.canonicalize().ok()?.ancestors().any(|folder| folder.join(".gitmodules").is_file());
+    (has_submodules && !ids.is_empty()).then(|| {
+        format!("The folders of {} are empty. If they are submodules, run `git submodule update --init --remote`.", names::list(&ids))
+    })
 }
 
 /// Finds the common prefix and suffix of names that match no platform's pattern.

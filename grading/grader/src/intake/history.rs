@@ -2,9 +2,8 @@
 
 use super::archived_git::ArchivedGit;
 use super::repository::Repository;
-use super::{
-    ExtractedFiles, Location, Piece, Platform, Submission, SubmissionTime, TimeSource, choose, unpack,
-};
+use super::{ExtractedFiles, Platform, Submission, SubmissionTime, TimeSource, choose, flags, unpack};
+use labs::files::Files;
 use labs::student_files::StudentFiles;
 
 /// The commits of a submission.
@@ -19,13 +18,21 @@ impl History {
     /// do not compete with it.
     pub fn for_submission(submission: &Submission, student_files: &StudentFiles) -> Option<History> {
         submission.submitted().filter(|submitted| submitted.source == TimeSource::Commit)?;
-        let on_disk = match &submission.pieces[..] {
-            [Piece { location: Location::Disk(path), .. }] => Repository::at(path),
-            _ => None,
-        };
-        on_disk
-            .map(|repository| History { repository, _copy: None })
-            .or_else(|| History::find_nested(submission, student_files))
+        History::open(submission, student_files)
+    }
+
+    /// Returns the history of a submission, wherever its time comes from.
+    pub fn open(submission: &Submission, student_files: &StudentFiles) -> Option<History> {
+        History::on_disk(submission).or_else(|| History::find_nested(submission, student_files))
+    }
+
+    fn on_disk(submission: &Submission) -> Option<History> {
+        Some(History { repository: Repository::at(submission.folder()?)?, _copy: None })
+    }
+
+    /// Finds a commit by its branch or by the start of its ID.
+    pub fn resolve(&self, name: &str) -> Option<SubmissionTime> {
+        self.repository.resolve(name)
     }
 
     /// Returns the history of a repository inside a submission, if its last commit has the files that are graded.
@@ -48,12 +55,24 @@ impl History {
     /// Returns the student files of a commit; `None` if it has none, or cannot be read.
     pub fn files(&self, commit: &str, student_files: &StudentFiles) -> Option<ExtractedFiles> {
         let mut collector = unpack::collector(student_files);
+        collector.kit_sources = Some(Files::new());
         self.repository.read(commit, &mut collector).ok()?;
         Some(choose::choose(collector, student_files)).filter(|files| files.review_reason.is_none())
     }
 }
 
 impl Submission {
+    /// Extracts the student files, and sets the submission's flags.
+    pub fn inspect(&mut self, student_files: &StudentFiles) -> ExtractedFiles {
+        let extracted = super::extract(self, student_files);
+        self.flags.clone_from(&extracted.flags);
+        if let Some(history) = History::on_disk(self).or_else(|| History::for_submission(self, student_files))
+        {
+            self.flags.extend(flags::in_history(&history.repository, student_files));
+        }
+        extracted
+    }
+
     /// Gives a submission without a time the date of the last commit of a repository inside it.
     pub fn find_time_inside(&mut self, student_files: &StudentFiles) {
         // Canvas says whether a submission is late.

@@ -25,20 +25,24 @@ mod choose;
 mod class_entries;
 mod collect;
 mod find;
+mod flags;
 mod folder;
+mod git_dir;
 mod gradescope;
 mod history;
 mod input;
 mod names;
+mod numbered;
 mod platforms;
 mod repository;
-mod source_text;
+pub(crate) mod source_text;
 mod tar_archive;
 mod unpack;
 mod zip_archive;
 
 pub(crate) use class_entries::CRATES_DIR;
 pub use find::{ClassContents, find};
+pub use flags::{Concern, Flag};
 pub use history::History;
 
 use input::Input;
@@ -47,7 +51,6 @@ use jiff::tz::TimeZone;
 use labs::files::Files;
 use labs::student_files::StudentFiles;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -74,6 +77,8 @@ pub struct Submission {
     pub may_be_forged: bool,
     /// The platform the submission was downloaded from.
     pub platform: Platform,
+    /// What staff should decide, once the submission has been [inspected](Submission::inspect).
+    pub flags: Vec<Flag>,
     /// The platform's name for the submission, or for its last file.
     platform_name: String,
     /// The files and folders, in submission order where known.
@@ -192,6 +197,20 @@ pub struct ExtractedFiles {
     /// Why the submission needs review before it can be graded: it contains no student files, or the missing ones may
     /// have been unreadable.
     pub review_reason: Option<String>,
+    /// The notes that staff should decide on.
+    pub flags: Vec<Flag>,
+    /// The note that says which of several numbered attempts was used.
+    pub attempt_note: Option<String>,
+    /// All sources in the graded tree, by workspace path. [`extract`] leaves this empty.
+    pub sources: Files,
+}
+
+impl ExtractedFiles {
+    /// Adds a note that staff should decide on.
+    fn flag(&mut self, note: String) {
+        self.flags.push(Flag::version(note.clone()));
+        self.notes.push(note);
+    }
 }
 
 impl Submission {
@@ -210,6 +229,7 @@ impl Submission {
             number: 0,
             may_be_forged: false,
             platform: Platform::Plain,
+            flags: Vec::new(),
             platform_name: file.clone(),
             pieces: vec![Piece {
                 name: if path.is_dir() { String::new() } else { file.clone() },
@@ -222,6 +242,14 @@ impl Submission {
     /// not accept feedback pages.
     pub fn feedback_path(&self) -> Option<String> {
         platforms::feedback_path(self.platform, &self.platform_name)
+    }
+
+    /// Returns the path of a submission that can be a repository.
+    fn folder(&self) -> Option<&Path> {
+        match &self.pieces[..] {
+            [Piece { location: Location::Disk(path), .. }] if self.platform.uses_commits() => Some(path),
+            _ => None,
+        }
     }
 
     /// Returns when this was handed in, if that is known.
@@ -250,28 +278,62 @@ impl Submission {
 
 /// Extracts the student files from a submission.
 pub fn extract(submission: &Submission, student_files: &StudentFiles) -> ExtractedFiles {
-    let mut collector = unpack::collector(student_files);
-    let mut committed = None;
-    let is_ordered = submission.number > 0;
-    for (number, piece) in submission.pieces.iter().enumerate() {
-        collector.piece_number = if is_ordered { number } else { 0 };
-        if let (Location::Disk(path), true) = (&piece.location, submission.platform.uses_commits()) {
-            committed = repository::collect(path, student_files, &mut collector.notes);
+    read(submission, student_files, false)
+}
+
+/// Extracts the student files and the [other sources](ExtractedFiles::sources), of which a starter has fifty times as many.
+pub fn extract_with_sources(submission: &Submission, student_files: &StudentFiles) -> ExtractedFiles {
+    read(submission, student_files, true)
+}
+
+fn read(submission: &Submission, student_files: &StudentFiles, with_sources: bool) -> ExtractedFiles {
+    let new_collector = || {
+        let mut collector = unpack::collector(student_files);
+        collector.kit_sources = with_sources.then(Files::new);
+        collector
+    };
+    let read_pieces = |only_attempt| {
+        let mut collector = new_collector();
+        collector.only_attempt = only_attempt;
+        for (number, piece) in submission.pieces.iter().enumerate() {
+            collector.piece_number = if submission.number > 0 { number } else { 0 };
+            unpack::read_piece(&mut collector, piece);
         }
-        unpack::read_piece(&mut collector, piece);
-    }
-    let Some(committed) = committed else { return choose::choose(collector, student_files) };
-    let checkout = choose::choose(collector, student_files);
-    let mut extracted = choose::choose(committed, student_files);
-    let differs = |path: &&String| checkout.files.get(*path) != extracted.files.get(*path);
-    let paths: BTreeSet<&String> = checkout.files.keys().chain(extracted.files.keys()).collect();
-    let differing_paths: Vec<&str> = paths.into_iter().filter(differs).map(String::as_str).collect();
-    // A bare repository has no checkout that could differ.
-    if !checkout.files.is_empty() && !differing_paths.is_empty() {
-        extracted.notes.push(format!(
+        collector
+    };
+
+    // The attempt is read again by itself, so that the others neither fill its gaps nor use up its limits.
+    let collector = read_pieces(None);
+    let (attempt, attempt_note) = collector.attempts.choose().unzip();
+    let collector = if attempt.is_some() { read_pieces(attempt) } else { collector };
+    let mut checkout = choose::choose(collector, student_files);
+
+    let mut collector = new_collector();
+    collector.only_attempt = attempt;
+    let mut extracted = match submission.folder().and_then(|path| repository::collect(path, collector)) {
+        None => checkout,
+        Some(Ok(committed)) => compare_with_checkout(choose::choose(committed, student_files), checkout),
+        Some(Err(error)) => {
+            checkout.flag(format!(
+                "No commit could be read because {error:#}. The files in the folder were used instead."
+            ));
+            checkout
+        }
+    };
+    extracted.notes.extend(attempt_note.clone());
+    ExtractedFiles { attempt_note, ..extracted }
+}
+
+fn compare_with_checkout(mut committed: ExtractedFiles, checkout: ExtractedFiles) -> ExtractedFiles {
+    // A bare repository or a sparse checkout lacks files, which is not a change.
+    let changed = checkout.files.iter().filter(|(path, bytes)| committed.files.get(*path) != Some(bytes));
+    let paths: Vec<&str> = changed.map(|(path, _)| path.as_str()).collect();
+    if !paths.is_empty() {
+        committed.flag(format!(
             "Only the last commit is graded. These files have uncommitted changes: {}.",
-            differing_paths.join(", ")
+            paths.join(", ")
         ));
     }
-    extracted
+    committed.sources.extend(checkout.sources);
+    committed
 }

@@ -2,23 +2,24 @@
 //!
 //! Git reads the student's objects, but nothing else from the repository. It runs in a temporary repository that
 //! borrows those objects, so the student's configuration, hooks, filters and attributes have no effect, and git's
-//! ownership check does not reject a folder owned by another user. The commit is resolved from three plain files.
+//! ownership check does not reject a folder owned by another user. The commit is resolved from plain files.
 //!
 //! Running git in the student's repository with its dangerous features disabled is not an option, because every version
 //! adds new ones. The existing crates that read repositories contain more code than this whole program.
 
-use super::collect::{Anomaly, Collector, FileHandling};
+use super::collect::{Anomaly, Collector, FileHandling, MAX_SOURCE_BYTES};
 use super::folder::{Folder, Kind};
+use super::git_dir::{self, Branches, MAX_GIT_FILE_BYTES, parse_commit_id, read_text};
 use super::{SubmissionTime, TimeSource};
 use anyhow::{Context, anyhow, bail, ensure};
 use jiff::Timestamp;
-use labs::student_files::StudentFiles;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
-/// Maximum size of git's metadata files. They are small, unless the repository has thousands of branches.
-const MAX_GIT_FILE_BYTES: u64 = 4 * 1024 * 1024;
+/// Time limit for listing a history's changes. An ordinary one takes milliseconds.
+const LOG_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The largest single allocation that git is allowed to make. Larger ones make it fail.
 const MAX_ALLOCATION: &str = "256m";
@@ -27,13 +28,25 @@ const MAX_ALLOCATION: &str = "256m";
 pub(super) struct Repository {
     objects: PathBuf,
     pub(super) commit: String,
+    pub(super) branches: Branches,
+    /// The commits whose parents were not cloned.
+    pub(super) shallow: String,
     /// The temporary repository that borrows the objects.
     scratch: tempfile::TempDir,
 }
 
+/// A commit that changes lab files.
+pub(super) struct Change {
+    pub(super) commit: String,
+    pub(super) authored: Timestamp,
+    pub(super) committed: Timestamp,
+    pub(super) is_root: bool,
+    pub(super) paths: Vec<String>,
+}
+
 /// Returns whether a folder is a repository, with or without a checkout.
 pub(super) fn is_repository(path: &Path) -> bool {
-    git_dir(path).is_some()
+    git_dir::find(path).is_some()
 }
 
 /// Returns the time of the last commit, if there is one.
@@ -41,53 +54,30 @@ pub(super) fn last_commit_time(path: &Path) -> Option<Timestamp> {
     Repository::at(path)?.last_commit_time()
 }
 
-/// Collects the files of the last commit. Returns `None` if this is not a repository or no commit can be read. In the
-/// latter case it adds a note, and the files in the folder are used instead.
-pub(super) fn collect(
-    path: &Path,
-    student_files: &StudentFiles,
-    notes: &mut Vec<String>,
-) -> Option<Collector> {
-    let git_path = git_dir(path)?;
-    let mut collector = super::unpack::collector(student_files);
-    match Repository::open(&git_path)
-        .and_then(|repository| repository.read(&repository.commit, &mut collector))
-    {
-        Ok(()) => Some(collector),
-        Err(error) => {
-            notes.push(format!(
-                "No commit could be read because {error:#}. The files in the folder were used instead."
-            ));
-            None
-        }
-    }
-}
-
-/// Returns a repository's git directory: `.git`, or the folder itself.
-fn git_dir(path: &Path) -> Option<PathBuf> {
-    let has_kind = |path: &Path, kind| Folder::kind_of(path).is_ok_and(|actual| actual == kind);
-    let has_git_files = |path: &Path| {
-        has_kind(&path.join("HEAD"), Kind::File) && has_kind(&path.join("objects"), Kind::Folder)
-    };
-    let dot_git = path.join(".git");
-    if has_kind(&dot_git, Kind::Folder) && has_git_files(&dot_git) {
-        Some(dot_git)
-    } else {
-        (has_git_files(path) && has_kind(&path.join("refs"), Kind::Folder)).then(|| path.to_owned())
-    }
+/// Collects the files of the last commit. Returns `None` if this is not a repository.
+pub(super) fn collect(path: &Path, mut collector: Collector) -> Option<anyhow::Result<Collector>> {
+    let repository = git_dir::find(path)?.and_then(|git_path| Repository::open(&git_path));
+    Some(
+        repository
+            .and_then(|repository| repository.read(&repository.commit, &mut collector))
+            .map(|()| collector),
+    )
 }
 
 impl Repository {
     /// Opens the repository in a folder, if there is one with a commit.
     pub(super) fn at(path: &Path) -> Option<Repository> {
-        Repository::open(&git_dir(path)?).ok()
+        Repository::open(&git_dir::find(path)?.ok()?).ok()
     }
 
     pub(super) fn open(git_path: &Path) -> anyhow::Result<Repository> {
-        let folder = Folder::open(git_path)?;
+        let common_path = git_dir::common_directory(git_path);
+        let folder = Folder::open(common_path)?;
         let objects = folder.folder("objects")?;
         check_self_contained(&objects)?;
-        let commit = head(&folder)?;
+        let branches = git_dir::branches(&folder);
+        let commit = git_dir::head(&Folder::open(git_path)?, &branches)?;
+        let shallow = read_text(&folder, "shallow").unwrap_or_default();
         let scratch = tempfile::tempdir().context("a temporary folder could not be created")?;
         let format = if commit.len() == 64 { "sha256" } else { "sha1" };
         let write = |name: &str, text: &str| std::fs::write(scratch.path().join(name), text);
@@ -98,10 +88,10 @@ impl Repository {
             .and_then(|()| write("HEAD", "ref: refs/heads/none\n"))
             .and_then(|()| write("config", &settings))
             // Without this list, git stops at the first commit whose parent has not been cloned.
-            .and_then(|()| write("shallow", &read_text(&folder, "shallow").unwrap_or_default()))
+            .and_then(|()| write("shallow", &shallow))
             .context("a temporary folder could not be written to")?;
-        let objects = std::path::absolute(git_path.join("objects"))?;
-        Ok(Repository { objects, commit, scratch })
+        let objects = std::path::absolute(common_path.join("objects"))?;
+        Ok(Repository { objects, commit, branches, shallow, scratch })
     }
 
     /// Returns a git command that ignores all configuration except ours.
@@ -131,16 +121,65 @@ impl Repository {
     }
 
     pub(super) fn last_commit_time(&self) -> Option<Timestamp> {
-        Some(self.list_commits(&["--no-walk"]).first()?.time)
+        Some(self.resolve("HEAD")?.time)
+    }
+
+    /// Finds a commit by its branch or by the start of its ID.
+    pub(super) fn resolve(&self, name: &str) -> Option<SubmissionTime> {
+        let branch = self.branches.get(name).or_else(|| self.branches.get(&format!("origin/{name}")));
+        let id = if name == "HEAD" { &self.commit } else { branch.map_or(name, String::as_str) };
+        let is_id = id.bytes().all(|byte| byte.is_ascii_hexdigit());
+        is_id.then(|| self.list_commits(&["--no-walk"], id).pop())?
+    }
+
+    /// Returns the commits in a range that change one of these paths, newest first, without merges and upgrades of the
+    /// kit. Returns `None` if the history cannot be read.
+    pub(super) fn changes(&self, range: &str, pathspecs: &[String]) -> Option<Vec<Change>> {
+        let upgrade = format!("--grep={}", labs::upgrade::COMMIT_MESSAGE);
+        let mut arguments =
+            vec!["log", "--max-count=2000", "--no-merges", "--no-renames", "--invert-grep", &upgrade];
+        arguments.extend(["--format=%x00%H %at %ct %P", "--name-only", range, "--"]);
+        arguments.extend(pathspecs.iter().map(String::as_str));
+        let parse_change = |text: &str| {
+            let mut lines = text.lines().filter(|line| !line.is_empty());
+            let fields: Vec<&str> = lines.next()?.split_whitespace().collect();
+            let time = |index: usize| Timestamp::from_second(fields.get(index)?.parse().ok()?).ok();
+            Some(Change {
+                commit: parse_commit_id(fields.first()?).ok()?,
+                authored: time(1)?,
+                committed: time(2)?,
+                is_root: fields.len() == 3,
+                paths: lines.map(str::to_owned).collect(),
+            })
+        };
+        Some(self.output(&arguments)?.split('\0').filter_map(parse_change).collect())
+    }
+
+    /// Returns whether the files of all commits are present. A partial clone lacks those of earlier ones.
+    pub(super) fn is_complete(&self) -> bool {
+        self.output(&["rev-list", "--objects", "--quiet", &self.commit]).is_some()
+    }
+
+    /// Returns the output of a command, unless it fails, takes too long or prints too much.
+    fn output(&self, arguments: &[&str]) -> Option<String> {
+        let mut git = self.start(arguments).ok()?;
+        let stdout = git.child.stdout.take()?;
+        let (sender, receiver) = std::sync::mpsc::channel();
+        std::thread::spawn(move || sender.send(io::read_to_string(stdout.take(MAX_GIT_FILE_BYTES))));
+        let text = receiver.recv_timeout(LOG_TIMEOUT).ok()?.ok()?;
+        ((text.len() as u64) < MAX_GIT_FILE_BYTES && git.child.wait().ok()?.success()).then_some(text)
     }
 
     /// Returns the last commit and its ancestors, newest first.
     pub(super) fn commits(&self, first_parent: bool) -> Vec<SubmissionTime> {
-        self.list_commits(&["--max-count=10000", "--first-parent"][..1 + usize::from(first_parent)])
+        self.list_commits(
+            &["--max-count=10000", "--first-parent"][..1 + usize::from(first_parent)],
+            &self.commit,
+        )
     }
 
-    fn list_commits(&self, options: &[&str]) -> Vec<SubmissionTime> {
-        let Ok(mut git) = self.start(&[&["rev-list", "--timestamp"], options, &[&self.commit]].concat())
+    fn list_commits(&self, options: &[&str], commit: &str) -> Vec<SubmissionTime> {
+        let Ok(mut git) = self.start(&[&["rev-list", "--timestamp"], options, &[commit, "--"]].concat())
         else {
             return Vec::new();
         };
@@ -174,22 +213,27 @@ impl Repository {
                 (_, "commit", _) => collector.record_anomaly(Anomaly::Submodule, path),
                 (_, _, FileHandling::Skip) | (_, "tree", _) => {}
                 ("120000", ..) => collector.record_anomaly(Anomaly::Link, path),
-                (_, _, FileHandling::Source) if blobs.len() < 500 => {
-                    blobs.push((object.to_owned(), path.to_owned()))
+                (_, _, handling @ (FileHandling::Source | FileHandling::KitSource)) => {
+                    blobs.push((object.to_owned(), path.to_owned(), handling))
                 }
                 _ => {}
             }
         }
         ensure!(has_entries, "the last commit is damaged or empty");
+        blobs.sort_by_key(|(_, _, handling)| *handling != FileHandling::Source);
         self.read_blobs(&blobs, collector)
     }
 
     /// Reads the contents of files by their object IDs.
-    fn read_blobs(&self, blobs: &[(String, String)], collector: &mut Collector) -> anyhow::Result<()> {
+    fn read_blobs(
+        &self,
+        blobs: &[(String, String, FileHandling)],
+        collector: &mut Collector,
+    ) -> anyhow::Result<()> {
         let mut git = self.start(&["cat-file", "--batch"])?;
         let mut requests = git.child.stdin.take().context("git's standard input is unavailable")?;
         let mut responses = BufReader::new(git.output());
-        for (object, path) in blobs {
+        for (object, path, handling) in blobs {
             // Requesting one object at a time avoids a deadlock in which both sides wait for the other to read.
             writeln!(requests, "{object}").and_then(|()| requests.flush())?;
             let mut header = String::new();
@@ -197,12 +241,17 @@ impl Repository {
             let Some(size) =
                 header.trim().rsplit_once(" blob ").and_then(|(_, size)| size.parse::<u64>().ok())
             else {
-                collector.record_damage(path);
+                if *handling == FileHandling::Source {
+                    collector.reject(path, "is missing from this clone, which is partial or damaged. Clone it again without --filter.");
+                }
                 continue;
             };
             let mut contents = (&mut responses).take(size);
-            collector.read(FileHandling::Source, path, &mut contents, 0);
-            if contents.limit() > 0 {
+            collector.read(*handling, path, &mut contents, 0);
+            if contents.limit() > 0 && (*handling == FileHandling::KitSource || size <= MAX_SOURCE_BYTES) {
+                // The collector has reached a limit. Skipping the rest of a file could take arbitrarily long.
+                break;
+            } else if contents.limit() > 0 {
                 bail!("a file with the same name as a student file is too large ({size} bytes)");
             }
             let mut newline = [0];
@@ -238,53 +287,13 @@ fn check_self_contained(objects: &Folder) -> anyhow::Result<()> {
         let inner = if kind == Kind::Folder { objects.folder(&name)?.entries()? } else { vec![] };
         for (name, kind) in inner.into_iter().chain([(name, kind)]) {
             if kind == Kind::Link || name.ends_with("alternates") {
-                bail!("part of its history is stored in another folder");
+                bail!(
+                    "part of its history is stored in another folder (clone it without --reference or --shared)"
+                );
             } else if kind == Kind::Other {
                 bail!("part of its history is neither a file nor a folder");
             }
         }
     }
     Ok(())
-}
-
-/// Returns the checked-out commit or, in a bare repository, the tip of the default branch.
-fn head(git_dir: &Folder) -> anyhow::Result<String> {
-    let head = read_text(git_dir, "HEAD")?;
-    let Some(branch) = head.trim().strip_prefix("ref: ") else { return parse_commit_id(&head) };
-    let parts: Vec<&str> = branch.trim().split('/').collect();
-    let [folders @ .., name] = &parts[..] else { bail!("its branch has no name") };
-    if parts.iter().any(|part| ["", ".", ".."].contains(part)) {
-        bail!("its branch has an invalid name");
-    }
-    let mut folder = None;
-    for part in folders {
-        let next = folder.as_ref().unwrap_or(git_dir).folder(part);
-        match next {
-            Ok(next) => folder = Some(next),
-            Err(_) => return resolve_packed_ref(git_dir, branch),
-        }
-    }
-    read_text(folder.as_ref().unwrap_or(git_dir), name)
-        .map_or_else(|_| resolve_packed_ref(git_dir, branch), |text| parse_commit_id(&text))
-}
-
-/// Looks up a branch's commit in `packed-refs`.
-fn resolve_packed_ref(git_dir: &Folder, branch: &str) -> anyhow::Result<String> {
-    let packed_refs = read_text(git_dir, "packed-refs").unwrap_or_default();
-    let line =
-        packed_refs.lines().find_map(|line| line.split_once(' ').filter(|(_, name)| *name == branch.trim()));
-    parse_commit_id(line.context("it contains no commits yet")?.0)
-}
-
-fn read_text(folder: &Folder, name: &str) -> anyhow::Result<String> {
-    let text = folder.file(name).and_then(|file| io::read_to_string(file.take(MAX_GIT_FILE_BYTES)));
-    text.with_context(|| format!("{name} cannot be read"))
-}
-
-/// Returns a commit's object ID. Anything that git could interpret as an option is rejected.
-fn parse_commit_id(text: &str) -> anyhow::Result<String> {
-    let name = text.trim();
-    let is_object_id = matches!(name.len(), 40 | 64) && name.bytes().all(|byte| byte.is_ascii_hexdigit());
-    ensure!(is_object_id, "its branch does not point to a valid commit ID");
-    Ok(name.to_owned())
 }

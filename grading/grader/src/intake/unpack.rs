@@ -41,9 +41,10 @@ fn read_file(collector: &mut Collector, path: &str, input: Input, depth: usize) 
         Some(ArchiveFormat::Unsupported(format)) => collector
             .reject(path, &format!("is {format}, which is not supported. Submit it again as a zip archive.")),
         None => match collector.classify(path, depth) {
-            handling @ (FileHandling::Source | FileHandling::History) => {
-                collector.read(handling, path, &mut { input }, depth)
-            }
+            handling @ (FileHandling::Source
+            | FileHandling::KitSource
+            | FileHandling::Settings
+            | FileHandling::History) => collector.read(handling, path, &mut { input }, depth),
             FileHandling::Archive | FileHandling::Skip
                 if archives::extension_len(path).is_some() || path.is_empty() =>
             {

@@ -9,7 +9,8 @@ mod stored_questions;
 
 use crate::cli::InterviewArguments;
 use crate::grades::gradebook::{Gradebook, Row};
-use crate::grades::store::Store;
+use crate::grades::record::Status;
+use crate::grades::store::{Store, hash};
 use crate::runner::kit::Kit;
 use crate::runner::prepared::KitArtifacts;
 use crate::{commands::checkout, commands::locked, commands::show};
@@ -18,7 +19,6 @@ use labs::error::CliError;
 use labs::files::{self, Files};
 use labs::student_files::{CORE_DIR, OWN_CORE};
 use labs::targets;
-use mutants::regions;
 use mutants::sources::RAFT_PARTS;
 use serde::{Deserialize, Serialize};
 use sheet::Sheet;
@@ -30,6 +30,7 @@ use stored_questions::QuestionCache;
 pub(crate) use stored_questions::cache_key;
 
 const TASKS: &str = include_str!("tasks.toml");
+const QUIZ_DIRS: [&str; 2] = ["labs/quiz/", "labs/mutants/"];
 /// The number of modified versions of a submission to build. This is enough for a few questions or one bug; building
 /// all versions takes three times as long.
 pub(crate) const MAX_CHANGES: &str = "150";
@@ -103,9 +104,15 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
     std::fs::create_dir_all(&arguments.out)
         .map_err(|error| CliError::usage(format!("cannot create {}: {error}", arguments.out.display())))?;
     let kit = Kit::discover()?;
+    let is_released = kit.is_released(&part, store.released()?.as_deref());
+    // Questions also depend on the quiz itself, and on the reference solution that they compare the code with.
+    let quiz = labs::fingerprint::hash_files(&kit.starter, |path| {
+        QUIZ_DIRS.iter().any(|folder| path.starts_with(folder))
+    })?;
+    let version = format!("{}-{quiz}-{}", kit.version, hash(&kit.reference));
     let count = arguments.questions.get();
     let mut cache = QuestionCache::load(&store, &arguments.out, &rows, |row| {
-        format!("{count} {}", cache_key(row, &part, &kit.version, arguments.seed))
+        format!("{count} {}", cache_key(row, &part, &version, arguments.seed))
     });
     if cache.count() > 0 {
         note!("{} of {} already have questions", cache.count(), rows.len());
@@ -124,14 +131,26 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
                 empty_slot => empty_slot.insert(QuizGenerator::new()?),
             };
             let folder = generator.checkout(&store, row)?;
-            generator.questions(&folder, &part, count, seed, used_keys)
+            // The scripts of lab 4B attack the code of lab 4A.
+            let topic = if part == "lab4b" { "lab4a" } else { &part };
+            let questions = generator.questions(&folder, &[topic], count, seed, used_keys)?;
+            let is_correct =
+                row.student.parts[&part].results.iter().all(|result| result.status == Status::Passed);
+            if questions.as_ref().is_ok_and(|questions| questions.len() == count)
+                || !is_correct
+                || !RAFT_PARTS.contains(&topic)
+            {
+                return Ok(questions);
+            }
+            // A single step may depend on hash order or a clock. In the tests' own runs, the seed determines those.
+            Ok(generator.questions(&folder, &[topic, "--runs"], count, seed, used_keys)?.or(questions))
         })?;
         without_questions += usize::from(questions.is_err());
         let part_tasks: Vec<&Task> = tasks.task.iter().filter(|task| task.part == part).collect();
         let task = part_tasks.get(seed as usize % part_tasks.len().max(1)).copied();
-        let uses_released_solution = uses_released_solution(&kit, &store, row, &part)?;
+        let is_solution = kit.is_solution(&part, &store.load_files(&row.student.parts[&part].files)?);
         let code = code_up_to(&kit, &store, row, &part)?;
-        let sheet = Sheet { row, part: &part, questions, task, uses_released_solution, code };
+        let sheet = Sheet { row, part: &part, questions, task, is_solution, is_released, code };
         let file = arguments.out.join(format!("{id}.html"));
         std::fs::write(&file, sheet.html()).with_context(|| format!("cannot write {}", file.display()))?;
     }
@@ -179,30 +198,6 @@ fn code_up_to(kit: &Kit, store: &Store, row: &Row, part: &str) -> Result<Files, 
         code.extend(dispatcher.map(|bytes| (path, bytes)));
     }
     Ok(code)
-}
-
-/// Returns whether every function in the part is identical to the released solution.
-fn uses_released_solution(kit: &Kit, store: &Store, row: &Row, part: &str) -> Result<bool, CliError> {
-    let Some(result) = row.student.parts.get(part) else { return Ok(false) };
-    let student_files = store.load_files(&result.files)?;
-    Ok(is_solution(&student_files, &kit.reference, part))
-}
-
-fn is_solution(submitted: &Files, solution: &Files, part: &str) -> bool {
-    // Whitespace is ignored, because another editor may have changed it.
-    let strip_whitespace = |text: &str| text.split_whitespace().collect::<String>();
-    let mut body_count = 0;
-    let is_same = solution.iter().all(|(path, text)| {
-        let text = String::from_utf8_lossy(text);
-        let submitted = submitted.get(path).cloned().unwrap_or_default();
-        let submitted = strip_whitespace(&String::from_utf8_lossy(&submitted));
-        let regions = regions::find(&text).unwrap_or_default();
-        regions.iter().filter(|region| region.lab == part).all(|region| {
-            body_count += 1;
-            submitted.contains(&strip_whitespace(region.body(&text)))
-        })
-    });
-    is_same && body_count > 0
 }
 
 /// Generates questions about submissions and plants bugs in them.
@@ -267,16 +262,16 @@ impl QuizGenerator {
     }
 
     /// Returns questions about the submission in this folder, avoiding those in `used_keys`, or an explanation if
-    /// there are none.
+    /// there are none. `topic` is the part, followed by any options for the quiz.
     fn questions(
         &self,
         folder: &Path,
-        part: &str,
+        topic: &[&str],
         count: usize,
         seed: u64,
         used_keys: &mut BTreeSet<QuestionKey>,
     ) -> Result<anyhow::Result<Vec<Question>>, CliError> {
-        let mut questions = match self.quiz(folder, part, 1, count, seed)? {
+        let mut questions = match self.quiz(folder, topic, 1, count, seed)? {
             Ok(questions) => questions,
             Err(error) => return Ok(Err(error)),
         };
@@ -286,7 +281,7 @@ impl QuizGenerator {
                     break;
                 }
                 // Try another question of the same kind.
-                let replacements = self.quiz(folder, part, number + 1, 1, seed.wrapping_add(attempt))?;
+                let replacements = self.quiz(folder, topic, number + 1, 1, seed.wrapping_add(attempt))?;
                 *question = replacements.unwrap_or_default().pop().unwrap_or_else(|| question.clone());
             }
             used_keys.insert(question.key());
@@ -298,7 +293,7 @@ impl QuizGenerator {
     fn quiz(
         &self,
         folder: &Path,
-        part: &str,
+        topic: &[&str],
         first: usize,
         count: usize,
         seed: u64,
@@ -306,8 +301,8 @@ impl QuizGenerator {
         let [first, count, seed] = [first as u64, count as u64, seed].map(|number| number.to_string());
         let numeric_options =
             ["--first", &first, "--count", &count, "--seed", &seed, "--changes", MAX_CHANGES];
-        let words = [part, "--json", "--reference", &self.kit.root.to_string_lossy()].map(str::to_owned);
-        let words: Vec<&str> = words.iter().map(String::as_str).chain(numeric_options).collect();
+        let reference = self.kit.root.to_string_lossy();
+        let words = [topic, &["--json", "--reference", &reference], &numeric_options].concat();
         let output = self.run("quiz", &words, folder)?;
         let stdout = String::from_utf8_lossy(&output.stdout);
         let questions: Vec<Question> =
@@ -328,20 +323,7 @@ pub(crate) fn command_error(output: &Output, fallback: &str) -> anyhow::Error {
 
 #[cfg(test)]
 mod tests {
-    use super::{TASKS, Tasks, is_solution};
-    use labs::files::Files;
-
-    #[test]
-    fn the_solution_is_recognized_regardless_of_formatting() {
-        let files_with = |text: &str| Files::from([("raft/src/a.rs".to_owned(), text.as_bytes().to_vec())]);
-        let solution = files_with(
-            "// region lab2a: Vote.\nfn vote() {\n    one();\n}\n\n// region lab2b: Append.\nfn append() {\n    two();\n}\n",
-        );
-        let submitted = files_with("fn vote()\n{ one();\n}\nfn append() { own(); }\n");
-        assert!(is_solution(&submitted, &solution, "lab2a"));
-        assert!(!is_solution(&submitted, &solution, "lab2b"));
-        assert!(!is_solution(&submitted, &solution, "lab2c"), "the solution contains no code for lab2c");
-    }
+    use super::{TASKS, Tasks};
 
     #[test]
     fn every_part_has_a_task() {

@@ -3,14 +3,14 @@
 use super::{Question, Task};
 use crate::grades::gradebook::Row;
 use crate::html::Html;
-use crate::page::page;
+use crate::page::{caveats, page};
 use labs::files::Files;
 
 /// Additional styles for the sheet.
 const STYLE: &str = "<style>
 section { break-inside: avoid; margin-top: 22px; }
 details { margin-top: 8px; }
-pre { white-space: pre-wrap; font-size: 12px; }
+.code pre, .screen pre { white-space: pre-wrap; }
 .code { break-before: page; }
 .room { height: 60px; }
 @media print { details > * { display: block; } .screen { display: none; } }
@@ -28,8 +28,10 @@ pub(super) struct Sheet<'a> {
     pub(super) part: &'a str,
     pub(super) questions: anyhow::Result<Vec<Question>>,
     pub(super) task: Option<&'a Task>,
-    /// Whether the code of this part is the released solution.
-    pub(super) uses_released_solution: bool,
+    /// Whether the code of this part is the reference solution.
+    pub(super) is_solution: bool,
+    /// Whether the course has released that solution.
+    pub(super) is_released: bool,
     /// The code that the questions can depend on.
     pub(super) code: Files,
 }
@@ -45,7 +47,15 @@ impl Sheet<'_> {
             Html::from_static(STYLE),
             &title
         );
-        if self.uses_released_solution {
+        body += caveats(&self.row.caveats);
+        if self.is_solution && !self.is_released {
+            body += html!(
+                "<p><strong>This part is identical to the reference solution, which the course has not \
+                 released.</strong> Ask the student how they arrived at it. If you did hand it out, run \
+                 <code>cargo grade release {}</code>.</p>\n",
+                self.part
+            );
+        } else if self.is_solution {
             body += html!(
                 "<p><strong>This part is the released solution.</strong> Tell the student first that you \
                  know this, and that the questions are about that code, which they are expected to \

@@ -1,7 +1,7 @@
 //! The class overview page: the distribution of points, the results of each test, and the most common failures. It
 //! contains no names.
 
-use super::page;
+use super::{caveats, page};
 use crate::grades::gradebook::Gradebook;
 use crate::grades::record::{Status, Student, TestResult, format_points, labs};
 use crate::html::Html;
@@ -21,6 +21,7 @@ pub fn class(gradebook: &Gradebook) -> String {
     students.dedup_by_key(|student| &student.id);
     let students = &students[..];
     let mut body = html!("<h1>Class overview: {} submissions</h1>\n", students.len());
+    body += caveats(&gradebook.caveats);
     body += html!(
         "<p class=\"soft\">This page contains no names. Its points are those of the tests, before late penalties and \
          adjustments.</p>\n"
@@ -53,7 +54,7 @@ fn histogram(students: &[&Student], lab: &str) -> Html {
     }
     let mut sorted: Vec<f64> = points.iter().map(|score| score.points).collect();
     sorted.sort_by(f64::total_cmp);
-    let median = sorted.get(sorted.len() / 2).copied().unwrap_or(0.0);
+    let median = sorted[(sorted.len() - 1) / 2].midpoint(sorted[sorted.len() / 2]);
     let mut html = html!(
         "<h2>{0}: median {1} of {2} points</h2>\n<div class=\"columns\" role=\"img\" \
          aria-label=\"Distribution of points in {0}\">\n",

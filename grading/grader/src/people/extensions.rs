@@ -58,6 +58,7 @@ struct Column {
 pub(super) struct DeadlineColumns {
     columns: Vec<Column>,
     zone: TimeZone,
+    order: Option<dates::Order>,
     course_budget: u64,
     /// What each column is read as, or that it is not read.
     pub(super) notes: Vec<String>,
@@ -165,7 +166,7 @@ fn looks_relevant(title: &str) -> bool {
 }
 
 impl DeadlineColumns {
-    /// Finds the columns. One in which no cell can be read is probably about something else, and is not used.
+    /// Finds the columns. Their cells must be readable: a dropped extension would cost a student points.
     pub(super) fn find(
         titles: &StringRecord,
         rows: &[StringRecord],
@@ -173,7 +174,8 @@ impl DeadlineColumns {
     ) -> anyhow::Result<DeadlineColumns> {
         let zone = rubric.time_zone();
         let course_budget = rubric.late_days.unwrap_or(0);
-        let mut columns = DeadlineColumns { columns: Vec::new(), zone, course_budget, notes: Vec::new() };
+        let mut columns =
+            DeadlineColumns { columns: Vec::new(), zone, order: None, course_budget, notes: Vec::new() };
         for (index, title) in titles.iter().map(clean).enumerate() {
             let column = interpret(&title, rubric.late_days.is_some()).map(|(scope, meaning)| Column {
                 index,
@@ -181,14 +183,7 @@ impl DeadlineColumns {
                 scope,
                 meaning,
             });
-            let is_readable = |column: &Column| {
-                let cells =
-                    rows.iter().filter(|row| row.get(index).is_some_and(|cell| !is_empty(&clean(cell))));
-                let results: Vec<bool> =
-                    cells.map(|row| columns.read(column, row, &mut Person::default()).is_ok()).collect();
-                results.is_empty() || results.contains(&true) || fuzzy_key(&title) == "extradays"
-            };
-            match column.filter(is_readable) {
+            match column {
                 Some(column) => {
                     let is_same = |other: &&Column| other.scope == column.scope && other.meaning == column.meaning;
                     if let Some(Column { title: other, .. }) = columns.columns.iter().find(is_same) {
@@ -204,12 +199,20 @@ impl DeadlineColumns {
                 None => {}
             }
         }
+        let cells =
+            rows.iter().flat_map(|row| columns.columns.iter().filter_map(|column| row.get(column.index)));
+        columns.order = dates::Order::shown_by(cells);
         Ok(columns)
     }
 
     /// Gives a person the extensions and the budget in their row.
     pub(super) fn apply(&self, row: &StringRecord, person: &mut Person) -> anyhow::Result<()> {
-        self.columns.iter().try_for_each(|column| self.read(column, row, person))
+        for column in &self.columns {
+            if let Err(error) = self.read(column, row, person) {
+                bail!("{error:#}. If the column `{}` is not about deadlines, rename it", column.title);
+            }
+        }
+        Ok(())
     }
 
     fn read(&self, column: &Column, row: &StringRecord, person: &mut Person) -> anyhow::Result<()> {
@@ -246,7 +249,7 @@ impl DeadlineColumns {
         if let Some(hours) = hours.filter(|hours| (0.0..=366.0 * 24.0).contains(hours)) {
             return Ok(Length::Hours(hours));
         }
-        match (parse_days(cell), dates::parse(cell, &self.zone)) {
+        match (parse_days(cell), dates::parse_cell(cell, &self.zone, self.order)) {
             (Ok(days), _) if meaning == Meaning::Days || !is_number => Ok(Length::Days(days)),
             (_, Ok(ParsedDate::Day(date))) => Ok(Length::UntilDay(date)),
             (_, Ok(ParsedDate::Local(time) | ParsedDate::Exact(time))) => Ok(Length::Until(time)),

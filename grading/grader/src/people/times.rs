@@ -58,6 +58,7 @@ impl Times {
         let column =
             TITLES.iter().find_map(|title| table.titles.iter().position(|cell| fuzzy_key(cell) == *title));
         let column = column.context(" has no column with the times. Name that column `submission time`")?;
+        let order = dates::Order::shown_by(table.rows.iter().filter_map(|row| row.get(column)));
         let mut times = Times::default();
         for row in &table.rows {
             let line = row.position().map_or(0, csv::Position::line);
@@ -69,10 +70,11 @@ impl Times {
             let invalid_time_error = |cause: &dyn std::fmt::Display| {
                 anyhow!(", line {line}: invalid time `{cell}`: {cause}. Write it as 2026-10-01 23:59")
             };
-            let time = match dates::parse(&cell, zone).map_err(|error| invalid_time_error(&error))? {
-                ParsedDate::Local(time) | ParsedDate::Exact(time) => time,
-                ParsedDate::Day(_) => return Err(invalid_time_error(&"the time of day is missing")),
-            };
+            let time =
+                match dates::parse_cell(&cell, zone, order).map_err(|error| invalid_time_error(&error))? {
+                    ParsedDate::Local(time) | ParsedDate::Exact(time) => time,
+                    ParsedDate::Day(_) => return Err(invalid_time_error(&"the time of day is missing")),
+                };
             // Moodle writes `Participant 4711`, and puts the number into the name of the folder.
             let number =
                 ["Participant", "Teilnehmer/in"].iter().find_map(|word| person.id.strip_prefix(word));

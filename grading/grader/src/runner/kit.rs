@@ -122,6 +122,36 @@ impl Kit {
         required
     }
 
+    /// Returns those of a submission's files that can change this part's results: all in the crates of its
+    /// [required files](Self::required_files). A function may call a helper in a later part's file.
+    pub fn inputs_of(&self, lab: &str, files: &Files) -> Files {
+        let crate_of = |path: &str| path.split_once("/src/").map(|(folder, _)| folder.to_owned());
+        let crates: Vec<_> = self.required_files(lab).into_iter().map(crate_of).collect();
+        files.clone().into_iter().filter(|(path, _)| crates.contains(&crate_of(path))).collect()
+    }
+
+    /// Returns whether a part's solution is released, if `solved` is the last one that is.
+    pub fn is_released(&self, lab: &str, solved: Option<&str>) -> bool {
+        let position = |lab| self.student_files.position(lab).ok();
+        position(lab).is_some() && position(lab) <= solved.and_then(position)
+    }
+
+    /// Returns whether all functions of a part are the reference solution's, except for whitespace.
+    pub fn is_solution(&self, lab: &str, files: &Files) -> bool {
+        let strip_whitespace = |text: &str| text.split_whitespace().collect::<String>();
+        let mut comparisons = Vec::new();
+        for (path, solution) in self.reference.iter().filter(|(path, _)| self.student_files.owns(lab, path)) {
+            let solution = String::from_utf8_lossy(solution);
+            let submitted =
+                strip_whitespace(&String::from_utf8_lossy(files.get(path).map_or(&[], Vec::as_slice)));
+            let regions = mutants::regions::find(&solution).unwrap_or_default();
+            let bodies =
+                regions.iter().filter(|region| region.lab == lab).map(|region| region.body(&solution));
+            comparisons.extend(bodies.map(|body| submitted.contains(&strip_whitespace(body))));
+        }
+        !comparisons.is_empty() && !comparisons.contains(&false)
+    }
+
     /// Returns the package in `labs/projects` that this part belongs to, if any. It depends on no other part's files.
     pub fn project_of(&self, lab: &str) -> Option<&str> {
         files_of_part(self.student_files.parts.iter().find(|part| part.lab == lab)?).find_map(project_of_file)

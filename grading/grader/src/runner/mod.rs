@@ -4,6 +4,7 @@
 //! folder in which submissions are built one after another. `submission` grades one submission, and `session` many.
 
 pub mod cores;
+mod dropped;
 pub mod earlier;
 pub mod kit;
 pub mod original_tests;

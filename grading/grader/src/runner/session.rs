@@ -1,11 +1,11 @@
 //! Grades the reference solution, then many submissions in parallel.
 
 use crate::grades::attempts::Attempt;
+use crate::grades::choices::Choices;
 use crate::grades::decisions::Decisions;
-use crate::grades::gradebook::{Gradebook, Member, PEOPLE_FILE, RUBRIC_FILE};
+use crate::grades::gradebook::{Member, PEOPLE_FILE, RUBRIC_FILE};
 use crate::grades::record::{GradingConditions, PartResult, Status, Student, Test, TestResult};
 use crate::grades::store::{Store, hash};
-use crate::grades::summary;
 use crate::intake::SubmissionTime;
 use crate::intake::{History, Submission};
 use crate::people::Rubric;
@@ -22,6 +22,8 @@ use indicatif::{ProgressBar, ProgressStyle};
 use labs::error::CliError;
 use labs::run::default_jobs;
 use labs::suggest;
+use labs::upgrade::kit_record;
+use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::sync::Mutex;
 use std::time::Duration;
@@ -67,7 +69,7 @@ impl Options {
 
 /// A submission to grade.
 pub enum Work {
-    /// A new submission. Existing results are reused if the files and conditions are unchanged.
+    /// A new submission. A part's results are reused if its conditions and the files that it depends on are unchanged.
     New(Submission),
     /// A stored submission, and the parts to regrade. Earlier results are never reused.
     Stored(SubmittedFiles, Vec<String>),
@@ -99,6 +101,9 @@ struct Session<'a> {
     tests: Vec<Test>,
     store: &'a Store,
     decisions: Decisions,
+    choices: Choices,
+    /// The conditions under which each part is graded.
+    conditions: BTreeMap<String, GradingConditions>,
     rubric: Rubric,
     members: Vec<Member>,
     /// Held while a student's file is updated. Parts that were submitted at different times are graded concurrently.
@@ -134,11 +139,29 @@ impl PreparedKit {
         }
     }
 
-    /// Grades these submissions and writes the grades of the whole class.
+    /// Returns the conditions under which a part is graded.
+    pub fn conditions(&self, part: &str, seeds: &SeedsByPart) -> GradingConditions {
+        let solved = self.options.solved.clone().filter(|_| !self.kit.needs_only_raft(part));
+        let released =
+            self.kit.inputs_of(part, &self.kit.released_raft(solved.as_deref()).unwrap_or_default());
+        let setup =
+            format!("{} {} {}", self.workshop.toolchain.description, self.limits.memory, hash(&released));
+        GradingConditions {
+            kit: self.kit.version.clone(),
+            sandbox: self.workshop.sandbox.level().to_string(),
+            seeds: seeds.for_part(part),
+            solved: solved.filter(|_| !released.is_empty()),
+            setup: kit_record::hash(setup.as_bytes()),
+        }
+    }
+
+    /// Grades these submissions and stores their results.
     ///
     /// # Errors
     /// Returns an error if the kit or the machine is at fault.
-    pub fn grade(self, store: &Store, seeds: SeedsByPart, work: &[Work]) -> Result<Gradebook, CliError> {
+    pub fn grade(self, store: &Store, seeds: SeedsByPart, work: &[Work]) -> Result<(), CliError> {
+        let conditions =
+            self.parts.iter().map(|part| (part.clone(), self.conditions(part, &seeds))).collect();
         let PreparedKit { kit, artifacts, parts, limits, options, mut workshop, bar } = self;
         workshop.limits = limits;
         let mut tests = artifacts.tests();
@@ -151,6 +174,8 @@ impl PreparedKit {
             tests,
             store,
             decisions: Decisions::load(store)?,
+            choices: Choices::load(store)?,
+            conditions,
             rubric: store.read_json(RUBRIC_FILE)?.unwrap_or_default(),
             members: store.read_json(PEOPLE_FILE)?.unwrap_or_default(),
             save_lock: Mutex::new(()),
@@ -159,27 +184,17 @@ impl PreparedKit {
         session.grader.times = session.grade_reference(&workshop)?;
         session.grade_all(workshop, work, options.jobs.map_or_else(default_jobs, NonZeroUsize::get))?;
         session.bar.finish_and_clear();
-        summary::write(store)
+        Ok(())
     }
 }
 
 impl Session<'_> {
-    /// Returns the conditions under which this part is graded.
-    fn conditions(&self, part: &str) -> GradingConditions {
-        GradingConditions {
-            kit: self.grader.kit.version.clone(),
-            sandbox: self.sandbox.level().to_string(),
-            seeds: self.grader.seeds.for_part(part),
-            solved: self.grader.solved.clone().filter(|_| !self.grader.kit.needs_only_raft(part)),
-        }
-    }
-
     /// Fails unless the reference passes every test on this machine, so that students do not lose points for problems
     /// with the kit or the machine. Returns each test's running time.
     fn grade_reference(&self, workshop: &Workshop) -> Result<ReferenceTimes, CliError> {
         // The course's time limit does not apply to the reference, which is the baseline for students' time limits.
         let limits = CourseLimits { total_time: None, ..workshop.limits };
-        let conditions = |test: &Test| (test.part.clone(), self.conditions(&test.part), limits);
+        let conditions = |test: &Test| (test.part.clone(), self.conditions[&test.part].clone(), limits);
         let mut conditions: Vec<PartConditions> = self.tests.iter().map(conditions).collect();
         conditions.dedup();
         if let Some(times) = self.grader.artifacts.reference_times(&conditions) {
@@ -249,7 +264,16 @@ impl Session<'_> {
             Work::New(submission) => {
                 let submitted_files = SubmittedFiles::extract(submission, &self.grader.kit);
                 let cached = [self.store.student(&submitted_files.id)?.unwrap_or_default()];
-                let parts: Vec<String> = self.tests.iter().map(|test| test.part.clone()).collect();
+                let mut parts = Vec::new();
+                for part in self.conditions.keys().cloned() {
+                    let Some(version) = self.choices.version(&submission.id, &part) else {
+                        parts.push(part);
+                        continue;
+                    };
+                    let chosen = SubmittedFiles::from_choice(self.store, &submission.id, version)?;
+                    self.bar.inc_length(self.tests.len() as u64);
+                    self.save(&self.grade_parts(workshop, chosen, &[part], &cached)?, true)?;
+                }
                 let newest = self.grade_parts(workshop, submitted_files, &parts, &cached)?;
                 // First, because the time of the previous newest version would be lost if the run were interrupted.
                 self.grade_attempts(workshop, submission, &newest)?;
@@ -262,7 +286,7 @@ impl Session<'_> {
         }
     }
 
-    /// Returns the results of these parts. Reuses those in `cached` that are for the same files and conditions.
+    /// Returns the results of these parts. Reuses those in `cached` that still hold.
     fn grade_parts(
         &self,
         workshop: &Workshop,
@@ -270,18 +294,16 @@ impl Session<'_> {
         parts: &[String],
         cached: &[Student],
     ) -> Result<Student, CliError> {
-        let files = hash(&submission.files);
+        let files = self.store.save_files(&submission.files)?;
         let mut student = Student { id: submission.id.clone(), ..Student::default() };
         for (part, result) in
             cached.iter().flat_map(|cached| &cached.parts).filter(|(part, _)| parts.contains(part))
         {
-            // Retries ungraded tests, because the machine problem may have been temporary.
-            if !result.has_ungraded_tests()
-                && result.files == files
-                && result.notes == submission.notes
-                && result.conditions == self.conditions(part)
-            {
-                student.parts.insert(part.clone(), result.clone());
+            if self.still_holds(part, result, &submission) {
+                let notes = submission.notes.clone();
+                student
+                    .parts
+                    .insert(part.clone(), PartResult { files: files.clone(), notes, ..result.clone() });
             }
         }
         let is_needed = |test: &&Test| parts.contains(&test.part) && !student.parts.contains_key(&test.part);
@@ -291,7 +313,6 @@ impl Session<'_> {
             return Ok(student);
         }
         self.bar.set_message(submission.id.clone());
-        self.store.save_files(&submission.files)?;
         submission.approved_parts =
             self.decisions.approved_parts(&submission.id, parts.iter(), &files, &submission.notes);
         let results = self.grader.grade(workshop, &tests, &submission, |_| self.bar.inc(1))?;
@@ -299,13 +320,24 @@ impl Session<'_> {
             let part = tests[0].part.clone();
             let is_in_part = |result: &&TestResult| tests.iter().any(|test| test.name == result.test);
             let results = results.iter().filter(is_in_part).cloned().collect();
-            let conditions = self.conditions(&part);
+            let conditions = self.conditions[&part].clone();
             let notes = submission.notes.clone();
             student
                 .parts
                 .insert(part, PartResult { conditions, files: files.clone(), notes, results, ceiling: None });
         }
         Ok(student)
+    }
+
+    /// Returns whether grading this submission would repeat an earlier result.
+    fn still_holds(&self, part: &str, result: &PartResult, submission: &SubmittedFiles) -> bool {
+        let kit = &self.grader.kit;
+        let has_same_inputs = |old| kit.inputs_of(part, &old) == kit.inputs_of(part, &submission.files);
+        // Ungraded tests are retried, because the machine's problem may have been temporary.
+        !result.has_ungraded_tests()
+            && result.conditions == self.conditions[part]
+            && (submission.review_reason.is_none() || result.notes == submission.notes)
+            && self.store.load_files(&result.files).is_ok_and(has_same_inputs)
     }
 
     /// Stores results for every attempt with the same files and, if they are the newest, in the student's file.

@@ -4,6 +4,7 @@
 //! runs in its own process. The other labs are judged inside the program that contains the student's service, so code
 //! that could interfere with the judge is rejected before the build.
 
+use crate::grades::choices::ChosenVersion;
 use crate::grades::record::{PartResult, Seeds, Status, Test, TestResult};
 use crate::grades::store::Store;
 use crate::intake::{self, ExtractedFiles, Submission};
@@ -37,7 +38,7 @@ pub struct SubmittedFiles {
 impl SubmittedFiles {
     /// Extracts the student files from a submission.
     pub fn extract(submission: &Submission, kit: &Kit) -> SubmittedFiles {
-        SubmittedFiles::new(&submission.id, intake::extract(submission, &kit.student_files), kit)
+        SubmittedFiles::new(&submission.id, intake::extract_with_sources(submission, &kit.student_files), kit)
     }
 
     /// Returns the files that a result was graded from.
@@ -54,24 +55,33 @@ impl SubmittedFiles {
         Ok(SubmittedFiles { id: id.to_owned(), files, notes, review_reason, ..SubmittedFiles::default() })
     }
 
+    /// Returns the files of a commit that staff have chosen.
+    pub(crate) fn from_choice(
+        store: &Store,
+        id: &str,
+        version: &ChosenVersion,
+    ) -> Result<SubmittedFiles, CliError> {
+        let files = store.load_files(&version.files)?;
+        Ok(SubmittedFiles {
+            id: id.to_owned(),
+            files,
+            notes: version.notes.clone(),
+            ..SubmittedFiles::default()
+        })
+    }
+
     /// Adds notes to the files of one version of a submission.
-    pub(super) fn new(id: &str, extracted: ExtractedFiles, kit: &Kit) -> SubmittedFiles {
-        let ExtractedFiles { files, missing, ignored, mut notes, review_reason } = extracted;
-        // Every submission also contains kit files, which are ignored silently.
-        let is_added = |path: &&String| !kit.starter.contains_key(*path);
-        let added: Vec<&str> = ignored.iter().filter(is_added).map(String::as_str).collect();
+    pub(crate) fn new(id: &str, extracted: ExtractedFiles, kit: &Kit) -> SubmittedFiles {
+        // If the kit lacks the submission's style, grading reports it.
+        let dropped = kit.for_files(&extracted.files).map(|kit| super::dropped::notes(&extracted, &kit));
+        let ExtractedFiles { files, missing, mut notes, review_reason, .. } = extracted;
         if !missing.is_empty() && review_reason.is_none() {
             notes.push(format!(
                 "These files are missing, so the starter's stubs were used instead: {}.",
                 missing.join(", ")
             ));
         }
-        if !added.is_empty() {
-            notes.push(format!(
-                "Ignored files: {}. Only the lab files are graded, so move this code into one of them.",
-                added.join(", ")
-            ));
-        }
+        notes.extend(dropped.unwrap_or_default());
         SubmittedFiles { id: id.to_owned(), files, notes, review_reason, approved_parts: BTreeSet::new() }
     }
 }
@@ -190,12 +200,11 @@ impl Grader {
         let mut on_result = |result| results.record(result);
         self.run(context, Product::Cores, &raft_tests, &submission.files, &mut on_result)?;
         self.run(context, SERVICE, &service_tests, &submission.files, &mut on_result)?;
-        let mut results = results.by_test;
         self.retry_with_reference(context, &service_tests, submission, &mut results)?;
         let result = |test: &&Test| {
             let missing_result =
                 || TestResult::not_passed(test, Status::NotGraded, "The test returned no result.");
-            results.remove(&test.name).unwrap_or_else(missing_result)
+            results.by_test.remove(&test.name).unwrap_or_else(missing_result)
         };
         Ok(all_tests.iter().map(result).collect())
     }
@@ -244,14 +253,15 @@ impl Grader {
         context: &mut GradingContext<'_>,
         tests: &[&Test],
         submission: &SubmittedFiles,
-        results: &mut BTreeMap<String, TestResult>,
+        results: &mut Results<'_>,
     ) -> Result<(), CliError> {
         let kit = context.kit;
         let released = kit.released_raft(self.solved.as_deref())?;
         let needs_released_files =
             |test: &&&Test| kit.required_files(&test.part).iter().any(|file| released.contains_key(*file));
-        let has_failed =
-            |test: &&&Test| results.get(&test.name).is_some_and(|result| result.status == Status::Failed);
+        let has_failed = |test: &&&Test| {
+            results.by_test.get(&test.name).is_some_and(|result| result.status == Status::Failed)
+        };
         let retries: Vec<&Test> =
             tests.iter().filter(needs_released_files).filter(has_failed).copied().collect();
         let is_same = released.iter().all(|(path, bytes)| submission.files.get(path) == Some(bytes));
@@ -262,7 +272,7 @@ impl Grader {
         files.extend(released);
         self.run(context, SERVICE, &retries, &files, &mut |result| {
             if result.status == Status::Passed {
-                results.insert(result.test.clone(), TestResult { on_reference: true, ..result });
+                results.record(TestResult { on_reference: true, ..result });
             }
         })
     }

@@ -7,9 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-/// Build settings. No submission is built twice, so incremental compilation would only cost time.
-const SETTINGS: [(&str, &str); 3] =
-    [("CARGO_INCREMENTAL", "0"), ("CARGO_NET_OFFLINE", "true"), ("CARGO_TERM_COLOR", "never")];
+const SETTINGS: [(&str, &str); 2] = [("CARGO_NET_OFFLINE", "true"), ("CARGO_TERM_COLOR", "never")];
 
 /// The compiler and the crate sources that it needs.
 #[derive(Clone, Debug)]
@@ -18,6 +16,8 @@ pub struct Toolchain {
     sysroot: PathBuf,
     /// Cargo's home directory, which holds the crate sources.
     home: PathBuf,
+    /// The compiler's version and the user's Cargo settings.
+    pub(super) description: String,
 }
 
 impl Toolchain {
@@ -40,7 +40,11 @@ impl Toolchain {
                 sysroot.display()
             )));
         }
-        Ok(Toolchain { sysroot, home })
+        let version =
+            Command::new(sysroot.join("bin/rustc")).arg("-vV").output().map_err(cargo_spawn_error)?;
+        let settings = std::fs::read_to_string(home.join("config.toml")).unwrap_or_default();
+        let description = String::from_utf8_lossy(&version.stdout).into_owned() + &settings;
+        Ok(Toolchain { sysroot, home, description })
     }
 
     /// Returns a command that runs cargo in this directory. It can write only under `workshop_dir`, and is killed after

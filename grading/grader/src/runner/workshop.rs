@@ -14,7 +14,7 @@ use crate::runner::toolchain::Toolchain;
 use crate::sandbox::{Job, Limits, Outcome, Purpose, Sandbox};
 use labs::error::CliError;
 use labs::files::Files;
-use labs::targets::{Binary, cargo_spawn_error};
+use labs::targets::{Binary, Workspace, cargo_spawn_error};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -27,9 +27,14 @@ use std::time::Duration;
 /// The directory that holds all workshops, relative to the course root.
 const WORKSHOPS_DIR: &str = "target/grade";
 
-/// The packages that are rebuilt for each submission without optimization, because building them takes longer than
-/// testing. The tests spend most of their time in `raft`, which stays optimized.
-const UNOPTIMIZED_PACKAGES: [&str; 3] = ["raft-wal", "kvclient", "kvserver"];
+/// The packages that are rebuilt for each submission. Most of their code is the kit's, so an incremental build with small
+/// codegen units takes a third of the time, even after another student's submission.
+const INCREMENTAL_PACKAGES: [&str; 6] =
+    ["raft", "raft-explore", "raft-wal", "kvclient", "kvserver", "kvserver-labs"];
+/// Packages that are built once and run for a whole class. On a student's machine, optimizing them does not pay.
+///
+/// Rejected: link-time optimization, which adds more to each build than it saves; optimizing more crates, which gains nothing.
+const OPTIMIZED_PACKAGES: [&str; 3] = ["raft-labs", "scenario", "tokio"];
 
 /// A marker file indicating that a build in this workshop has succeeded.
 const BUILT_MARKER: &str = "used";
@@ -46,7 +51,7 @@ const RUN_TIMEOUT: Duration = Duration::from_secs(7 * 86_400);
 pub struct Workshop {
     /// The directory: `tree` contains the sources, `target` the build artifacts.
     path: PathBuf,
-    toolchain: Toolchain,
+    pub(super) toolchain: Toolchain,
     /// The sandbox for the compiler and students' programs.
     pub sandbox: Sandbox,
     /// The resource limits for students' programs.
@@ -104,6 +109,20 @@ pub const JUDGE: Product<'static> = Product::Tests(&["raft"]);
 /// The program that contains the tests for labs 1, 3 and 5 together with the student's service.
 pub const SERVICE: Product<'static> = Product::Tests(&["kvserver"]);
 
+impl Product<'_> {
+    /// Returns the profile settings that differ from the starter's.
+    fn settings(self) -> Vec<String> {
+        let mut settings = vec!["incremental=false".to_owned()];
+        settings.extend(OPTIMIZED_PACKAGES.map(|name| format!("package.{name}.opt-level=2")));
+        if self != JUDGE {
+            for setting in ["incremental=true", "codegen-units=256"] {
+                settings.extend(INCREMENTAL_PACKAGES.map(|name| format!("package.{name}.{setting}")));
+            }
+        }
+        settings
+    }
+}
+
 /// The result of a build.
 #[derive(Clone, Debug, Default)]
 pub struct BuildResult {
@@ -121,6 +140,8 @@ enum CompileOutcome {
     /// The errors, with the files that contain them.
     Errors(Vec<(String, CompileError)>),
     Stopped(String),
+    /// Cargo failed, but not because of the code. This is what it printed.
+    Failed(String),
 }
 
 /// A compiler error.
@@ -161,19 +182,21 @@ impl Workshop {
 
     /// Copies the build artifacts from another workshop, if this one is new.
     pub fn copy_build_from(&self, other: &Workshop) {
-        let [from, to] = [other, self].map(|workshop| workshop.path.join("target"));
-        if to.exists() {
+        if self.path.join("target").exists() {
             return;
         }
         // A partial copy would look like a finished build, and its errors would be blamed on students. To avoid that,
-        // the copy is renamed into place only when it is complete.
-        let partial_dir = self.path.join("target.part");
-        let _ = std::fs::remove_dir_all(&partial_dir);
-        let copy_status =
-            Command::new("cp").args(["-a", "--"]).arg(from).arg(&partial_dir).stderr(Stdio::null()).status();
-        if copy_status.is_ok_and(|status| status.success()) {
-            // If this fails, everything is built from scratch.
-            let _ = std::fs::rename(&partial_dir, to);
+        // each copy is renamed into place only when it is complete. Cargo needs the sources' times to reuse the build.
+        let partial_dir = self.path.join("copy.part");
+        for name in ["tree", "target"] {
+            let _ = std::fs::remove_dir_all(&partial_dir);
+            let mut copy = Command::new("cp");
+            copy.args(["-a", "--"]).arg(other.path.join(name)).arg(&partial_dir).stderr(Stdio::null());
+            let is_copied = copy.status().is_ok_and(|status| status.success());
+            if !is_copied || std::fs::rename(&partial_dir, self.path.join(name)).is_err() {
+                // Everything is built from scratch instead.
+                return;
+            }
         }
     }
 
@@ -184,12 +207,18 @@ impl Workshop {
     pub fn build(&self, kit: &Kit, files: &Files, product: Product<'_>) -> Result<BuildResult, CliError> {
         let mut files = files.clone();
         let mut compile_errors = BTreeMap::new();
+        let mut is_repaired = false;
         loop {
             let errors = match self.try_build(kit, &files, product)? {
                 CompileOutcome::Built(programs) => {
                     return Ok(BuildResult { programs, compile_errors, abort_reason: None });
                 }
-                CompileOutcome::Stopped(reason) => {
+                CompileOutcome::Failed(reason) if !is_repaired => {
+                    self.repair(&reason);
+                    is_repaired = true;
+                    continue;
+                }
+                CompileOutcome::Stopped(reason) | CompileOutcome::Failed(reason) => {
                     return Ok(BuildResult {
                         compile_errors,
                         abort_reason: Some(reason),
@@ -210,14 +239,26 @@ impl Workshop {
         }
     }
 
+    /// Removes the likely cause of a failure that the code is not to blame for. If that fails, so does the next build.
+    fn repair(&self, failure: &str) {
+        if failure.contains("offline") {
+            // The sandbox has no network, and the grader itself does not use all of the starter's dependencies.
+            let starter = Workspace { root: self.path.join("tree"), target_directory: None };
+            let _ = starter.cargo().args(["fetch", "--quiet"]).stdin(Stdio::null()).status();
+        } else {
+            let _ = std::fs::remove_dir_all(self.path.join("target/debug/incremental"));
+        }
+    }
+
     fn try_build(&self, kit: &Kit, files: &Files, product: Product<'_>) -> Result<CompileOutcome, CliError> {
         let root = self.path.join("tree");
         let mut tree = kit.starter.clone();
         tree.extend(kit.cores.iter().chain(files).map(|(path, bytes)| (path.clone(), bytes.clone())));
         labs::files::mirror(&tree, &root)?;
-        // The first build in a workshop includes all dependencies.
+        // The first build in a workshop includes all dependencies, and so may that of a new kit.
         let marker = self.path.join(BUILT_MARKER);
-        let time = if marker.exists() { Limits::BUILD.time } else { FIRST_BUILD_TIMEOUT };
+        let time =
+            if marker.exists() && !files.is_empty() { Limits::BUILD.time } else { FIRST_BUILD_TIMEOUT };
         let mut command = self.toolchain.cargo(&self.sandbox, &root, &self.path, time);
         command.env("CARGO_TARGET_DIR", self.path.join("target"));
         match product {
@@ -233,9 +274,7 @@ impl Workshop {
             }
         }
         command.args(["--message-format=json", "--quiet"]);
-        command.args(
-            UNOPTIMIZED_PACKAGES.map(|name| format!("--config=profile.dev.package.{name}.opt-level=0")),
-        );
+        command.args(product.settings().iter().map(|setting| format!("--config=profile.dev.{setting}")));
         let output =
             command.stdin(Stdio::null()).stderr(Stdio::piped()).output().map_err(cargo_spawn_error)?;
         let messages = String::from_utf8_lossy(&output.stdout);
@@ -248,7 +287,7 @@ impl Workshop {
         let stderr = String::from_utf8_lossy(&output.stderr);
         Ok(match Outcome::from_status(output.status) {
             Outcome::Code(_) if !errors.is_empty() => CompileOutcome::Errors(errors),
-            Outcome::Code(_) => CompileOutcome::Stopped(format!(
+            Outcome::Code(_) => CompileOutcome::Failed(format!(
                 "The compiler failed without reporting an error: {}",
                 stderr.trim()
             )),

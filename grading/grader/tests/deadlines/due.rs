@@ -106,12 +106,7 @@ fn extensions_are_read_in_days_hours_and_dates() {
 #[test]
 fn deadline_columns_are_never_silently_ignored() {
     let rubric = rubric(COURSE);
-    for (title, cell) in [
-        ("Extension reason", "flu"),
-        ("Accommodations", "1.5x"),
-        ("extension", "yes"),
-        ("lab5 extension", "2"),
-    ] {
+    for (title, cell) in [("Extension reason", "flu"), ("Accommodations", "1.5x"), ("lab5 extension", "2")] {
         let roster = class_list(&format!("id,{title}\nana,{cell}\n"), &rubric).expect(title);
         assert!(roster.deadline_notes[0].contains("is not used"), "{roster:?}");
     }
@@ -120,6 +115,40 @@ fn deadline_columns_are_never_silently_ignored() {
         error.contains("line 3: invalid date `10/06/2026`: it is unclear which number is the month"),
         "{error}"
     );
+}
+
+#[test]
+fn an_unreadable_extension_stops_the_run() {
+    for (title, cell) in [("Lab 2 deadline", "10/5/2026 17:00"), ("extension", "yes"), ("lab2 due", "46300")]
+    {
+        let error = error_message(class_list(&format!("id,{title}\nana,{cell}\nzoe,\n"), &rubric(COURSE)));
+        assert!(
+            error.contains("line 2: invalid") && error.contains(cell) && error.contains(title),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn one_date_shows_the_order_of_the_others() {
+    let rubric = rubric(COURSE);
+    let read = |ana: &str, zoe: &str| {
+        let roster = class_list(&format!("id,lab2 due,lab3 due\nana,{ana} 9:15,\nzoe,{zoe}\n"), &rubric)?;
+        anyhow::Ok(roster.people[0].deadline("lab2a", jiff::Timestamp::UNIX_EPOCH, &rubric.time_zone()))
+    };
+    let mut draw = crate::intake::seeded_rng(1);
+    for _ in 0..50 {
+        let (month, day, year) = (1 + draw(12), 1 + draw(28), ["2026", "26"][draw(2)]);
+        let expected = berlin_time(&format!("2026-{month:02}-{day:02} 09:15"));
+        assert_eq!(read(&format!("{month}/{day}/{year}"), "10/15/2026,").ok(), Some(expected));
+        assert_eq!(read(&format!("{day:02}/{month:02}/{year}"), ",15/10/26").ok(), Some(expected));
+    }
+    for others in ["10/15/2026,15/10/2026", "15.10.2026,"] {
+        assert!(
+            error_message(read("10/3/2026", others)).contains("unclear which number is the month"),
+            "{others}"
+        );
+    }
 }
 
 #[test]

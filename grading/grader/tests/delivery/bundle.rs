@@ -1,6 +1,6 @@
 //! Tests for what a bundle must and must not contain.
 
-use crate::grades::kit;
+use crate::support::kit;
 use crate::support::{run_grade, temp_dir, write_file};
 use grader::delivery::bundle::{BundleConfig, hosts, tree};
 use grader::runner::kit::Kit;

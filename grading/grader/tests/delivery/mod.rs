@@ -28,6 +28,7 @@ pub(crate) fn row(id: &str, name: &str, email: &str, results: &[(&str, &str, f64
             sandbox: "full".to_owned(),
             seeds: Seeds { first: 0, count: 10, secret: false },
             solved: None,
+            setup: String::new(),
         };
         let part = student.parts.entry((*part).to_owned()).or_insert_with(|| PartResult {
             conditions,

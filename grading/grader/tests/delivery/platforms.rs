@@ -137,10 +137,11 @@ fn secret_seeds_and_hidden_tests_stay_secret() {
 fn exports_for_plagiarism_checkers_contain_no_names() {
     let files_with =
         |text: &str| Files::from([("raft/src/core/election.rs".to_owned(), text.as_bytes().to_vec())]);
-    let students = [
-        ("1".to_owned(), "alice".to_owned(), files_with("a")),
-        ("2".to_owned(), "bob".to_owned(), files_with("b")),
-    ];
+    let students = [("001", "alice"), ("002", "bob")].map(|(label, owner)| similarity::Entry {
+        label: label.to_owned(),
+        owner: owner.to_owned(),
+        files: files_with(label),
+    });
     let (tree, names) = similarity::build_export(Tool::Jplag, &files_with("base"), &students);
     let paths: Vec<&str> = tree.keys().map(String::as_str).collect();
     assert_eq!(

@@ -52,10 +52,10 @@ pub fn main(arguments: &BundledArguments) -> Result<ExitCode, CliError> {
     let fail = |reason: &str| write(results, hosts::error_results(&config, reason));
     // The platform may kill the grader at any moment, for example if memory runs out.
     fail("The grader stopped before it ran any test.");
-    let result = match config.kit == image_config.kit {
+    let result = match config.kit == image_config.kit && config.solved <= image_config.solved {
         true => grade(root, &config, submission, results, started_at),
         false => Err(CliError::failed(
-            "the assignment and the container image are from different kit versions. Build the image again",
+            "the assignment and the container image are from different kit versions or releases. Build the image again",
         )),
     };
     result.inspect_err(|error| fail(&format!("{error}.")))
@@ -211,7 +211,8 @@ fn grade(
     });
     let seeds = SeedsByPart::reuse(config.parts.clone());
     // There are no reference timings, so the platform's time limit applies.
-    let grader = Grader { kit, artifacts, seeds, solved: None, times: ReferenceTimes::new() };
+    let grader =
+        Grader { kit, artifacts, seeds, solved: config.solved.clone(), times: ReferenceTimes::new() };
     if let Err(error) = grader.grade(&workshop, &tests, &submitted_files, |result| lock().record(result)) {
         say!("error: {error}");
         lock().give_up(&error.message);
@@ -233,7 +234,8 @@ fn initial_results(
             kit: config.kit.clone(),
             sandbox: sandbox.level().to_string(),
             seeds: config.parts[&test.part],
-            solved: None,
+            solved: config.solved.clone(),
+            setup: String::new(),
         };
         let files = hash(&submission.files);
         let notes = submission.notes.clone();

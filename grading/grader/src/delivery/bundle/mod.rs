@@ -9,7 +9,7 @@
 //!
 //! [`hosts`] adds the files that a platform expects.
 //!
-//! Invariant: a bundle contains neither the solution nor secret seeds. The reference must pass with the bundle's seeds
+//! Invariant: a bundle contains neither unreleased solutions nor secret seeds. The reference must pass with its seeds
 //! before the file is written, because on the platform a bug in the kit would look like a bug in the student's code.
 
 pub mod autograder;
@@ -60,6 +60,9 @@ pub struct BundleConfig {
     /// The sandbox for students' programs; `None` for the strongest one that works on the platform.
     #[serde(default)]
     sandbox: Option<Level>,
+    /// The last part whose Raft solution is released and included.
+    #[serde(default)]
+    solved: Option<String>,
 }
 
 /// Runs the command.
@@ -75,6 +78,14 @@ pub fn main(arguments: &BundleArguments) -> Result<ExitCode, CliError> {
         )));
     }
     let kit = Kit::discover()?;
+    kit.released_raft(arguments.solved.as_deref())?;
+    // Only the option adds a solution: the folder may be last year's.
+    let released = Store::open(Path::new("grades")).and_then(|store| store.released()).unwrap_or_default();
+    if let Some(part) = released.filter(|_| arguments.solved.is_none()) {
+        note!(
+            "solutions have been released up to {part}. For the same points as in `cargo grade run`, add --solved {part}"
+        );
+    }
     let mut prepared_kit =
         PreparedKit::new(kit.clone(), Options { parts: arguments.part.clone(), ..Options::default() })?;
     let rubric = load_rubric(arguments, &prepared_kit)?;
@@ -88,6 +99,7 @@ pub fn main(arguments: &BundleArguments) -> Result<ExitCode, CliError> {
         seconds: arguments.minutes * 60,
         rubric,
         sandbox: arguments.sandbox,
+        solved: arguments.solved.clone(),
     };
     // An empty class: only the reference is graded.
     let folder = tempfile::tempdir().context("cannot create a temporary folder")?;

@@ -54,6 +54,7 @@ pub fn files(kit: &Kit, bundle_config: &BundleConfig) -> Result<Files, CliError>
     tree.extend(grader_files.map(|(path, bytes)| (path.clone(), bytes.clone())));
     tree.insert(PLANTED_BUGS.0.to_owned(), PLANTED_BUGS.1.as_bytes().to_vec());
     tree.insert(INTERVIEW_TASKS.to_owned(), b"task = []\n".to_vec());
+    tree.extend(kit.released_raft(bundle_config.solved.as_deref())?);
     let mut used_dependencies = BTreeSet::new();
     for package in PACKAGES {
         let path = format!("{package}/Cargo.toml");

@@ -17,6 +17,7 @@ pub fn junit(gradebook: &Gradebook) -> Result<String, CliError> {
     for row in &gradebook.rows {
         let mut suite = TestSuite::new(sanitize(&row.member.id));
         suite.add_test_cases(row.student.results().map(|result| test_case(row, result)));
+        suite.add_properties(row.caveats.iter().map(|caveat| ("caveat", caveat.as_str())));
         report.add_test_suite(suite);
     }
     report.to_string().map_err(|error| CliError::failed(format!("cannot write the results as XML: {error}")))
@@ -69,6 +70,9 @@ pub fn markdown_table(gradebook: &Gradebook) -> String {
     }
     if gradebook.rows.iter().any(Row::needs_review) {
         out.push_str("\n?: some tests could not be graded and need review.\n");
+    }
+    for note in [gradebook.caveat_notes(), gradebook.flag_notes()].concat() {
+        out.push_str(&format!("\n{}\n", escape_markdown(&note)));
     }
     out
 }

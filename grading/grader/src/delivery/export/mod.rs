@@ -7,7 +7,8 @@ mod matching;
 pub mod similarity;
 pub mod table;
 
-use crate::delivery::cli::{ClassArguments, Export, GradebookArguments, SubmissionArguments};
+use crate::commands::staleness;
+use crate::delivery::cli::{ClassArguments, Export, GradebookArguments, GradesArgument, SubmissionArguments};
 use crate::delivery::platforms::{self, Format};
 use crate::grades::gradebook::Gradebook;
 use crate::grades::store::Store;
@@ -24,8 +25,10 @@ pub fn main(export: &Export) -> Result<ExitCode, CliError> {
     match export {
         Export::Canvas(arguments) => fill(arguments, Platform::Canvas),
         Export::Moodle(arguments) => fill(arguments, Platform::Moodle),
-        Export::Junit(arguments) => write(arguments, &class::junit(&load_gradebook(arguments)?)?),
-        Export::Github(arguments) => write(arguments, &class::markdown_table(&load_gradebook(arguments)?)),
+        Export::Junit(arguments) => write(arguments, &class::junit(&load_gradebook(&arguments.grades)?)?),
+        Export::Github(arguments) => {
+            write(arguments, &class::markdown_table(&load_gradebook(&arguments.grades)?))
+        }
         Export::Gradescope(arguments) => export_submission(arguments, Format::Gradescope),
         Export::Prairielearn(arguments) => export_submission(arguments, Format::Prairielearn),
         Export::Autolab(arguments) => export_submission(arguments, Format::Autolab),
@@ -35,8 +38,10 @@ pub fn main(export: &Export) -> Result<ExitCode, CliError> {
     }
 }
 
-fn load_gradebook(arguments: &ClassArguments) -> Result<Gradebook, CliError> {
-    Gradebook::load(&Store::open(&arguments.grades.grades)?).inspect(summary::warn)
+fn load_gradebook(arguments: &GradesArgument) -> Result<Gradebook, CliError> {
+    let store = Store::open(&arguments.grades)?;
+    staleness::check(&store, None)?;
+    Gradebook::load(&store).inspect(summary::warn)
 }
 
 /// Exports one student's results for a platform, omitting anything hidden from students.
@@ -57,7 +62,12 @@ fn export_submission(arguments: &SubmissionArguments, format: Format) -> Result<
     };
     let student = arguments.student.as_deref().unwrap_or_default();
     let row = row.ok_or_else(|| CliError::usage(suggest::unknown_prefix(student, &known_ids)))?;
-    row.range_warnings().iter().for_each(|warning| note!("{warning}"));
+    staleness::check(&store, row.member.submission.as_deref())?;
+    let checked = Gradebook::load(&store)?.rows;
+    let row = checked.iter().find(|other| other.member == row.member).unwrap_or(row);
+    for warning in [row.caveats.clone(), row.flag_messages(), row.range_warnings()].concat() {
+        note!("{warning}");
+    }
     let row = platforms::for_student(row, &seeds::published(&store)?);
     let text = platforms::render(format, &row, &gradebook.rubric.hidden)?;
     let fd_target = |number: u8| std::fs::read_link(format!("/dev/fd/{number}")).ok();
@@ -78,8 +88,7 @@ fn write(arguments: &ClassArguments, text: &str) -> Result<ExitCode, CliError> {
 }
 
 fn fill(arguments: &GradebookArguments, platform: Platform) -> Result<ExitCode, CliError> {
-    let gradebook = Gradebook::load(&Store::open(&arguments.grades.grades)?)?;
-    summary::warn(&gradebook);
+    let gradebook = load_gradebook(&arguments.grades)?;
     let path = &arguments.file;
     let bytes = std::fs::read(path)
         .map_err(|error| CliError::usage(format!("cannot read {}: {error}", path.display())))?;

@@ -1,24 +1,40 @@
 //! `cargo grade export similarity`: exports the class for a plagiarism checker.
 //!
 //! Submissions are numbered, so that code is compared anonymously. The table that maps numbers to names stays in the
-//! grades folder. The starter's files are exported as well, so that the tools can ignore the starter code.
+//! grades folder. The stubs and the released solutions are the base code, which the tools ignore. The rest of the
+//! reference solution and earlier years' work are compared like submissions, because students can find them.
 //!
 //! The layouts follow the tools' help and documentation: JPlag and compare50 read one folder per student, Dolos one
 //! file. Moss is not offered because it does not support Rust.
 
+use crate::commands::staleness;
 use crate::delivery::cli::{SimilarityArguments, Tool};
 use crate::disk::ensure_empty;
 use crate::grades::gradebook::Gradebook;
 use crate::grades::spreadsheet::escape_formula;
 use crate::grades::store::{Store, hash};
+use crate::grades::summary;
 use crate::runner::kit::Kit;
+use anyhow::Context;
 use labs::error::CliError;
 use labs::files::{self, Files};
+use starter::Handout;
 use std::path::Path;
 use std::process::ExitCode;
 
 /// The file in the grades folder that maps numbers to names.
 const NAMES_FILE: &str = "similarity.csv";
+
+/// Code to compare.
+#[derive(Clone, Debug)]
+pub struct Entry {
+    /// Its name in the export.
+    pub label: String,
+    /// Whose it is.
+    pub owner: String,
+    /// The lab files.
+    pub files: Files,
+}
 
 /// Runs the command.
 ///
@@ -28,33 +44,42 @@ pub fn main(arguments: &SimilarityArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
     let folder = &arguments.out;
     ensure_empty(folder, "Choose a different folder with --out, or delete it")?;
-    let base = Kit::discover()?.stubs();
-    let mut students = Vec::new();
-    let rows = Gradebook::load(&store)?.rows;
-    for student in store.students()? {
-        // Compare the files that earned the points, which may be those of an earlier attempt.
-        let student = rows
-            .iter()
-            .map(|row| &row.student)
-            .find(|graded| graded.id == student.id)
-            .cloned()
-            .unwrap_or(student);
-        let files = store.load_graded_files(&student)?;
-        if !files.is_empty() {
-            students.push((hash(&files), student.id, files));
-        }
+    staleness::check(&store, None)?;
+    summary::warn(&Gradebook::load(&store)?);
+
+    let kit = Kit::discover()?;
+    let solved = store.released()?;
+    let mut base =
+        starter::generate(&kit.root, &Handout { solved: solved.as_deref(), ..Handout::default() })?;
+    base.retain(|path, _| kit.reference.contains_key(path));
+
+    let mut entries = submissions(&store, "")?;
+    let student_count = entries.len();
+    for (number, path) in (1..).zip(&arguments.archive) {
+        let scratch = tempfile::tempdir().context("cannot create a temporary folder")?;
+        let earlier =
+            submissions(&Store::open_archived(path, scratch.path())?, &format!("archive{number}-"))?;
+        entries.extend(
+            earlier
+                .into_iter()
+                .map(|entry| Entry { owner: format!("{} in {}", entry.owner, path.display()), ..entry }),
+        );
     }
-    // Sort so that the numbering reveals nothing about the names.
-    students.sort();
-    let (tree, names) = build_export(arguments.tool, &base, &students);
+    let earlier_count = entries.len() - student_count;
+    entries.push(Entry {
+        label: "reference".to_owned(),
+        owner: "the reference solution".to_owned(),
+        files: kit.reference,
+    });
+    let (tree, names) = build_export(arguments.tool, &base, &entries);
     std::fs::create_dir_all(folder)
         .map_err(|error| CliError::usage(format!("cannot create {}: {error}", folder.display())))?;
     files::write(&tree, folder)?;
     store.write(&store.path.join(NAMES_FILE), names.as_bytes())?;
     say!(
-        "{} contains {} anonymized submissions. {} maps the numbers to names; do not share it.\n\n  {}",
+        "{} contains {student_count} anonymized submissions, {earlier_count} from earlier years (--archive), and the \
+         reference solution. {} maps the numbers to names. Do not share either.\n\n  {}",
         folder.display(),
-        students.len(),
         store.path.join(NAMES_FILE).display(),
         command(arguments.tool, folder)
     );
@@ -67,8 +92,26 @@ pub fn main(arguments: &SimilarityArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Returns the submissions of a class, labelled with this prefix and a number.
+fn submissions(store: &Store, prefix: &str) -> Result<Vec<Entry>, CliError> {
+    let rows = Gradebook::load(store)?.rows;
+    let mut submissions = Vec::new();
+    for student in store.students()? {
+        // Compare the files that earned the points, which may be those of an earlier attempt.
+        let counted = rows.iter().map(|row| &row.student).find(|graded| graded.id == student.id);
+        let files = store.load_graded_files(counted.unwrap_or(&student))?;
+        if !files.is_empty() {
+            submissions.push((student.id, files));
+        }
+    }
+    // Sort so that the numbering reveals nothing about the names.
+    submissions.sort_by_cached_key(|(_, files)| hash(files));
+    let entry = |(number, (owner, files))| Entry { label: format!("{prefix}{number:03}"), owner, files };
+    Ok((1..).zip(submissions).map(entry).collect())
+}
+
 /// Returns the files for the tool, and the table that maps numbers to names.
-pub fn build_export(tool: Tool, base: &Files, students: &[(String, String, Files)]) -> (Files, String) {
+pub fn build_export(tool: Tool, base: &Files, entries: &[Entry]) -> (Files, String) {
     let mut tree = Files::new();
     let mut names = "number,student\n".to_owned();
     let mut add = |name: &str, files: &Files| match tool {
@@ -83,10 +126,9 @@ pub fn build_export(tool: Tool, base: &Files, students: &[(String, String, Files
         }
     };
     add("base", base);
-    for (number, (_, id, files)) in students.iter().enumerate() {
-        let number = format!("{:03}", number + 1);
-        add(&format!("submissions/{number}"), files);
-        names.push_str(&format!("{number},{}\n", escape_formula(id)));
+    for Entry { label, owner, files } in entries {
+        add(&format!("submissions/{label}"), files);
+        names.push_str(&format!("{label},{}\n", escape_formula(owner).replace([',', '"', '\n'], " ")));
     }
     (tree, names)
 }

@@ -5,9 +5,11 @@
 
 use super::{SHARD_FILE, Shard, ShardRecord};
 use crate::delivery::cli::MergeArguments;
+use crate::grades::choices::Choices;
 use crate::grades::decisions::Decisions;
 use crate::grades::gradebook::{Member, PEOPLE_FILE, RUBRIC_FILE};
-use crate::grades::record::{GradingConditions, Student};
+use crate::grades::record::Student;
+use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
 use crate::grades::summary;
 use crate::grades::summary::report;
@@ -30,6 +32,12 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
         arguments.folders.iter().map(|folder| Store::open(folder)).collect::<Result<_, _>>()?;
     let mut results = ResultsById::new();
     for (number, folder) in folders.iter().enumerate() {
+        if !RunState::load(folder)?.unfinished.is_empty() {
+            return Err(CliError::usage(format!(
+                "the run in {} has not finished. Wait for it, or start it again",
+                folder.path.display()
+            )));
+        }
         for student in folder.students()? {
             if let Some((other, other_index)) = results.insert(student.id.clone(), (student, number)) {
                 return Err(CliError::usage(format!(
@@ -76,6 +84,8 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
     }
     Decisions::merge(&folders, &out)?;
     for folder in &folders {
+        RunState::reset(&out, out.released()?.max(folder.released()?))?;
+        Choices::copy(folder, &out)?;
         for adjustment in Adjustments::load(&folder.path).map_err(CliError::usage)?.entries {
             Adjustments::append(&out.path, adjustment).map_err(CliError::failed)?;
         }
@@ -129,23 +139,12 @@ fn check_conditions(folders: &[Store], results: &ResultsById) -> Result<(), CliE
             return Err(mismatch_error("were not graded on the same parts".to_owned()));
         }
         for ((part, left), right) in first.parts.iter().zip(student.parts.values()) {
-            if let Some(description) = difference(&left.conditions, &right.conditions) {
+            if let Some(description) = left.conditions.difference(&right.conditions) {
                 return Err(mismatch_error(format!("were graded with different {description} in {part}")));
             }
         }
     }
     Ok(())
-}
-
-/// Returns the first difference between two sets of conditions.
-fn difference(left: &GradingConditions, right: &GradingConditions) -> Option<&'static str> {
-    let differences = [
-        (left.kit != right.kit, "kits"),
-        (left.seeds != right.seeds, "seeds"),
-        (left.sandbox != right.sandbox, "sandboxes"),
-        (left.solved != right.solved, "released solutions (--solved)"),
-    ];
-    differences.into_iter().find(|(differs, _)| *differs).map(|(_, description)| description)
 }
 
 /// Returns the contents of a file, which must be the same in all folders that contain it.

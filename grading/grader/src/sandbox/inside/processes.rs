@@ -26,7 +26,7 @@ fn list_processes() -> Vec<Process> {
         let user = entry.metadata().ok()?.uid();
         let text = fs::read_to_string(entry.path().join("stat")).ok()?;
         // The name in parentheses may contain any character. The state and the numbers follow it.
-        let fields: Vec<&str> = text.rsplit_once(')')?.1.split_whitespace().collect();
+        let fields: Vec<&str> = text.rsplit_once(')')?.1.split_ascii_whitespace().take(18).collect();
         let parse_field = |index: usize| fields.get(index)?.parse::<i32>().ok();
         Some(Process {
             id,

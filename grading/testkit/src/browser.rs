@@ -32,7 +32,7 @@ const LAUNCH_SCRIPT: &str = r#"[ "$(id -u)" != 0 ] || set -- --no-sandbox "$@"
 exec "$BROWSER" "$@" about:blank 3<&0 4>&1 </dev/null >/dev/null 2>&1"#;
 
 /// A page in a browser.
-pub(crate) struct Browser {
+pub struct Browser {
     child: Child,
     stdin: ChildStdin,
     messages: Receiver<Vec<u8>>,
@@ -49,13 +49,13 @@ pub(crate) struct Browser {
 /// Returns the browser to launch.
 fn find() -> PathBuf {
     if !cfg!(unix) {
-        testkit::missing("a browser can only be controlled through Unix pipes");
+        crate::missing("a browser can only be controlled through Unix pipes");
     }
     let selected = std::env::var_os(BROWSER_VARIABLE).map(PathBuf::from);
     let find_on_macos = || Some(PathBuf::from(MACOS_CHROME_PATH)).filter(|path| path.is_file());
     let program =
-        selected.or_else(|| BROWSER_NAMES.into_iter().find_map(testkit::find_program)).or_else(find_on_macos);
-    program.unwrap_or_else(|| testkit::missing("neither Chromium nor Chrome is installed"))
+        selected.or_else(|| BROWSER_NAMES.into_iter().find_map(crate::find_program)).or_else(find_on_macos);
+    program.unwrap_or_else(|| crate::missing("neither Chromium nor Chrome is installed"))
 }
 
 /// Reads the browser's messages on a separate thread, so that the receiver can time out.
@@ -68,7 +68,7 @@ fn read_messages(stream: ChildStdout) -> Receiver<Vec<u8>> {
 
 impl Browser {
     /// Launches a browser.
-    pub(crate) fn start() -> Browser {
+    pub fn start() -> Browser {
         let browser = find();
         let profile = TempDir::new().expect("a temporary directory can be created");
         let mut child = Command::new("sh")
@@ -128,7 +128,7 @@ impl Browser {
     }
 
     fn read_message(&mut self) -> Value {
-        let message = self.messages.recv_timeout(testkit::TIMEOUT).unwrap_or_else(|error| {
+        let message = self.messages.recv_timeout(crate::TIMEOUT).unwrap_or_else(|error| {
             panic!("the browser does not respond: {error}; check whether it starts with {}", FLAGS.join(" "))
         });
         serde_json::from_slice(&message).expect("the response is valid JSON")
@@ -153,7 +153,7 @@ impl Browser {
 
     /// Opens a file or a page on a local server, and waits until it has rendered. A served page may send requests to
     /// its server.
-    pub(crate) fn open(&mut self, page: &str) {
+    pub fn open(&mut self, page: &str) {
         let url = if page.starts_with("http:") { page.to_owned() } else { format!("file://{page}") };
         self.allowed_prefix.clone_from(&url);
         self.call("Page.navigate", json!({ "url": url }));
@@ -174,7 +174,7 @@ impl Browser {
     }
 
     /// Returns the value of an expression. Waits for promises.
-    pub(crate) fn eval(&mut self, expression: &str) -> Value {
+    pub fn eval(&mut self, expression: &str) -> Value {
         let params = json!({ "expression": expression, "awaitPromise": true, "returnByValue": true });
         let mut answer = self.call("Runtime.evaluate", params);
         assert!(answer["exceptionDetails"].is_null(), "{expression}: {}", answer["exceptionDetails"]);
@@ -182,13 +182,13 @@ impl Browser {
     }
 
     /// Returns the visible text of an element.
-    pub(crate) fn text(&mut self, selector: &str) -> String {
+    pub fn text(&mut self, selector: &str) -> String {
         let text = self.eval(&format!("document.querySelector({}).innerText", json!(selector)));
         text.as_str().unwrap_or_default().to_owned()
     }
 
     /// Presses a key.
-    pub(crate) fn press_key(&mut self, key: &str) {
+    pub fn press_key(&mut self, key: &str) {
         let text = if key.chars().count() == 1 { key } else { "" };
         self.call("Input.dispatchKeyEvent", json!({ "type": "keyDown", "key": key, "text": text }));
         self.call("Input.dispatchKeyEvent", json!({ "type": "keyUp", "key": key }));
@@ -196,7 +196,7 @@ impl Browser {
     }
 
     /// Clicks a point in the window.
-    pub(crate) fn click(&mut self, x: f64, y: f64) {
+    pub fn click(&mut self, x: f64, y: f64) {
         for kind in ["mousePressed", "mouseReleased"] {
             let params = json!({ "type": kind, "x": x, "y": y, "button": "left", "clickCount": 1 });
             self.call("Input.dispatchMouseEvent", params);
@@ -205,7 +205,7 @@ impl Browser {
     }
 
     /// Clicks the centre of an element.
-    pub(crate) fn click_element(&mut self, selector: &str) {
+    pub fn click_element(&mut self, selector: &str) {
         let center = self.eval(&format!(
             "(() => {{ const box = document.querySelector({}).getBoundingClientRect();
                 return [box.x + box.width / 2, box.y + box.height / 2]; }})()",
@@ -215,13 +215,13 @@ impl Browser {
     }
 
     /// Resizes the window.
-    pub(crate) fn resize(&mut self, width: u32, height: u32) {
+    pub fn resize(&mut self, width: u32, height: u32) {
         let params = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });
         self.call("Emulation.setDeviceMetricsOverride", params);
     }
 
     /// Sets the preferred colour scheme, light or dark.
-    pub(crate) fn set_color_scheme(&mut self, scheme: &str) {
+    pub fn set_color_scheme(&mut self, scheme: &str) {
         let features = json!([{ "name": "prefers-color-scheme", "value": scheme }]);
         self.call("Emulation.setEmulatedMedia", json!({ "features": features }));
     }

@@ -1,0 +1,155 @@
+//! What the runs set out to grade. Comparing it with the results shows which grades are incomplete or stale.
+//!
+//! Invariant: a run writes this before it grades anything, so no interruption leaves old points looking current.
+
+use crate::grades::choices::Choices;
+use crate::grades::record::{GradingConditions, PartResult, Seeds, Status, Student, Test, TestResult};
+use crate::grades::store::{Store, hash};
+use labs::error::CliError;
+use labs::files::Files;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+const FILE: &str = "run.json";
+pub(super) const PENDING_REASON: &str = "The latest submission has not been graded yet.";
+
+/// The state of a grades folder. Folders from raftlab 0.3.0 and earlier have the default.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RunState {
+    /// The last part whose solution the course has released.
+    pub solved: Option<String>,
+    /// The parts whose last run is in progress or was interrupted.
+    pub unfinished: BTreeSet<String>,
+    /// What the last run read.
+    pub inputs: Inputs,
+    /// What has been found to have changed since.
+    pub changes: Changes,
+    parts: BTreeMap<String, PlannedPart>,
+}
+
+/// The files that a run read.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Inputs {
+    /// The folder or archive with the submissions.
+    pub class: PathBuf,
+    /// The hash of each submission's lab files.
+    pub submissions: BTreeMap<String, String>,
+    /// The hashes of the rubric and the lists; `None` for one that did not exist.
+    pub lists: BTreeMap<PathBuf, Option<String>>,
+}
+
+/// The inputs that differ from those of the last run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Changes {
+    /// The names of inputs that concern all students.
+    pub shared: Vec<String>,
+    /// The IDs of new and changed submissions.
+    pub submissions: BTreeSet<String>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct PlannedPart {
+    conditions: GradingConditions,
+    /// Stands in for results that do not exist yet.
+    pending_results: Vec<TestResult>,
+    /// Includes those of earlier runs, because a download may contain only some students.
+    submissions: BTreeMap<String, Expected>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Expected {
+    files: String,
+    seeds: Seeds,
+}
+
+impl RunState {
+    /// Reads the state of a grades folder.
+    ///
+    /// # Errors
+    /// Returns an error if the file is damaged.
+    pub fn load(store: &Store) -> Result<RunState, CliError> {
+        Ok(store.read_json(FILE)?.unwrap_or_default())
+    }
+
+    /// Writes the state.
+    ///
+    /// # Errors
+    /// Returns an error if it cannot be written.
+    pub fn save(&self, store: &Store) -> Result<(), CliError> {
+        store.write_json(&store.path.join(FILE), self)
+    }
+
+    /// Forgets all runs, for a folder whose results are about to be replaced by others.
+    pub(crate) fn reset(store: &Store, solved: Option<String>) -> Result<(), CliError> {
+        RunState { solved, ..RunState::default() }.save(store)
+    }
+
+    /// Records that a part is about to be graded for these submissions, which are among the [inputs](Self::inputs).
+    pub fn plan(&mut self, part: &str, conditions: GradingConditions, tests: &[Test], ids: &[String]) {
+        let mut submissions = self.parts.remove(part).map(|old| old.submissions).unwrap_or_default();
+        for (id, files) in self.inputs.submissions.iter().filter(|(id, _)| ids.contains(id)) {
+            submissions.insert(id.clone(), Expected { files: files.clone(), seeds: conditions.seeds });
+        }
+        let tests = tests.iter().filter(|test| test.part == part);
+        let pending_results =
+            tests.map(|test| TestResult::not_passed(test, Status::NotGraded, PENDING_REASON)).collect();
+        self.parts.insert(part.to_owned(), PlannedPart { conditions, pending_results, submissions });
+    }
+
+    /// Records that a run has graded all its submissions. One that an interrupted run saw, but that has left the class
+    /// without ever being graded, is no longer expected.
+    ///
+    /// # Errors
+    /// Returns an error if the grades folder cannot be read or written.
+    pub fn finish(store: &Store, parts: &[String]) -> Result<(), CliError> {
+        let graded: BTreeSet<String> = store.students()?.into_iter().map(|student| student.id).collect();
+        let mut state = RunState::load(store)?;
+        state.unfinished.retain(|part| !parts.contains(part));
+        for (_, planned) in state.parts.iter_mut().filter(|(part, _)| parts.contains(part)) {
+            planned.submissions.retain(|id, _| graded.contains(id));
+        }
+        state.save(store)
+    }
+
+    /// Returns the conditions of a part's last run.
+    pub(super) fn conditions(&self, part: &str) -> Option<&GradingConditions> {
+        Some(&self.parts.get(part)?.conditions)
+    }
+
+    /// Replaces results that are not for the expected files and seeds with ungraded ones, which no export counts.
+    pub(super) fn mark_pending(&self, students: &mut BTreeMap<String, Student>, choices: &Choices) {
+        for (part, planned) in &self.parts {
+            for (id, expected) in &planned.submissions {
+                let files = choices.version(id, part).map_or(&expected.files, |version| &version.files);
+                let student = students.entry(id.clone()).or_default();
+                student.id.clone_from(id);
+                let old = student.parts.get(part);
+                if old.is_some_and(|old| old.files == *files && old.conditions.seeds == expected.seeds) {
+                    continue;
+                }
+                let pending = PartResult {
+                    conditions: planned.conditions.clone(),
+                    files: old.map_or_else(|| hash(&Files::new()), |old| old.files.clone()),
+                    notes: Vec::new(),
+                    results: planned.pending_results.clone(),
+                    ceiling: None,
+                };
+                student.parts.insert(part.clone(), pending);
+            }
+        }
+    }
+}
+
+impl Store {
+    /// Returns the last part whose solution the course has released.
+    ///
+    /// # Errors
+    /// Returns an error if the folder cannot be read.
+    pub fn released(&self) -> Result<Option<String>, CliError> {
+        // Older folders record it only with the results.
+        let results = self.students()?.into_iter().flat_map(|student| student.parts.into_values());
+        Ok(results.map(|result| result.conditions.solved).fold(RunState::load(self)?.solved, Ord::max))
+    }
+}

@@ -1,0 +1,118 @@
+//! Finds reasons why the wrong version of a submission may count, or the right one with the wrong time.
+//!
+//! A flag never changes points. Staff decide, with `cargo grade choose`.
+
+use super::names::display_name;
+use super::repository::{Change, Repository};
+use jiff::Timestamp;
+use labs::student_files::{OWN_CORE, StudentFiles};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// Maximum number of branches to examine.
+const MAX_BRANCHES: usize = 50;
+
+/// Something about a submission that staff should decide.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Flag {
+    /// What was found, in one or two sentences.
+    pub message: String,
+    /// What may be wrong.
+    pub concern: Concern,
+}
+
+/// What a flag casts doubt on.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Concern {
+    /// The student may have meant other files.
+    Version,
+    /// Work may be older than its commit.
+    Time {
+        /// When it may have been done; `None` if there is no evidence.
+        claimed: Option<Timestamp>,
+        /// The time that counts.
+        recorded: Timestamp,
+    },
+    /// The code of this part is the released solution.
+    Solution(String),
+}
+
+impl Flag {
+    pub(super) fn version(message: String) -> Flag {
+        Flag { message, concern: Concern::Version }
+    }
+
+    fn time(message: String, claimed: Option<Timestamp>, recorded: Timestamp) -> Flag {
+        Flag { message, concern: Concern::Time { claimed, recorded } }
+    }
+}
+
+fn format_time(time: Timestamp) -> String {
+    time.strftime("%Y-%m-%d %H:%M UTC").to_string()
+}
+
+/// Returns the flags for a repository's history. Those about times matter only if they span a deadline.
+pub(super) fn in_history(repository: &Repository, student_files: &StudentFiles) -> Vec<Flag> {
+    let Some(newest) = repository.last_commit_time() else { return Vec::new() };
+    let mut flags = Vec::new();
+    let boundaries =
+        repository.shallow.lines().take(MAX_BRANCHES).filter_map(|commit| repository.resolve(commit));
+    if let Some(start) = boundaries.map(|boundary| boundary.time).max() {
+        let message = format!(
+            "The clone is shallow: its history starts on {}. Run `git fetch --unshallow` in it, and grade again.",
+            format_time(start)
+        );
+        flags.push(Flag::time(message, None, start));
+    }
+
+    // The workspace may be in any folder of the repository.
+    let pathspecs = student_files.files().into_iter().chain([OWN_CORE]).map(|path| format!("*{path}"));
+    let pathspecs: Vec<String> = pathspecs.collect();
+    let changes = repository.changes(&repository.commit, &pathspecs);
+    if changes.is_none() || !repository.is_complete() {
+        let message = "The clone is partial or damaged: the files of earlier commits cannot be read. Clone it again \
+                       without --filter, and grade again.";
+        flags.push(Flag::time(message.to_owned(), None, newest));
+    }
+
+    let changes = changes.unwrap_or_default();
+    for Change { commit, authored, committed, .. } in
+        changes.iter().filter(|change| change.authored < change.committed)
+    {
+        let message = format!(
+            "Commit {commit:.8} was rebased or amended on {}. Its author date, which students can set, is {}.",
+            format_time(*committed),
+            format_time(*authored)
+        );
+        flags.push(Flag::time(message, Some(*authored), *committed));
+    }
+
+    let tips: BTreeMap<&String, &String> =
+        repository.branches.iter().map(|(name, tip)| (tip, name)).collect();
+    for (tip, branch) in tips.into_iter().filter(|(tip, _)| **tip != repository.commit).take(MAX_BRANCHES) {
+        let unmerged = repository.changes(&format!("{}..{tip}", repository.commit), &pathspecs);
+        flags.extend(on_branch(branch, &unmerged.unwrap_or_default(), &changes));
+    }
+    flags
+}
+
+/// Returns a flag for a branch with work that is not in the `graded` history.
+fn on_branch(branch: &str, unmerged: &[Change], graded: &[Change]) -> Option<Flag> {
+    // A first commit is a starter that the student has fetched.
+    let last = unmerged.iter().find(|change| !change.is_root)?;
+    let has_same_files =
+        |other: &&Change| !other.is_root && other.paths.iter().any(|path| last.paths.contains(path));
+    let later_times = graded.iter().filter(has_same_files).map(|other| other.committed);
+    let work = format!("commit {:.8} of {}", last.commit, format_time(last.committed));
+    let branch = display_name(branch);
+    Some(match later_times.filter(|time| *time > last.committed).min() {
+        Some(recorded) => {
+            let message =
+                format!("The branch {branch} has earlier work, which may have been squashed later: {work}.");
+            Flag::time(message, Some(last.committed), recorded)
+        }
+        None => Flag::version(format!("The branch {branch} has newer work that was not graded: {work}.")),
+    })
+}

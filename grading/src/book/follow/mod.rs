@@ -1,0 +1,213 @@
+//! `cargo kit book --follow`: executes the README and the books as written, page by page, in one fresh copy of the project
+//! whose path contains a space. A page stops at its first step that fails. At the end, every starter and bundle is
+//! searched for private data.
+
+mod page;
+mod privacy;
+mod terminal;
+
+pub use privacy::PrivacyCheck;
+
+use super::MANUAL_DIR;
+use crate::bench::{self, Course};
+use crate::cli::BookArguments;
+use anyhow::{Context, bail, ensure};
+use labs::files::{self, Files};
+use labs::git::Git;
+use labs::student_files::StudentFiles;
+use page::Step;
+use scenario::shell_word;
+use starter::Handout;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+use terminal::Terminal;
+
+const README: &str = "README.md";
+const INSTRUCTORS_DIR: &str = "labs/book/instructors/";
+const STUDENTS_DIR: &str = "labs/book/src/";
+/// The page that changes the kit, and therefore comes last.
+const EXTENSION_GUIDE: &str = "labs/book/instructors/extend.md";
+/// The only page that students read before they have written any code.
+const FIRST_CHAPTER: &str = "labs/book/src/start.md";
+
+pub(super) fn main(course: &Course, arguments: &BookArguments) -> anyhow::Result<()> {
+    let mut pages = reading_order(&course.files)?;
+    pages.retain(|path| {
+        arguments.only.is_empty() || arguments.only.iter().any(|prefix| path.starts_with(prefix))
+    });
+    pages.retain(|path| !arguments.quick || path == README);
+    ensure!(!pages.is_empty(), "no page is selected; pass a path such as --only {INSTRUCTORS_DIR}");
+
+    let folder = bench::temporary_directory()?;
+    let reader = Reader::new(course, folder.path().join("my course"), arguments.quick)?;
+    let starter = starter::generate(&reader.checkout, &Handout::default())?;
+    let mut privacy = PrivacyCheck::default();
+    privacy.allow(&course.files);
+    privacy.allow(&starter);
+    privacy.allow(&starter::generate(
+        &reader.checkout,
+        &Handout { through: Some("lab1"), ..Handout::default() },
+    )?);
+
+    let mut failures = Vec::new();
+    let mut has_starters = false;
+    for path in &pages {
+        if let Err(error) = reader.follow(path) {
+            eprintln!("error: {error:#}");
+            failures.push(error.to_string());
+        }
+        // Several pages create a starter in the same place.
+        let entries = fs::read_dir(&reader.home)?.flatten();
+        let starters = Vec::from_iter(
+            entries.filter(|entry| entry.file_name().to_string_lossy().starts_with("starter")),
+        );
+        for entry in &starters {
+            privacy.add_starter(format!("{} of {path}", entry.file_name().display()), &entry.path())?;
+            fs::remove_dir_all(entry.path())?;
+        }
+        if !starters.is_empty() {
+            has_starters = true;
+            privacy.add_checkout(&reader.checkout, &starter)?;
+        }
+    }
+
+    if has_starters || pages[0] == README {
+        match privacy.finish() {
+            Ok(summary) => println!("{summary}"),
+            Err(error) => failures.push(error.to_string()),
+        }
+    }
+    if !failures.is_empty() {
+        bail!("these steps failed; their files are in {}:\n{}", folder.keep().display(), failures.join("\n"));
+    }
+    println!("All steps succeeded.");
+    Ok(())
+}
+
+/// Checks without a build that every command block is run or marked, and that the pages' changes apply.
+///
+/// # Errors
+/// Returns an error for the first block that is wrong, with its line number.
+pub fn check_steps(files: &Files) -> anyhow::Result<()> {
+    let folder = bench::temporary_directory()?;
+    files::write(files, folder.path())?;
+    Git::at(folder.path()).run(&["init"])?;
+    for path in reading_order(files)? {
+        for (line, step) in page::steps(text(files, &path)?).context(path.clone())? {
+            edit(folder.path(), &step).with_context(|| format!("{path}:{line}"))?;
+        }
+    }
+    Ok(())
+}
+
+fn text<'a>(files: &'a Files, path: &str) -> anyhow::Result<&'a str> {
+    Ok(std::str::from_utf8(files.get(path).with_context(|| format!("{path} does not exist"))?)?)
+}
+
+fn reading_order(files: &Files) -> anyhow::Result<Vec<String>> {
+    let mut pages = vec![README.to_owned()];
+    for folder in [INSTRUCTORS_DIR, STUDENTS_DIR, MANUAL_DIR] {
+        let links = text(files, &format!("{folder}SUMMARY.md"))?.split("](").skip(1);
+        pages.extend(links.filter_map(|rest| Some(format!("{folder}{}", rest.split_once(')')?.0))));
+    }
+    pages.sort_by_key(|path| path == EXTENSION_GUIDE);
+    Ok(pages)
+}
+
+/// Carries out a step that changes files.
+fn edit(root: &Path, step: &Step<'_>) -> anyhow::Result<()> {
+    match step {
+        Step::Write { path, text } => {
+            files::write(&Files::from([(path.to_string(), text.clone().into())]), root)
+        }
+        Step::Apply(patch) => Git::at(root).run_with_input(&["apply", "-"], patch).map(drop),
+        Step::Run { .. } => Ok(()),
+    }
+}
+
+/// The folders of someone who follows the pages.
+struct Reader<'a> {
+    course: &'a Course,
+    home: PathBuf,
+    checkout: PathBuf,
+    is_quick: bool,
+}
+
+impl Reader<'_> {
+    /// Creates a repository with the kit's files, including changes that are not committed yet.
+    fn new(course: &Course, home: PathBuf, is_quick: bool) -> anyhow::Result<Reader<'_>> {
+        if is_quick {
+            // The test program contains the path of its sources, so the shared build must not come from the copy.
+            let build =
+                course.workspace.build_command_for(["raft"]).output().context("cannot start cargo")?;
+            ensure!(
+                build.status.success(),
+                "cannot build the tests of lab 2; run `cargo test -p raft` for details"
+            );
+        }
+
+        let checkout = home.join("raftlab");
+        files::write(&course.files, &checkout)?;
+        for path in course.files.keys() {
+            // With the original's times, a quick run can use its build.
+            let original = fs::metadata(course.workspace.root.join(path))?;
+            let copy = File::options().append(true).open(checkout.join(path))?;
+            copy.set_modified(original.modified()?)?;
+            copy.set_permissions(original.permissions())?;
+        }
+        for command in [&["init"][..], &["add", "--all"], &["commit", "--no-gpg-sign", "-m", "Add raftlab"]] {
+            Git::at(&checkout).as_kit().run(command)?;
+        }
+        fs::write(home.join("gitconfig"), "[user]\nname = reader\nemail = reader@localhost\n")?;
+        fs::write(home.join("quick.toml"), "seeds = 1\n")?;
+        Ok(Reader { course, home, checkout, is_quick })
+    }
+
+    fn open_terminal(&self) -> anyhow::Result<Terminal> {
+        let quote = |path: &Path| shell_word(&path.to_string_lossy()).into_owned();
+        let target = match self.is_quick {
+            true => format!(
+                "export CARGO_TARGET_DIR={}",
+                quote(&labs::targets::directory(&self.course.workspace.root))
+            ),
+            false => String::new(),
+        };
+        // Nothing that a page installs or configures may end up in the user's home directory.
+        let profile = format!(
+            "cd {}\nexport GIT_CONFIG_GLOBAL=$PWD/gitconfig CARGO_INSTALL_ROOT=$PWD PATH=$PWD/bin:$PATH BROWSER=true\n\
+             {target}\ncd raftlab\n",
+            quote(&self.home)
+        );
+        Terminal::open(&self.home, &profile)
+    }
+
+    fn follow(&self, path: &str) -> anyhow::Result<()> {
+        let mut terminal = self.open_terminal()?;
+        if path.starts_with(STUDENTS_DIR) {
+            terminal
+                .run("[ -d ../student ] || cargo labs starter --out ../student && cd ../student", None)?;
+            if path != FIRST_CHAPTER {
+                let list = StudentFiles::load(&self.checkout)?;
+                let solution = files::read(&self.checkout, list.files().into_iter().map(str::to_owned))?;
+                files::write(&solution, &self.home.join("student"))?;
+            }
+        }
+
+        for (line, step) in page::steps(text(&self.course.files, path)?).context(path.to_owned())? {
+            let location = format!("{path}:{line}");
+            let Step::Run { command, failure } = step else {
+                edit(&self.checkout, &step).context(location)?;
+                continue;
+            };
+            let shorter = command.replace("grade run ", "grade run --part lab2a --rubric ../quick.toml ");
+            let command = if self.is_quick { &shorter } else { command };
+            eprint!("{location}: {command}");
+            let started = Instant::now();
+            let result = terminal.run(command, failure);
+            eprintln!(" ({} s)", started.elapsed().as_secs());
+            result.context(location)?;
+        }
+        Ok(())
+    }
+}

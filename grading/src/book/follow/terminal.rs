@@ -1,0 +1,107 @@
+//! Runs commands one after another, as if they were typed into a terminal.
+
+use anyhow::{Context, bail, ensure};
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+/// Commands that run until the reader stops them, and what each prints when it is ready.
+const SERVERS: [(&str, &str); 4] = [
+    ("kvserver dev", "Ctrl-C"),
+    ("kvserver-lesson run", "leader"),
+    ("labs step", "http://"),
+    (" --page", "http://"),
+];
+/// Time limit for a command, including its first build.
+const TIMEOUT: Duration = Duration::from_secs(3600);
+/// Each command has its own shell, which takes over the directory and the variables from the previous one.
+const SCRIPT: &str =
+    r#"set -o pipefail; . "$0"; eval "$1" || exit; { export -p; printf 'cd %q\n' "$PWD"; } >"$0""#;
+
+pub(super) struct Terminal {
+    /// The file with the shell's state. Output is written next to it.
+    state: PathBuf,
+    server: Option<Job>,
+}
+
+/// A command and the processes that it starts. They are stopped on drop.
+struct Job(Child);
+
+impl Drop for Job {
+    fn drop(&mut self) {
+        // Servers must have released their ports before the next page starts others.
+        let stop =
+            "kill -- -$0; for _ in {1..30}; do kill -0 -- -$0 || exit; sleep 0.1; done; kill -9 -- -$0";
+        if matches!(self.0.try_wait(), Ok(None)) {
+            let _ = Command::new("bash")
+                .args(["-c", stop, &self.0.id().to_string()])
+                .stderr(Stdio::null())
+                .status();
+            let _ = self.0.kill().and_then(|()| self.0.wait());
+        }
+    }
+}
+
+impl Terminal {
+    /// Opens a terminal in which `profile` has run. Its files are in `folder`.
+    pub(super) fn open(folder: &Path, profile: &str) -> anyhow::Result<Terminal> {
+        let state = folder.join("shell");
+        std::fs::write(&state, profile).with_context(|| format!("cannot write {}", state.display()))?;
+        Ok(Terminal { state, server: None })
+    }
+
+    /// Runs a command. With `failure`, it must fail and print that text. A server runs until the next one starts.
+    pub(super) fn run(&mut self, command: &str, failure: Option<&str>) -> anyhow::Result<()> {
+        let ready = SERVERS.iter().find(|(words, _)| command.contains(words)).map(|(_, ready)| *ready);
+        self.server.take_if(|_| ready.is_some());
+        let log = self.state.with_extension(if ready.is_some() { "server" } else { "output" });
+        let file = File::create(&log)?;
+        let mut shell = Command::new("bash");
+        // A reader's terminal has none of the variables that `cargo run` sets, and no shared build directory.
+        for (name, _) in std::env::vars_os() {
+            if ["CARGO_PKG_", "CARGO_MANIFEST_", "CARGO_TARGET_DIR"]
+                .iter()
+                .any(|prefix| name.to_string_lossy().starts_with(prefix))
+            {
+                shell.env_remove(name);
+            }
+        }
+        shell.args(["-c", SCRIPT]).arg(&self.state).arg(command);
+        shell.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file);
+        // Other commands stay in our process group, so that Ctrl-C reaches them.
+        #[cfg(unix)]
+        if ready.is_some() {
+            std::os::unix::process::CommandExt::process_group(&mut shell, 0);
+        }
+
+        let mut job = Job(shell.spawn().context("cannot start bash")?);
+        let started = Instant::now();
+        let read_output = || String::from_utf8_lossy(&std::fs::read(&log).unwrap_or_default()).into_owned();
+        let status = loop {
+            if let Some(status) = job.0.try_wait()? {
+                break status;
+            }
+            if ready.is_some_and(|text| read_output().contains(text)) {
+                self.server = Some(job);
+                return Ok(());
+            }
+            ensure!(started.elapsed() < TIMEOUT, "`{command}` timed out:\n{}", read_output());
+            std::thread::sleep(Duration::from_millis(50));
+        };
+
+        let output = read_output();
+        let mut tests = output.lines().filter(|line| line.starts_with("running ")).peekable();
+        ensure!(
+            tests.peek().is_none() || !tests.all(|line| line.starts_with("running 0 ")),
+            "`{command}` runs no tests"
+        );
+        match failure {
+            None if !status.success() => bail!("`{command}` failed:\n{}", output.trim_end()),
+            Some(text) if status.success() || !output.contains(text) => {
+                bail!("`{command}` should have failed with `{text}`:\n{}", output.trim_end())
+            }
+            _ => Ok(()),
+        }
+    }
+}
