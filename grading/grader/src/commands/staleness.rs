@@ -57,9 +57,11 @@ pub(crate) fn check(store: &Store, only: Option<&str>) -> Result<(), CliError> {
 
     if changes != state.changes {
         state.changes = changes;
-        state.save(store)?;
-        // Grades from before this file existed stay as they were written, because `rehearse` compares with them.
-        if !state.inputs.submissions.is_empty() {
+        if let Err(error) = state.save(store) {
+            // A read-only folder can still be exported.
+            note!("the grades may be stale, but their files will not say so: {error}");
+        } else if !state.inputs.submissions.is_empty() {
+            // Not for the grades of an earlier release: `rehearse` compares with what that release wrote.
             summary::write(&Store::create(&store.path)?)?;
         }
     }

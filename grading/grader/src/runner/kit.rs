@@ -25,9 +25,10 @@ pub const BUNDLED_STARTER_DIR: &str = "starter";
 pub const CORES_PATH: &str = "raft/explore/examples/cores.rs";
 
 /// The grader's own code that decides results: how submissions are built, run and confined.
-const RUNNER_DIRS: [&str; 2] = ["grading/grader/src/runner/", "grading/grader/src/sandbox/"];
-/// The same in the starter: what holds a submission for review, and how the test programs' output is read.
-const TOOL_DIRS: [&str; 2] = ["labs/src/forbidden/", "labs/src/targets/"];
+const RUNNER_PATHS: [&str; 3] =
+    ["labs/starter/src/open.rs", "grading/grader/src/runner/", "grading/grader/src/sandbox/"];
+/// The same in the starter: which file is blamed or held for review, and how the test programs' output is read.
+const TOOL_PATHS: [&str; 3] = ["labs/src/signatures.rs", "labs/src/forbidden/", "labs/src/targets/"];
 
 /// A course's kit.
 #[derive(Clone, Debug)]
@@ -193,13 +194,14 @@ impl Kit {
 
 /// Returns the hash of everything in the kit that can change a result. It is the same in a course and in its bundles.
 fn version(root: &Path, starter: &Files, cores: &Files) -> anyhow::Result<String> {
-    let is_in =
-        |folders: [&'static str; 2]| move |path: &str| folders.iter().any(|folder| path.starts_with(folder));
+    let is_in = |prefixes: [&'static str; 3]| {
+        move |path: &str| prefixes.iter().any(|prefix| path.starts_with(prefix))
+    };
     let hashes = [
         fingerprint::code(starter)?,
         fingerprint::hash_files(cores, |_| true)?,
-        fingerprint::hash_files(starter, is_in(TOOL_DIRS))?,
-        fingerprint::hash_files(&labs::kit_files::read(root)?, is_in(RUNNER_DIRS))?,
+        fingerprint::hash_files(starter, is_in(TOOL_PATHS))?,
+        fingerprint::hash_files(&labs::kit_files::read(root)?, is_in(RUNNER_PATHS))?,
     ];
     Ok(labs::upgrade::kit_record::hash(hashes.concat().as_bytes()))
 }

@@ -332,7 +332,12 @@ impl Session<'_> {
     /// Returns whether grading this submission would repeat an earlier result.
     fn still_holds(&self, part: &str, result: &PartResult, submission: &SubmittedFiles) -> bool {
         let kit = &self.grader.kit;
-        let has_same_inputs = |old| kit.inputs_of(part, &old) == kit.inputs_of(part, &submission.files);
+        // A compile error has no seed. Its cause can be in any file.
+        let has_run = result.results.iter().all(|test| test.status == Status::Passed || test.seed.is_some());
+        let has_same_inputs = |old| {
+            old == submission.files
+                || (has_run && kit.inputs_of(part, &old) == kit.inputs_of(part, &submission.files))
+        };
         // Ungraded tests are retried, because the machine's problem may have been temporary.
         !result.has_ungraded_tests()
             && result.conditions == self.conditions[part]
