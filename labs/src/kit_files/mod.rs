@@ -117,7 +117,7 @@ fn crate_roots(root: &Path) -> anyhow::Result<Vec<String>> {
 fn listed_files(root: &Path) -> anyhow::Result<Vec<String>> {
     let mut paths = vec![LIST_PATH.to_owned(), student_files::PATH.to_owned()];
     if root.join(LIST_PATH).exists() {
-        let list = tracecheck::text::read(&root.join(LIST_PATH))
+        let list = tracecheck::text::read(root.join(LIST_PATH))
             .with_context(|| format!("cannot read {LIST_PATH}"))?;
         for line in
             list.split(['\n', '\r']).map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'))

@@ -118,7 +118,11 @@ fn explanation(result: &TestResult, is_expanded: bool) -> Html {
     }
     if let Some(report) = &result.report {
         let attribute = if is_expanded { html!(" open") } else { Html::default() };
-        cell += html!("<details{}><summary>Test report</summary><pre>{}</pre></details>", attribute, report);
+        cell += html!(
+            "<details{}><summary>Test report</summary><pre>{}</pre></details>",
+            attribute,
+            labs::run::wrap_report(report)
+        );
     }
     if let Some(command) = result.replay_command() {
         cell += html!("<p>To reproduce it, run <code>{}</code></p>", command);
