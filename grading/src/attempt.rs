@@ -1,12 +1,12 @@
 //! Runs one program's scenarios, and records which ones fail and with which seed.
 //!
-//! Each scenario runs in its own process, with successive seeds, until one fails. If a program crashes or hangs, this
-//! identifies the run responsible and lets the other scenarios continue.
+//! Each scenario runs in its own process, with successive seeds, until one fails. If a program
+//! crashes or hangs, this identifies the run responsible and lets the other scenarios continue.
 //!
-//! Choice: [`run_until`] runs a mutant with one seed, then with three, and stops once the mutant has been caught as
-//! expected. Reason: developers check every day that each mutant is still caught, and running all scenarios with all
-//! seeds takes several times as long. Rejected: stopping at the first failure, because the matrix would not show which
-//! scenarios catch a bug.
+//! Choice: [`run_until`] runs a mutant with one seed, then with three, and stops once the mutant
+//! has been caught as expected. Reason: developers check every day that each mutant is still
+//! caught, and running all scenarios with all seeds takes several times as long. Rejected: stopping
+//! at the first failure, because the matrix would not show which scenarios catch a bug.
 
 use crate::json_lines::{Finding, Observation, SkippedRuns};
 use crate::parallel;
@@ -29,8 +29,9 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// Returns limits that allow ten times the time the reference needs for this many seeds on a busy machine.
-    /// `programs` is the number of programs that run in parallel and share the processors.
+    /// Returns limits that allow ten times the time the reference needs for this many seeds on a
+    /// busy machine. `programs` is the number of programs that run in parallel and share the
+    /// processors.
     pub fn new(seeds: u64, programs: usize) -> Limits {
         let total_seconds = 600_u64.saturating_add(seeds.saturating_mul(6));
         let parallel_scenarios = (default_jobs() / programs.max(1)).max(1);
@@ -56,8 +57,8 @@ pub struct Attempt {
 /// Seed counts that [`run_until`] tries first. The first seed catches most bugs.
 const INITIAL_SEED_COUNTS: [u64; 2] = [1, 3];
 
-/// Runs the fast scenarios with a few seeds. If `is_sufficient` does not accept the result, goes on to run all scenarios with
-/// all seeds.
+/// Runs the fast scenarios with a few seeds. If `is_sufficient` does not accept the result, goes on
+/// to run all scenarios with all seeds.
 pub fn run_until(
     suites: &[Suite],
     seeds: u64,
@@ -78,8 +79,9 @@ pub fn run_until(
     run(suites, seeds, limits)
 }
 
-/// Returns whether a scenario is an exploration or a memory measurement, either of which takes as long as a hundred
-/// ordinary runs. Such scenarios have no seeds and are not required to exercise any rules.
+/// Returns whether a scenario is an exploration or a memory measurement, either of which takes as
+/// long as a hundred ordinary runs. Such scenarios have no seeds and are not required to exercise
+/// any rules.
 pub(crate) fn is_slow(scenario: &Listed) -> bool {
     !scenario.seeded && scenario.rules.is_empty()
 }
@@ -89,21 +91,27 @@ pub fn run(suites: &[Suite], seeds: u64, limits: Limits) -> Result<Attempt, CliE
     run_matching(suites, seeds, limits, |_| true)
 }
 
-/// Like [`run`]. If everything passes, repeats the first seed of the fast scenarios without the hooks in the C library,
-/// which macOS and Windows lack.
-pub fn run_with_and_without_hooks(suites: &[Suite], seeds: u64, limits: Limits) -> Result<Attempt, CliError> {
+/// Like [`run`]. If everything passes, repeats the first seed of the fast scenarios without the
+/// hooks in the C library, which macOS and Windows lack.
+pub fn run_with_and_without_hooks(
+    suites: &[Suite],
+    seeds: u64,
+    limits: Limits,
+) -> Result<Attempt, CliError> {
     const NO_HOOKS_VAR: &str = "RAFTLAB_UNPROTECTED";
     let with_hooks = run(suites, seeds, limits)?;
     if !with_hooks.findings.is_empty() {
         return Ok(with_hooks);
     }
-    let suites: Vec<Suite> = suites.iter().map(|suite| suite.with_variable(NO_HOOKS_VAR, "1")).collect();
+    let suites: Vec<Suite> =
+        suites.iter().map(|suite| suite.with_variable(NO_HOOKS_VAR, "1")).collect();
     let mut attempt = run_matching(&suites, 1, limits, |scenario| !is_slow(scenario))?;
     attempt.runs += with_hooks.runs;
     for finding in &mut attempt.findings {
         let report = finding.report.as_deref().unwrap_or(finding.message());
-        finding.report =
-            Some(format!("This fails only with {NO_HOOKS_VAR}=1, as on macOS and Windows.\n\n{report}"));
+        finding.report = Some(format!(
+            "This fails only with {NO_HOOKS_VAR}=1, as on macOS and Windows.\n\n{report}"
+        ));
     }
     Ok(attempt)
 }
@@ -115,8 +123,9 @@ fn run_matching(
     is_selected: impl Fn(&Listed) -> bool,
 ) -> Result<Attempt, CliError> {
     let deadline = Instant::now() + limits.total;
-    let scenarios =
-        suites.iter().flat_map(|suite| suite.scenarios.iter().map(move |scenario| (&suite.binary, scenario)));
+    let scenarios = suites
+        .iter()
+        .flat_map(|suite| suite.scenarios.iter().map(move |scenario| (&suite.binary, scenario)));
     let scenarios: Vec<(&Binary, &Listed)> =
         scenarios.filter(|(_, scenario)| is_selected(scenario)).collect();
     let work = |_, (binary, scenario): &(&Binary, &Listed)| {
@@ -136,7 +145,8 @@ fn run_matching(
     Ok(attempt)
 }
 
-/// Runs one scenario. Returns its failure, if any, and the number of runs with a verdict. `timeout` limits each run.
+/// Runs one scenario. Returns its failure, if any, and the number of runs with a verdict. `timeout`
+/// limits each run.
 fn run_one(
     binary: &Binary,
     scenario: &Listed,
@@ -158,11 +168,16 @@ fn run_one(
     let observation = match termination {
         Termination::Finished => return Ok((finding, runs)),
         Termination::Crashed(message) => Observation::Died(message),
-        Termination::Stopped => Observation::NotJudged(format!("no verdict within {} s", timeout.as_secs())),
+        Termination::Stopped => {
+            Observation::NotJudged(format!("no verdict within {} s", timeout.as_secs()))
+        }
     };
     // The program may have crashed after its last run.
     let seed_count = if scenario.seeded { seeds } else { 1 };
-    Ok((finding.or_else(|| Some(aborted_finding(scenario, seed_count.min(runs + 1), observation))), runs))
+    Ok((
+        finding.or_else(|| Some(aborted_finding(scenario, seed_count.min(runs + 1), observation))),
+        runs,
+    ))
 }
 
 pub(crate) fn failure(line: RunLine) -> Option<Finding> {
@@ -179,13 +194,15 @@ fn aborted_finding(scenario: &Listed, seeds: u64, observation: Observation) -> F
     Finding { scenario: scenario.name.clone(), seeds, observation, report: None }
 }
 
-/// Number of seeds the reference must pass before anything is compared with it. `cargo labs soak` tries many more.
+/// Number of seeds the reference must pass before anything is compared with it. `cargo labs soak`
+/// tries many more.
 const REFERENCE_SEEDS: u64 = 30;
 
 /// Runs all scenarios on the reference's `programs`, `jobs` programs at a time.
 ///
 /// # Errors
-/// Returns an error for the first scenario that fails: if the reference fails, a mutant's failure proves nothing.
+/// Returns an error for the first scenario that fails: if the reference fails, a mutant's failure
+/// proves nothing.
 pub fn verify_reference(programs: &[Vec<Suite>], jobs: usize, seeds: u64) -> Result<(), CliError> {
     let seeds = seeds.min(REFERENCE_SEEDS);
     for programs in programs.chunks(jobs.max(1)) {
@@ -199,8 +216,8 @@ pub fn verify_reference(programs: &[Vec<Suite>], jobs: usize, seeds: u64) -> Res
             let scenario = &finding.scenario;
             let seed = finding.seeds - 1;
             return Err(CliError::failed(format!(
-                "the reference fails {scenario} with seed {seed} ({}), so a failing mutant would prove \
-                 nothing; see `cargo labs replay {scenario} {seed}`",
+                "the reference fails {scenario} with seed {seed} ({}), so a failing mutant would \
+                 prove nothing; see `cargo labs replay {scenario} {seed}`",
                 finding.label()
             )));
         }

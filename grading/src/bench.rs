@@ -1,7 +1,7 @@
 //! Builds mutants and variants in a copy of the workspace.
 //!
-//! Invariant: if a [`TestBench`] exists, the reference has passed all scenarios, so any later failure is caused by the
-//! edits.
+//! Invariant: if a [`TestBench`] exists, the reference has passed all scenarios, so any later
+//! failure is caused by the edits.
 
 use crate::attempt::{self, Attempt};
 use crate::combined::{self, Change, CombinedProgram};
@@ -68,12 +68,14 @@ pub struct TestBench<'a> {
     pub reference: BTreeMap<String, Vec<Suite>>,
     combined: Vec<CombinedProgram>,
     scenarios: Vec<String>,
-    /// Only one job compiles at a time while the others run tests. The compiler already uses several processors.
+    /// Only one job compiles at a time while the others run tests. The compiler already uses
+    /// several processors.
     tree: Mutex<Tree<'a>>,
 }
 
 impl<'a> TestBench<'a> {
-    /// Builds the reference and, where possible, all mutants together; then runs the reference's scenarios.
+    /// Builds the reference and, where possible, all mutants together; then runs the reference's
+    /// scenarios.
     pub fn set_up(course: &'a Course, config: BenchConfig<'_>) -> Result<TestBench<'a>, CliError> {
         let BenchConfig { packages, changes, scenarios, seeds, jobs } = config;
         let mut tree = Tree::open(&course.workspace.root, &course.files)?;
@@ -82,8 +84,10 @@ impl<'a> TestBench<'a> {
         let mut reference_programs = Vec::new();
         for package in packages {
             let combined = combined::build(&mut tree, &course.files, &package, changes)?;
-            // A combined program behaves like the reference as long as the environment selects no mutant.
-            let mut programs: Vec<Vec<Suite>> = combined.iter().map(CombinedProgram::reference).collect();
+            // A combined program behaves like the reference as long as the environment selects no
+            // mutant.
+            let mut programs: Vec<Vec<Suite>> =
+                combined.iter().map(CombinedProgram::reference).collect();
             if programs.is_empty() {
                 programs.push(tree.build_reference(&package)?);
             }
@@ -118,8 +122,8 @@ impl<'a> TestBench<'a> {
         Ok(build_result)
     }
 
-    /// Returns a package's program with these edits applied, and the wall-clock build time in milliseconds. The program
-    /// remains valid until the same job requests another build.
+    /// Returns a package's program with these edits applied, and the wall-clock build time in
+    /// milliseconds. The program remains valid until the same job requests another build.
     pub fn build_edited(
         &self,
         job: usize,
@@ -148,7 +152,9 @@ impl<'a> TestBench<'a> {
                 seeds,
                 scenarios: scenario_names(suites),
                 unseeded: unseeded.map(|scenario| scenario.name.clone()).collect(),
-                points: scenarios.map(|scenario| (scenario.name.clone(), scenario.points)).collect(),
+                points: scenarios
+                    .map(|scenario| (scenario.name.clone(), scenario.points))
+                    .collect(),
             }
         };
         self.reference.iter().map(header_for).collect()

@@ -23,65 +23,79 @@ pub struct Cli {
 /// The command to run.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run all scenarios against each planted bug in grading/mutants, and show which scenarios catch it.
+    /// Run all scenarios against each planted bug in grading/mutants, and show which scenarios
+    /// catch it.
     #[command(
-        after_help = "Examples:\n  cargo kit mutants\n  cargo kit mutants --only 15 --seeds 100\n\nExit \
-            codes: 0 every mutant was killed by an expected rule or scenario; 1 some were not; 2 the \
-            command could not run."
+        after_help = "Examples:\n  cargo kit mutants\n  cargo kit mutants --only 15 --seeds 100\n\n\
+                      Exit codes: 0 every mutant was killed by an expected rule or scenario; 1 \
+                      some were not; 2 the command could not run."
     )]
     Mutants(MutantsArguments),
-    /// Generate all small mutations of the solution, run all scenarios, and list the mutants that survive.
+    /// Generate all small mutations of the solution, run all scenarios, and list the mutants that
+    /// survive.
     #[command(
-        after_help = "Examples:\n  cargo kit generated --only lab2a\n  cargo kit generated --only Core::on_vote --format json"
+        after_help = "Examples:\n  cargo kit generated --only lab2a\n  cargo kit generated --only \
+                      Core::on_vote --format json"
     )]
     Generated(GeneratedArguments),
-    /// Run all scenarios against each correct variant in grading/variants, and report any that fail.
+    /// Run all scenarios against each correct variant in grading/variants, and report any that
+    /// fail.
     ///
     /// The first seed also runs without the hooks in the C library, as on macOS and Windows.
     #[command(
-        after_help = "Example:\n  cargo kit variants --seeds 100\n\nExit codes: 0 every variant passed; 1 \
-            some did not; 2 the command could not run."
+        after_help = "Example:\n  cargo kit variants --seeds 100\n\nExit codes: 0 every variant \
+                      passed; 1 some did not; 2 the command could not run."
     )]
     Variants(VariantsArguments),
-    /// Update the generated tables and command output in the books, or check that they are up to date.
+    /// Update the generated tables and command output in the books, or check that they are up to
+    /// date.
     Book(BookArguments),
-    /// Check that exhaustive exploration catches every mutant that has an `explore` field, and finds no difference for
-    /// equivalent mutants.
+    /// Check that exhaustive exploration catches every mutant that has an `explore` field, and
+    /// finds no difference for equivalent mutants.
     #[command(
-        after_help = "Example:\n  cargo kit explore --only 15\n\nExit codes: 0 every bug was caught and no \
-            equivalent mutant behaved differently; 1 otherwise; 2 the command could not run."
+        after_help = "Example:\n  cargo kit explore --only 15\n\nExit codes: 0 every bug was \
+                      caught and no equivalent mutant behaved differently; 1 otherwise; 2 the \
+                      command could not run."
     )]
     Explore(ExploreArguments),
     /// Run the store's simulated workload against each planted bug in kvserver/simulation/mutants.
     #[command(
-        after_help = "Example:\n  cargo kit store-mutants --only 3\n\nExit codes: 0 every bug was found; 1 some \
-            were not; 2 the command could not run."
+        after_help = "Example:\n  cargo kit store-mutants --only 3\n\nExit codes: 0 every bug was \
+                      found; 1 some were not; 2 the command could not run."
     )]
     StoreMutants(StoreMutantsArguments),
-    /// Shrink the first failing run of every mutant, and check that the reference passes the shrunk run.
+    /// Shrink the first failing run of every mutant, and check that the reference passes the shrunk
+    /// run.
     #[command(
-        after_help = "Example:\n  cargo kit shrink --only 12\n\nExit codes: 0 the reference passes every \
-            shrunk run; 1 it does not; 2 the command could not run."
+        after_help = "Example:\n  cargo kit shrink --only 12\n\nExit codes: 0 the reference passes \
+                      every shrunk run; 1 it does not; 2 the command could not run."
     )]
     Shrink(ShrinkArguments),
-    /// Record each demo with its mutant and with the reference, or check that the recordings are up to date.
+    /// Record each demo with its mutant and with the reference, or check that the recordings are up
+    /// to date.
     Demos(DemosArguments),
-    /// Write the student-facing failure reports to grading/reports, or check that they are up to date.
+    /// Write the student-facing failure reports to grading/reports, or check that they are up to
+    /// date.
     #[command(after_help = "Without --only, the command covers the mutants that have a report in \
             grading/reports.\n\nExamples:\n  cargo kit reports --only 15-commits-by-counting\n  cargo kit \
             mutants --full --format json > target/mutants.jsonl\n  cargo kit reports --sentences \
             target/mutants.jsonl")]
     Reports(ReportsArguments),
-    /// Generate grading/POWER.md, the summary of what the tests catch and accept, from grading/results.
+    /// Generate grading/POWER.md, the summary of what the tests catch and accept, from
+    /// grading/results.
     ///
-    /// New results replace earlier results for the same mutants, variants or scenarios; all others are kept.
+    /// New results replace earlier results for the same mutants, variants or scenarios; all others
+    /// are kept.
     #[command(
-        after_help = "Example:\n  cargo kit mutants --full --format json > target/mutants.jsonl\n  cargo kit page \
-                      --matrix target/mutants.jsonl\n  cargo kit page --check"
+        after_help = "Example:\n  cargo kit mutants --full --format json > target/mutants.jsonl\n  \
+                      cargo kit page --matrix target/mutants.jsonl\n  cargo kit page --check"
     )]
     Page(PageArguments),
     /// Demonstrate on real servers how an unsafe membership change loses data.
-    #[command(disable_help_flag = true, after_help = "`cargo kit lesson --help` lists the lessons.")]
+    #[command(
+        disable_help_flag = true,
+        after_help = "`cargo kit lesson --help` lists the lessons."
+    )]
     Lesson(ForwardedArguments),
 }
 
@@ -94,8 +108,8 @@ pub struct MutantsArguments {
     /// Run seeds 0 to N−1 of each scenario, until one fails.
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = parse_seeds, default_value = "10")]
     pub seeds: NonZeroU64,
-    /// Run only scenarios whose names contain NAME, for example `adversary`, and accept a kill by any of them. Can be
-    /// repeated.
+    /// Run only scenarios whose names contain NAME, for example `adversary`, and accept a kill by
+    /// any of them. Can be repeated.
     #[arg(long, value_name = "NAME")]
     pub scenario: Vec<String>,
     /// Run every scenario with all seeds, even after a mutant has been killed as expected.
@@ -115,13 +129,15 @@ pub struct MutantsArguments {
 /// Options of `generated`.
 #[derive(Debug, Args)]
 pub struct GeneratedArguments {
-    /// Only mutate this part, function, file or line, such as `lab2a`, `on_vote` or `election.rs:57`. Can be repeated.
+    /// Only mutate this part, function, file or line, such as `lab2a`, `on_vote` or
+    /// `election.rs:57`. Can be repeated.
     #[arg(long, value_name = "NAME")]
     pub only: Vec<String>,
     /// Run seeds 0 to N−1 of each scenario, until one fails.
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = parse_seeds, default_value = "10")]
     pub seeds: NonZeroU64,
-    /// Run every scenario with all seeds, even on mutants whose first three runs match the reference's.
+    /// Run every scenario with all seeds, even on mutants whose first three runs match the
+    /// reference's.
     #[arg(long)]
     pub full: bool,
     /// Number of mutants to run in parallel [default: one per processor].
@@ -158,7 +174,8 @@ pub struct VariantsArguments {
     /// Run only this variant, given by name. Can be repeated.
     #[arg(long, value_name = "ID")]
     pub only: Vec<String>,
-    /// Run this package's scenarios on variants of its dependencies, for example `kvserver` on the raft variants.
+    /// Run this package's scenarios on variants of its dependencies, for example `kvserver` on the
+    /// raft variants.
     #[arg(long, value_name = "PACKAGE")]
     pub under: Option<String>,
     /// Run only scenarios whose names contain NAME, for example new ones. Can be repeated.
@@ -203,8 +220,8 @@ pub struct ShrinkArguments {
     /// Shrink only mutants that are tested by this package's scenarios.
     #[arg(long, value_name = "PACKAGE")]
     pub package: Option<String>,
-    /// Shrink the expected failure with the most events instead of the first one, because students may encounter any of
-    /// them.
+    /// Shrink the expected failure with the most events instead of the first one, because students
+    /// may encounter any of them.
     #[arg(long)]
     pub largest: bool,
     /// Look for a failure among seeds 0 to N−1 of each scenario.
@@ -232,11 +249,12 @@ pub struct ReportsArguments {
     /// Only this mutant, given by number or full name. Can be repeated.
     #[arg(long, value_name = "ID")]
     pub only: Vec<String>,
-    /// Report only this scenario. If the mutant already has a report, the new one gets its own file.
+    /// Report only this scenario. If the mutant already has a report, the new one gets its own
+    /// file.
     #[arg(long, value_name = "NAME", conflicts_with = "check")]
     pub scenario: Option<String>,
-    /// List the scenario failure messages that no mutant triggers, based on the output of `cargo kit mutants --full
-    /// --format json`.
+    /// List the scenario failure messages that no mutant triggers, based on the output of
+    /// `cargo kit mutants --full --format json`.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["only", "scenario", "check", "jobs"])]
     pub sentences: Option<PathBuf>,
     /// Write nothing; check that the reports are up to date.
@@ -256,7 +274,8 @@ pub struct PageArguments {
     /// Add results from the output of `cargo kit variants --format json`, for some or all variants.
     #[arg(long, value_name = "FILE")]
     pub variants: Option<PathBuf>,
-    /// Add results from the output of `cargo kit generated --format json`, for one or more whole parts.
+    /// Add results from the output of `cargo kit generated --format json`, for one or more whole
+    /// parts.
     #[arg(long, value_name = "FILE")]
     pub generated: Option<PathBuf>,
     /// Add results from the output of `cargo labs soak --format json`, for some or all scenarios.
@@ -283,5 +302,7 @@ fn parse_seeds(text: &str) -> anyhow::Result<NonZeroU64> {
 }
 
 fn parse_jobs(text: &str) -> anyhow::Result<NonZeroUsize> {
-    text.parse().ok().context("the number of jobs must be a whole number of at least 1, for example --jobs 2")
+    text.parse()
+        .ok()
+        .context("the number of jobs must be a whole number of at least 1, for example --jobs 2")
 }

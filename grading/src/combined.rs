@@ -1,9 +1,10 @@
 //! Combines several mutants into one program. An environment variable selects the active mutant.
 //!
-//! Choice: every version of a mutated function is compiled in, and a variable selects one of them. Reason: building two
-//! hundred mutants one by one took 60% of the matrix's running time; this approach needs only eight builds.
-//! Rejected: combining edits outside function bodies, because their versions cannot coexist. Such mutants are built
-//! separately.
+//! Choice: every version of a mutated function is compiled in, and a variable selects one of them.
+//! Reason: building two hundred mutants one by one took 60% of the matrix's running time; this
+//! approach needs only eight builds.
+//! Rejected: combining edits outside function bodies, because their versions cannot coexist. Such
+//! mutants are built separately.
 //!
 //! Source positions reported by a combined program are wrong, because its line numbers are shifted.
 
@@ -32,19 +33,23 @@ impl CombinedProgram {
         self.with_mutant(0)
     }
 
-    /// Returns the program with this mutant selected, if it is included, and its share of the build time in
-    /// milliseconds.
+    /// Returns the program with this mutant selected, if it is included, and its share of the build
+    /// time in milliseconds.
     pub fn mutant(&self, id: &str) -> Option<(Vec<Suite>, u64)> {
         let index = self.ids.iter().position(|candidate| candidate == id)?;
         Some((self.with_mutant(index + 1), self.build_ms / self.ids.len() as u64))
     }
 
     fn with_mutant(&self, number: usize) -> Vec<Suite> {
-        self.suites.iter().map(|suite| suite.with_variable(MUTANT_VAR, &number.to_string())).collect()
+        self.suites
+            .iter()
+            .map(|suite| suite.with_variable(MUTANT_VAR, &number.to_string()))
+            .collect()
     }
 }
 
-/// Builds a package's mutants or variants into as few programs as possible. Any that is left out must be built separately.
+/// Builds a package's mutants or variants into as few programs as possible. Any that is left out
+/// must be built separately.
 pub fn build(
     tree: &mut Tree<'_>,
     files: &Files,
@@ -53,7 +58,8 @@ pub fn build(
 ) -> Result<Vec<CombinedProgram>, CliError> {
     let sources = Sources::parse(files).map_err(CliError::usage)?;
     let mut combinable = Vec::new();
-    for (id, _, edits) in changes.iter().filter(|(_, change_package, _)| *change_package == package) {
+    for (id, _, edits) in changes.iter().filter(|(_, change_package, _)| *change_package == package)
+    {
         if let Some(bodies) = edited_bodies(edits, &sources, files)? {
             combinable.push((*id, bodies));
         }
@@ -69,7 +75,8 @@ pub fn build(
             continue;
         }
         let started_at = Instant::now();
-        let texts = combine(group, files).into_iter().map(|(path, program)| (path, program.text)).collect();
+        let texts =
+            combine(group, files).into_iter().map(|(path, program)| (path, program.text)).collect();
         match tree.build_with(&texts, package, &format!("combined-{}", programs.len() + 1))? {
             BuildOutcome::Suites(suites) => {
                 let ids = group.iter().map(|(id, _)| (*id).to_owned()).collect();
@@ -107,12 +114,15 @@ pub fn compile_errors(
             None => separate_mutants.push((*id, *package, *edits)),
         }
     }
-    let packages: BTreeSet<String> = changes.iter().map(|(_, package, _)| (*package).to_owned()).collect();
+    let packages: BTreeSet<String> =
+        changes.iter().map(|(_, package, _)| (*package).to_owned()).collect();
     let mut failures = Vec::new();
-    // The borrow checker runs only after type checking succeeds, so each round can reveal more errors.
+    // The borrow checker runs only after type checking succeeds, so each round can reveal more
+    // errors.
     loop {
         let programs = combine(&combinable, files);
-        let texts = programs.iter().map(|(path, program)| (path.clone(), program.text.clone())).collect();
+        let texts =
+            programs.iter().map(|(path, program)| (path.clone(), program.text.clone())).collect();
         let errors = tree.errors(&texts, &packages)?;
         let Some(first) = errors.first() else { break };
         let before = failures.len();
@@ -126,13 +136,18 @@ pub fn compile_errors(
             }
         }
         if failures.len() == before {
-            return Err(CliError::failed(format!("the reference does not compile:\n{}", first.text)));
+            return Err(CliError::failed(format!(
+                "the reference does not compile:\n{}",
+                first.text
+            )));
         }
         combinable.retain(|(id, _)| !failures.iter().any(|(failed_id, _)| failed_id == id));
     }
     for (id, package, edits) in separate_mutants {
         let texts = sources.apply(edits).map_err(CliError::usage)?;
-        if let Some(error) = tree.errors(&texts, &BTreeSet::from([package.to_owned()]))?.into_iter().next() {
+        if let Some(error) =
+            tree.errors(&texts, &BTreeSet::from([package.to_owned()]))?.into_iter().next()
+        {
             failures.push((id.to_owned(), error.text));
         }
     }
@@ -143,11 +158,17 @@ pub fn compile_errors(
 type Bodies = BTreeMap<(String, usize), String>;
 
 /// Returns the function bodies that these edits change, or `None` if they change anything else.
-fn edited_bodies(edits: &[Edit], sources: &Sources<'_>, files: &Files) -> Result<Option<Bodies>, CliError> {
+fn edited_bodies(
+    edits: &[Edit],
+    sources: &Sources<'_>,
+    files: &Files,
+) -> Result<Option<Bodies>, CliError> {
     let mut edited = Bodies::new();
     for (path, text) in sources.apply(edits).map_err(CliError::usage)? {
         let Some(bodies) = changed_bodies(&source(files, &path), &text) else { return Ok(None) };
-        edited.extend(bodies.into_iter().map(|(number, body)| ((path.clone(), number), body.to_owned())));
+        edited.extend(
+            bodies.into_iter().map(|(number, body)| ((path.clone(), number), body.to_owned())),
+        );
     }
     Ok(Some(edited))
 }
@@ -156,8 +177,8 @@ fn source(files: &Files, path: &str) -> String {
     files.get(path).map(|bytes| String::from_utf8_lossy(bytes).into_owned()).unwrap_or_default()
 }
 
-/// Returns the function bodies of `text` that differ from those of `original`, by position, or `None` if anything else
-/// differs.
+/// Returns the function bodies of `text` that differ from those of `original`, by position, or
+/// `None` if anything else differs.
 pub fn changed_bodies<'a>(original: &str, text: &'a str) -> Option<Vec<(usize, &'a str)>> {
     let before = bodies(original)?;
     let after = bodies(text)?;
@@ -180,7 +201,8 @@ fn text_outside_bodies<'a>(text: &'a str, bodies: &[Range<usize>]) -> Vec<&'a st
     starts.zip(ends).map(|(start, end)| &text[start..end]).collect()
 }
 
-/// Returns the files changed by these mutants, with every version of each mutated function included.
+/// Returns the files changed by these mutants, with every version of each mutated function
+/// included.
 fn combine(mutants: &[(&str, Bodies)], files: &Files) -> BTreeMap<String, Program> {
     let mut versions: BTreeMap<&str, Vec<Version>> = BTreeMap::new();
     for (mutant, (_, bodies)) in (1..).zip(mutants) {

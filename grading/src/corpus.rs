@@ -1,7 +1,9 @@
-//! The corpus: mutants in `grading/mutants` and correct variants in `grading/variants`, one file each.
+//! The corpus: mutants in `grading/mutants` and correct variants in `grading/variants`, one file
+//! each.
 //!
-//! The id of a mutant or variant is its file name without the extension: `01-votes-twice`, `small-chunks`. Reading the
-//! corpus verifies that every edit applies to the workspace and every expected rule exists.
+//! The id of a mutant or variant is its file name without the extension: `01-votes-twice`,
+//! `small-chunks`. Reading the corpus verifies that every edit applies to the workspace and every
+//! expected rule exists.
 
 use crate::edit::{Edit, Sources};
 use anyhow::{Context, anyhow, bail};
@@ -17,8 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const MUTANTS_DIR: &str = "grading/mutants";
 /// Directory of the correct variants.
 pub const VARIANTS_DIR: &str = "grading/variants";
-/// The default package for mutants and variants. It is the only package that supports exploration, and it also runs the
-/// demos.
+/// The default package for mutants and variants. It is the only package that supports exploration,
+/// and it also runs the demos.
 pub const DEFAULT_PACKAGE: &str = "raft";
 
 /// A bug planted in the reference.
@@ -36,16 +38,18 @@ pub struct Mutant {
     pub description: String,
     /// The section of the paper that the bug violates, for example `§5.2`.
     pub paper: String,
-    /// The rules and scenarios expected to catch it; at least one of them must. Empty only if it is `equivalent`.
+    /// The rules and scenarios expected to catch it; at least one of them must. Empty only if it is
+    /// `equivalent`.
     #[serde(default)]
     pub expect: Vec<String>,
-    /// For an equivalent mutant: why no run can distinguish it from the reference. Every scenario must then pass.
+    /// For an equivalent mutant: why no run can distinguish it from the reference. Every scenario
+    /// must then pass.
     pub equivalent: Option<String>,
     /// Whether it edits a kit file rather than a student file.
     #[serde(skip)]
     pub kit: bool,
-    /// The bounds within which exploration must catch it. If it is `equivalent`, exploration must find no difference
-    /// within those bounds.
+    /// The bounds within which exploration must catch it. If it is `equivalent`, exploration must
+    /// find no difference within those bounds.
     pub explore: Option<String>,
     /// Its edits.
     #[serde(rename = "edit", default)]
@@ -98,7 +102,10 @@ impl Variant {
 /// # Errors
 /// Returns an error that names the file of the first invalid mutant.
 pub fn mutants(files: &Files) -> Result<Vec<Mutant>, CliError> {
-    let text = files.get(student_files::PATH).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
+    let text = files
+        .get(student_files::PATH)
+        .map(|bytes| String::from_utf8_lossy(bytes))
+        .unwrap_or_default();
     let student_files = StudentFiles::parse(&text).map_err(CliError::usage)?;
     let student_paths = student_files.files();
     let sources = Sources::parse(files).map_err(CliError::usage)?;
@@ -112,14 +119,18 @@ pub fn mutants(files: &Files) -> Result<Vec<Mutant>, CliError> {
         let file_error = |error| invalid_file_error(MUTANTS_DIR, &id, error);
         let number = number(&id)
             .context(
-                "the file name must be at least two digits followed by words, for example 01-votes-twice",
+                "the file name must be at least two digits followed by words, for example \
+                 01-votes-twice",
             )
             .map_err(file_error)?;
         check(&mutant, &scenarios).map_err(file_error)?;
         let edited = edited_files(&mutant.edits, &sources).map_err(file_error)?;
         let kit = edited.iter().any(|file| !student_paths.contains(&file.as_str()));
         if let Some(other) = mutants.insert(number, Mutant { id: id.clone(), kit, ..mutant }) {
-            return Err(file_error(anyhow!("{} has the same number; choose a different one", other.id)));
+            return Err(file_error(anyhow!(
+                "{} has the same number; choose a different one",
+                other.id
+            )));
         }
     }
     Ok(mutants.into_values().collect())
@@ -156,18 +167,25 @@ pub(crate) fn read<T: DeserializeOwned>(
     files: &Files,
     folder: &str,
 ) -> Result<BTreeMap<String, T>, CliError> {
-    let id =
-        |path: &str| Some(path.strip_prefix(folder)?.strip_prefix('/')?.strip_suffix(".toml")?.to_owned());
+    let id = |path: &str| {
+        Some(path.strip_prefix(folder)?.strip_prefix('/')?.strip_suffix(".toml")?.to_owned())
+    };
     let mut items = BTreeMap::new();
     for (id, bytes) in files.iter().filter_map(|(path, bytes)| Some((id(path)?, bytes))) {
         let parsed = toml_edit::de::from_slice(bytes);
         let parsed = parsed.map_err(|error| {
-            invalid_file_error(folder, &id, anyhow!("cannot read the file: {}", error.to_string().trim_end()))
+            invalid_file_error(
+                folder,
+                &id,
+                anyhow!("cannot read the file: {}", error.to_string().trim_end()),
+            )
         })?;
         items.insert(id, parsed);
     }
     if items.is_empty() {
-        return Err(CliError::usage(format!("{folder} contains no .toml files, so there is nothing to run")));
+        return Err(CliError::usage(format!(
+            "{folder} contains no .toml files, so there is nothing to run"
+        )));
     }
     Ok(items)
 }
@@ -187,12 +205,16 @@ fn check(mutant: &Mutant, scenarios: &Scenarios) -> anyhow::Result<()> {
     check_package(&mutant.package, &scenarios.keys().cloned().collect::<Vec<_>>())?;
     mutant.expect.iter().try_for_each(|name| check_expected(name, &scenarios[&mutant.package]))?;
     let problem = match (&mutant.equivalent, &mutant.expect[..], &mutant.explore) {
-        (None, [], _) => "`expect` is missing; name the rule or scenario that must catch the mutant",
+        (None, [], _) => {
+            "`expect` is missing; name the rule or scenario that must catch the mutant"
+        }
         (Some(_), [_, ..], _) => {
-            "`expect` conflicts with `equivalent`, because an equivalent mutant cannot be caught; remove one of them"
+            "`expect` conflicts with `equivalent`, because an equivalent mutant cannot be caught; \
+             remove one of them"
         }
         (Some(_), _, None) => {
-            "`equivalent` requires `explore`: specify the bounds within which the behaviour is the same"
+            "`equivalent` requires `explore`: specify the bounds within which the behaviour is the \
+             same"
         }
         (.., Some(_)) if mutant.package != DEFAULT_PACKAGE => {
             "`explore` is only supported for raft; remove it"
@@ -222,7 +244,8 @@ fn check_expected(expected: &str, scenarios: &[String]) -> anyhow::Result<()> {
         bail!("in `expect`: {}", suggest::unknown_test(expected, scenarios));
     }
     bail!(
-        "unknown rule or scenario `{expected}` in `expect`; the rules are {}, and scenario names start with lab",
+        "unknown rule or scenario `{expected}` in `expect`; the rules are {}, and scenario names \
+         start with lab",
         labs::table::abbreviate_rules(rules)
     )
 }
@@ -230,7 +253,9 @@ fn check_expected(expected: &str, scenarios: &[String]) -> anyhow::Result<()> {
 /// Returns the files that these edits change.
 pub(crate) fn edited_files(edits: &[Edit], sources: &Sources<'_>) -> anyhow::Result<Vec<String>> {
     if edits.is_empty() {
-        bail!("at least one [[edit]] is required; otherwise the code is identical to the reference");
+        bail!(
+            "at least one [[edit]] is required; otherwise the code is identical to the reference"
+        );
     }
     Ok(sources.apply(edits)?.into_keys().collect())
 }
@@ -249,7 +274,9 @@ pub fn scenarios(files: &Files, package: &str) -> BTreeSet<String> {
     };
     let sources = files.range(folder.clone()..).take_while(|(path, _)| path.starts_with(&folder));
     let texts = sources.map(|(_, bytes)| String::from_utf8_lossy(bytes));
-    texts.flat_map(|text| text.split('"').filter(is_name).map(str::to_owned).collect::<Vec<_>>()).collect()
+    texts
+        .flat_map(|text| text.split('"').filter(is_name).map(str::to_owned).collect::<Vec<_>>())
+        .collect()
 }
 
 /// Returns the items that `--only` selects by id or number, or all of them if it is not given.
@@ -265,7 +292,8 @@ pub fn select<T>(
     // Only the number counts, so a mutant's former name still selects it.
     let number_of = |name: &str| name.split('-').next()?.parse::<u32>().ok();
     let is_match = |item: &T, name: &str| {
-        id_of(item) == name || number_of(name).is_some_and(|number| number_of(id_of(item)) == Some(number))
+        id_of(item) == name
+            || number_of(name).is_some_and(|number| number_of(id_of(item)) == Some(number))
     };
     for name in requested {
         if !items.iter().any(|item| is_match(item, name)) {
@@ -278,12 +306,13 @@ pub fn select<T>(
             return Err(CliError::usage(format!("unknown {kind} `{name}`; {hint}")));
         }
     }
-    let is_selected = |item: &T| requested.is_empty() || requested.iter().any(|name| is_match(item, name));
+    let is_selected =
+        |item: &T| requested.is_empty() || requested.iter().any(|name| is_match(item, name));
     Ok(items.into_iter().filter(is_selected).collect())
 }
 
-/// Keeps the mutants or variants whose package has a scenario with one of these texts in its name. Keeps all if there is no
-/// text.
+/// Keeps the mutants or variants whose package has a scenario with one of these texts in its name.
+/// Keeps all if there is no text.
 ///
 /// # Errors
 /// Returns an error if a text matches no scenario of their packages.
@@ -298,7 +327,9 @@ pub fn keep_with_scenarios<T>(
         .map(|name| (name.clone(), scenarios(files, &name)))
         .collect();
     let all_names: Vec<String> = names.values().flatten().cloned().collect();
-    if let Some(unknown) = filters.iter().find(|text| !all_names.iter().any(|name| name.contains(*text))) {
+    if let Some(unknown) =
+        filters.iter().find(|text| !all_names.iter().any(|name| name.contains(*text)))
+    {
         return Err(CliError::usage(suggest::unknown_prefix(unknown, &all_names)));
     }
     let is_wanted = |name: &String| filters.iter().any(|text| name.contains(text));

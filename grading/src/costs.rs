@@ -26,7 +26,10 @@ fn group_by_part<'a>(
     for mutant in mutants {
         let Some(first) = mutant.costs.keys().next() else { continue };
         let lab_costs = mutant.costs.iter().filter(|(part, _)| lab(part) == lab(first));
-        parts.entry(first).or_default().push((lab_costs.map(|(_, points)| points).sum(), &mutant.id));
+        parts
+            .entry(first)
+            .or_default()
+            .push((lab_costs.map(|(_, points)| points).sum(), &mutant.id));
     }
     parts.values_mut().for_each(|bugs| bugs.sort_unstable());
     parts
@@ -41,8 +44,12 @@ pub(crate) fn section<'a>(mutants: impl Iterator<Item = &'a MutantResult>) -> St
     let mut table = INTRODUCTION.to_owned();
     for (part, bugs) in parts {
         let expensive_count = bugs.iter().filter(|(cost, _)| *cost > HALF_LAB_POINTS).count();
-        let _ =
-            writeln!(table, "| {part} | {} | {} | {expensive_count} |", bugs.len(), bugs[bugs.len() / 2].0);
+        let _ = writeln!(
+            table,
+            "| {part} | {} | {} | {expensive_count} |",
+            bugs.len(),
+            bugs[bugs.len() / 2].0
+        );
     }
     table
 }

@@ -1,5 +1,6 @@
-//! `cargo kit demos`: records the demos that `cargo labs demo` shows. Each script is played twice: once with its mutant
-//! or in its unsafe mode, and once with the reference. `--check` compares the existing recordings instead.
+//! `cargo kit demos`: records the demos that `cargo labs demo` shows. Each script is played twice:
+//! once with its mutant or in its unsafe mode, and once with the reference. `--check` compares the
+//! existing recordings instead.
 
 use crate::bench;
 use crate::bench::Course;
@@ -36,8 +37,9 @@ pub fn main(arguments: &DemosArguments) -> Result<ExitCode, CliError> {
             if std::fs::read(&stored_path).ok().as_ref() != Some(&trace) {
                 changed.push(format!("{DEMOS_DIR}/{file}"));
                 if !arguments.check {
-                    let write_error =
-                        |error| CliError::failed(format!("cannot write {}: {error}", stored_path.display()));
+                    let write_error = |error| {
+                        CliError::failed(format!("cannot write {}: {error}", stored_path.display()))
+                    };
                     std::fs::write(&stored_path, trace).map_err(write_error)?;
                 }
             }
@@ -57,12 +59,18 @@ pub fn main(arguments: &DemosArguments) -> Result<ExitCode, CliError> {
             }
         };
         let mutant = mutants.iter().find(|mutant| mutant.id == *id).ok_or_else(|| {
-            CliError::usage(format!("the demo {} names the mutant {id}, which does not exist", files.name))
+            CliError::usage(format!(
+                "the demo {} names the mutant {id}, which does not exist",
+                files.name
+            ))
         })?;
         let BuildOutcome::Suites(mutant_suites) =
             edit::build(&mut tree, &mutant.edits, DEFAULT_PACKAGE, "wrong")?
         else {
-            return Err(CliError::failed(format!("{} does not compile, so nothing was recorded", mutant.id)));
+            return Err(CliError::failed(format!(
+                "{} does not compile, so nothing was recorded",
+                mutant.id
+            )));
         };
         record(&mutant_suites, &script, "wrong")?;
     }

@@ -1,10 +1,11 @@
 //! Source edits. Each edit replaces a code fragment within a function.
 //!
-//! Choice: an edit names its function and the smallest fragment that is unique within it; fragments are compared token
-//! by token. Reason: a refactoring then breaks an edit only if it changes that fragment, not if it moves the function
-//! to another file or changes the surrounding code, comments or layout. An edit that no longer applies is an error, so
-//! stale edits cannot go unnoticed. Rejected: patches with context, which can apply in the wrong place; switches in the
-//! core, which students would see.
+//! Choice: an edit names its function and the smallest fragment that is unique within it; fragments
+//! are compared token by token. Reason: a refactoring then breaks an edit only if it changes that
+//! fragment, not if it moves the function to another file or changes the surrounding code, comments
+//! or layout. An edit that no longer applies is an error, so stale edits cannot go unnoticed.
+//! Rejected: patches with context, which can apply in the wrong place; switches in the core, which
+//! students would see.
 
 use anyhow::{Context, anyhow, bail};
 use labs::error::CliError;
@@ -24,7 +25,8 @@ use syn::{ImplItem, Item, TraitItem, Type};
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Edit {
-    /// What to change: a function (`Core::on_vote`, `main`), a type (`Core`), a constant, or the path of a whole file.
+    /// What to change: a function (`Core::on_vote`, `main`), a type (`Core`), a constant, or the
+    /// path of a whole file.
     #[serde(rename = "in")]
     pub item: String,
     /// The code to replace; it must occur exactly once. Not needed for a whole file.
@@ -42,8 +44,8 @@ pub fn apply(edits: &[Edit], files: &Files) -> anyhow::Result<BTreeMap<String, S
     Sources::parse(files)?.apply(edits)
 }
 
-/// Builds a package's scenarios with these edits applied. The programs remain valid until the next build with the same
-/// `name`.
+/// Builds a package's scenarios with these edits applied. The programs remain valid until the next
+/// build with the same `name`.
 pub fn build(
     tree: &mut Tree<'_>,
     edits: &[Edit],
@@ -67,7 +69,8 @@ pub(crate) fn build_mutant(
     }
 }
 
-/// The sources that edits may change, with their items. A file is parsed once, when an edit first needs it.
+/// The sources that edits may change, with their items. A file is parsed once, when an edit first
+/// needs it.
 #[derive(Debug)]
 pub struct Sources<'a> {
     by_path: BTreeMap<&'a str, Source<'a>>,
@@ -82,7 +85,10 @@ struct Source<'a> {
 
 impl Source<'_> {
     fn items(&self, path: &str) -> anyhow::Result<&Items> {
-        self.items.get_or_init(|| items(path, self.text)).as_ref().map_err(|error| anyhow!("{error:#}"))
+        self.items
+            .get_or_init(|| items(path, self.text))
+            .as_ref()
+            .map_err(|error| anyhow!("{error:#}"))
     }
 }
 
@@ -95,9 +101,11 @@ impl<'a> Sources<'a> {
     /// # Errors
     /// Returns an error if a source file is not valid UTF-8.
     pub fn parse(files: &'a Files) -> anyhow::Result<Sources<'a>> {
-        let sources = files.iter().filter(|(path, _)| path.contains("/src/") && path.ends_with(".rs"));
+        let sources =
+            files.iter().filter(|(path, _)| path.contains("/src/") && path.ends_with(".rs"));
         let parsed = sources.map(|(path, bytes)| {
-            let text = std::str::from_utf8(bytes).map_err(|_| anyhow!("{path} is not valid UTF-8"))?;
+            let text =
+                std::str::from_utf8(bytes).map_err(|_| anyhow!("{path} is not valid UTF-8"))?;
             Ok((path.as_str(), Source { text, names: defined_names(text), items: OnceLock::new() }))
         });
         parsed.collect::<anyhow::Result<_>>().map(|by_path| Sources { by_path })
@@ -118,14 +126,15 @@ impl<'a> Sources<'a> {
         Ok(edited)
     }
 
-    /// Returns the path and new text of the file that this edit changes, taking into account the files already
-    /// `edited`.
+    /// Returns the path and new text of the file that this edit changes, taking into account the
+    /// files already `edited`.
     fn apply_one(
         &self,
         Edit { item, old, new }: &Edit,
         edited: &BTreeMap<String, String>,
     ) -> anyhow::Result<(String, String)> {
-        if let (Some((path, _)), true) = (self.by_path.get_key_value(item.as_str()), old.is_empty()) {
+        if let (Some((path, _)), true) = (self.by_path.get_key_value(item.as_str()), old.is_empty())
+        {
             return Ok(((*path).to_owned(), new.clone()));
         }
         let [old, new] = [old.trim(), new.trim()];
@@ -155,10 +164,9 @@ impl<'a> Sources<'a> {
             for (_, range) in items.iter().filter(|(name, _)| name == item) {
                 files.insert(*path);
                 let matches = fragment.find(&text[range.clone()]);
-                occurrences
-                    .extend(matches.map(|offsets| {
-                        (*path, text, range.start + offsets.start..range.start + offsets.end)
-                    }));
+                occurrences.extend(matches.map(|offsets| {
+                    (*path, text, range.start + offsets.start..range.start + offsets.end)
+                }));
             }
         }
         let files = files.into_iter().collect::<Vec<_>>().join(" and ");
@@ -169,8 +177,8 @@ impl<'a> Sources<'a> {
             [] if files.is_empty() => bail!("{}", self.unknown_item_message(item)),
             [] => bail!("`{old}` does not occur in this item; copy `old` again from {files}"),
             all_matches => bail!(
-                "`{old}` occurs {} times; include more of the surrounding code in `old` and `new`, from \
-                 {files}",
+                "`{old}` occurs {} times; include more of the surrounding code in `old` and `new`, \
+                 from {files}",
                 all_matches.len()
             ),
         }
@@ -178,22 +186,29 @@ impl<'a> Sources<'a> {
 
     /// Returns the error message for an unknown item.
     fn unknown_item_message(&self, item: &str) -> String {
-        let items = self.by_path.iter().filter_map(|(path, source)| source.items(path).ok()).flatten();
+        let items =
+            self.by_path.iter().filter_map(|(path, source)| source.items(path).ok()).flatten();
         let names: BTreeSet<&String> = items.map(|(name, _)| name).collect();
         let suggestions =
             suggest::nearest(item, &names.into_iter().cloned().collect::<Vec<_>>()).join(" or ");
-        let hint =
-            if suggestions.is_empty() { String::new() } else { format!("; did you mean {suggestions}?") };
+        let hint = if suggestions.is_empty() {
+            String::new()
+        } else {
+            format!("; did you mean {suggestions}?")
+        };
         format!("no function, type or constant has this name{hint}")
     }
 }
 
-/// Returns the names that follow a keyword that defines an item. This is much quicker than parsing the text.
+/// Returns the names that follow a keyword that defines an item. This is much quicker than parsing
+/// the text.
 fn defined_names(text: &str) -> BTreeSet<&str> {
     let keywords = ["fn ", "struct ", "enum ", "const ", "static ", "mut ", "type "];
     let after = keywords.into_iter().flat_map(|keyword| text.split(keyword).skip(1));
     after
-        .filter_map(|rest| rest.trim_start().split([' ', '\r', '\n', '(', '<', ':', ';', '{', '=']).next())
+        .filter_map(|rest| {
+            rest.trim_start().split([' ', '\r', '\n', '(', '<', ':', ';', '{', '=']).next()
+        })
         .collect()
 }
 
@@ -221,8 +236,10 @@ fn collect(items: &[Item], definitions: &mut Items) {
             Item::Trait(owner) => {
                 for method in &owner.items {
                     let TraitItem::Fn(method) = method else { continue };
-                    definitions
-                        .push((format!("{}::{}", owner.ident, method.sig.ident), method.span().byte_range()));
+                    definitions.push((
+                        format!("{}::{}", owner.ident, method.sig.ident),
+                        method.span().byte_range(),
+                    ));
                 }
                 continue;
             }
@@ -231,8 +248,10 @@ fn collect(items: &[Item], definitions: &mut Items) {
                 let Some(owner) = owner.path.segments.last() else { continue };
                 for method in &block.items {
                     let ImplItem::Fn(method) = method else { continue };
-                    definitions
-                        .push((format!("{}::{}", owner.ident, method.sig.ident), method.span().byte_range()));
+                    definitions.push((
+                        format!("{}::{}", owner.ident, method.sig.ident),
+                        method.span().byte_range(),
+                    ));
                 }
                 continue;
             }
@@ -300,11 +319,15 @@ impl Fragment {
 }
 
 fn flatten(stream: TokenStream, text: &str, tokens: &mut Vec<Token>) {
-    let token_at =
-        |bytes: Range<usize>| Token { text: text[bytes.clone()].to_owned(), bytes, comma_end: None };
+    let token_at = |bytes: Range<usize>| Token {
+        text: text[bytes.clone()].to_owned(),
+        bytes,
+        comma_end: None,
+    };
     for tree in stream {
         match tree {
-            // The parser turns `/// …` into `#[doc = "…"]`, and each of these tokens spans the whole comment.
+            // The parser turns `/// …` into `#[doc = "…"]`, and each of these tokens spans the
+            // whole comment.
             tree if text[tree.span().byte_range()].starts_with("//") => {}
             TokenTree::Group(group) => {
                 tokens.push(token_at(group.span_open().byte_range()));

@@ -1,7 +1,8 @@
-//! `cargo kit explore`: checks whether exploration alone catches the mutants that declare exploration bounds.
+//! `cargo kit explore`: checks whether exploration alone catches the mutants that declare
+//! exploration bounds.
 //!
-//! For an equivalent mutant, exploration must observe the same behaviour as for the reference. The comparison is valid
-//! only if both searches covered every state.
+//! For an equivalent mutant, exploration must observe the same behaviour as for the reference. The
+//! comparison is valid only if both searches covered every state.
 
 use crate::bench;
 use crate::bench::Course;
@@ -21,7 +22,8 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
     let course = Course::discover()?;
     let mutants = corpus::mutants(&course.files)?;
     let selected = corpus::select(mutants, |mutant| &mutant.id, &arguments.only, "mutant")?;
-    let mutants: Vec<Mutant> = selected.into_iter().filter(|mutant| mutant.explore.is_some()).collect();
+    let mutants: Vec<Mutant> =
+        selected.into_iter().filter(|mutant| mutant.explore.is_some()).collect();
     if mutants.is_empty() {
         return Err(CliError::usage(
             "none of these mutants has `explore = \"BOUNDS\"`, so there is nothing to explore",
@@ -31,7 +33,8 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
     let reference = tree.build_reference(DEFAULT_PACKAGE)?;
     let mut all_ok = true;
     for mutant in &mutants {
-        let BuildOutcome::Suites(suites) = edit::build(&mut tree, &mutant.edits, DEFAULT_PACKAGE, "job-0")?
+        let BuildOutcome::Suites(suites) =
+            edit::build(&mut tree, &mutant.edits, DEFAULT_PACKAGE, "job-0")?
         else {
             return Err(CliError::failed(format!(
                 "{} does not compile, so it cannot be explored",
@@ -41,7 +44,8 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
         let started_at = Instant::now();
         let exploration = explore(&suites, mutant)?;
         let duration = started_at.elapsed().as_secs_f64();
-        let baseline = mutant.equivalent.as_ref().map(|_| explore(&reference, mutant)).transpose()?;
+        let baseline =
+            mutant.equivalent.as_ref().map(|_| explore(&reference, mutant)).transpose()?;
         let (is_expected, message) = verdict(&exploration, baseline.as_ref());
         all_ok &= is_expected;
         let bounds = mutant.explore.as_deref().unwrap_or_default();
@@ -54,31 +58,44 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
     Ok(if all_ok { ExitCode::SUCCESS } else { ExitCode::from(1) })
 }
 
-/// Returns whether exploration produced the expected result, and an explanation. `reference` is set for an equivalent
-/// mutant.
+/// Returns whether exploration produced the expected result, and an explanation. `reference` is set
+/// for an equivalent mutant.
 fn verdict(exploration: &ExploredLine, reference: Option<&ExploredLine>) -> (bool, String) {
     match (reference, &exploration.broken, &exploration.unfinished) {
-        (None, Some(violation), _) => {
-            (true, format!("found in a history of {} actions. {violation}.", exploration.reached.depth))
+        (None, Some(violation), _) => (
+            true,
+            format!("found in a history of {} actions. {violation}.", exploration.reached.depth),
+        ),
+        (None, None, Some(reason)) => {
+            (false, format!("not found, but the search was incomplete: {reason}."))
         }
-        (None, None, Some(reason)) => (false, format!("not found, but the search was incomplete: {reason}.")),
-        (None, None, None) => (false, "not found, even though every state was explored.".to_owned()),
-        (Some(_), Some(violation), _) => (false, format!("declared equivalent, but it is not. {violation}.")),
+        (None, None, None) => {
+            (false, "not found, even though every state was explored.".to_owned())
+        }
+        (Some(_), Some(violation), _) => {
+            (false, format!("declared equivalent, but it is not. {violation}."))
+        }
         (Some(_), None, Some(reason)) => {
             (false, format!("declared equivalent, but the search was incomplete: {reason}."))
         }
-        (Some(reference), None, None) => match (&exploration.reached.observed, &reference.reached.observed) {
-            (Some(actual), Some(expected)) if actual == expected => {
-                (true, format!("equivalent: the same {} externally visible states.", HumanCount(actual.0)))
-            }
-            (actual, expected) => (
-                false,
-                format!(
-                    "declared equivalent, but its externally visible states are {actual:?} and the \
-                    reference's are {expected:?}."
+        (Some(reference), None, None) => {
+            match (&exploration.reached.observed, &reference.reached.observed) {
+                (Some(actual), Some(expected)) if actual == expected => (
+                    true,
+                    format!(
+                        "equivalent: the same {} externally visible states.",
+                        HumanCount(actual.0)
+                    ),
                 ),
-            ),
-        },
+                (actual, expected) => (
+                    false,
+                    format!(
+                        "declared equivalent, but its externally visible states are {actual:?} and \
+                         the reference's are {expected:?}."
+                    ),
+                ),
+            }
+        }
     }
 }
 
@@ -90,16 +107,21 @@ fn explore(suites: &[Suite], mutant: &Mutant) -> Result<ExploredLine, CliError> 
             binary = Some(&suite.binary);
         }
     }
-    let binary = binary.ok_or_else(|| CliError::usage("no crate in this workspace can be explored"))?;
+    let binary =
+        binary.ok_or_else(|| CliError::usage("no crate in this workspace can be explored"))?;
     let bounds = mutant.explore.as_deref().unwrap_or_default();
     let spinner = spinner(String::new());
     let folder = bench::temporary_directory()?;
-    let exploration = binary.explore(bounds, mutant.equivalent.is_some(), Some(folder.path()), |line| {
-        if let Line::Reached(reached) = line {
-            let states = HumanCount(reached.states);
-            spinner.set_message(format!("{}: {states} states, depth {}", mutant.id, reached.depth));
-        }
-    });
+    let exploration =
+        binary.explore(bounds, mutant.equivalent.is_some(), Some(folder.path()), |line| {
+            if let Line::Reached(reached) = line {
+                let states = HumanCount(reached.states);
+                spinner.set_message(format!(
+                    "{}: {states} states, depth {}",
+                    mutant.id, reached.depth
+                ));
+            }
+        });
     spinner.finish_and_clear();
     exploration
 }

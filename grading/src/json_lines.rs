@@ -1,8 +1,8 @@
 //! The output of `--format json`: one object per line. `cargo kit page` reads it.
 //!
-//! `cargo kit mutants` prints a [`Line::Matrix`] for each package, a [`Line::Mutant`] for each mutant, and a
-//! [`Line::End`]; `cargo kit variants` does the same with [`Line::Variants`] and [`Line::Variant`]. A missing end line
-//! means that the command was interrupted.
+//! `cargo kit mutants` prints a [`Line::Matrix`] for each package, a [`Line::Mutant`] for each
+//! mutant, and a [`Line::End`]; `cargo kit variants` does the same with [`Line::Variants`] and
+//! [`Line::Variant`]. A missing end line means that the command was interrupted.
 
 use scenario::line::{Cause, CauseKind};
 use serde::{Deserialize, Serialize};
@@ -71,7 +71,8 @@ pub struct MutantLine {
     pub seeds: Option<u64>,
     /// The rules and scenarios expected to catch it; at least one of them must.
     pub expect: Vec<String>,
-    /// Whether an expected rule or scenario caught it; for an equivalent mutant, whether it survived.
+    /// Whether an expected rule or scenario caught it; for an equivalent mutant, whether it
+    /// survived.
     pub as_expected: bool,
     /// Whether it is declared equivalent to the reference.
     pub equivalent: bool,
@@ -99,13 +100,16 @@ pub struct SkippedRuns {
 }
 
 impl MutantLine {
-    /// Returns whether this is the desired result: killed as expected, or equivalent and not killed.
+    /// Returns whether this is the desired result: killed as expected, or equivalent and not
+    /// killed.
     pub fn is_ok(&self) -> bool {
-        let expected = if self.equivalent { MutantVerdict::Survived } else { MutantVerdict::Killed };
+        let expected =
+            if self.equivalent { MutantVerdict::Survived } else { MutantVerdict::Killed };
         self.verdict == expected && self.as_expected
     }
 
-    /// Returns what detected the mutant (see [`Finding::label`]) and in how many scenarios, most frequent first.
+    /// Returns what detected the mutant (see [`Finding::label`]) and in how many scenarios, most
+    /// frequent first.
     pub fn detected_by(&self) -> Vec<(String, usize)> {
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
         for finding in self.findings.iter().filter(|finding| finding.kills()) {
@@ -125,7 +129,8 @@ pub enum MutantVerdict {
     Killed,
     /// Every scenario passed with every seed.
     Survived,
-    /// No scenario failed, but some gave no verdict. The mutant counts as neither killed nor survived.
+    /// No scenario failed, but some gave no verdict. The mutant counts as neither killed nor
+    /// survived.
     NotJudged,
     /// The mutant does not compile, so the corpus needs fixing.
     NotBuilt,
@@ -179,8 +184,8 @@ pub struct Finding {
     /// The observation.
     #[serde(flatten)]
     pub observation: Observation,
-    /// The report that a student would read. For mutants, it is set only for the first finding, and if one of the
-    /// scenario's own expectations was not met.
+    /// The report that a student would read. For mutants, it is set only for the first finding, and
+    /// if one of the scenario's own expectations was not met.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub report: Option<String>,
 }
@@ -198,13 +203,17 @@ pub enum Observation {
 }
 
 impl Finding {
-    /// Returns whether this finding kills a mutant. Kit panics, trace write failures and runs without a verdict do not
-    /// count as kills.
+    /// Returns whether this finding kills a mutant. Kit panics, trace write failures and runs
+    /// without a verdict do not count as kills.
     pub fn kills(&self) -> bool {
         match &self.observation {
             Observation::Failed(cause) => {
-                let inconclusive =
-                    [CauseKind::Kit, CauseKind::Trace, CauseKind::NotImplemented, CauseKind::NotJudged];
+                let inconclusive = [
+                    CauseKind::Kit,
+                    CauseKind::Trace,
+                    CauseKind::NotImplemented,
+                    CauseKind::NotJudged,
+                ];
                 !inconclusive.contains(&cause.kind)
             }
             Observation::Died(_) => true,
@@ -212,8 +221,8 @@ impl Finding {
         }
     }
 
-    /// Returns what detected the bug: a rule's id, `scenario` for one of the scenario's own expectations, or how the
-    /// run ended.
+    /// Returns what detected the bug: a rule's id, `scenario` for one of the scenario's own
+    /// expectations, or how the run ended.
     pub fn label(&self) -> String {
         let Observation::Failed(Cause { kind, rule, .. }) = &self.observation else {
             let has_died = matches!(self.observation, Observation::Died(_));

@@ -1,12 +1,15 @@
-//! The library behind `cargo kit`, which verifies that the lab tests catch bugs and accept correct solutions.
+//! The library behind `cargo kit`, which verifies that the lab tests catch bugs and accept correct
+//! solutions.
 //!
-//! `grading/mutants` contains planted bugs and `grading/variants` contains correct alternatives, each stored as a file
-//! of edits to the reference. The results are in `grading/results`, and `grading/POWER.md` summarizes them. `cargo kit
-//! generated` also tries every small mutation of the solution that the `mutants` crate can produce.
+//! `grading/mutants` contains planted bugs and `grading/variants` contains correct alternatives,
+//! each stored as a file of edits to the reference. The results are in `grading/results`, and
+//! `grading/POWER.md` summarizes them. `cargo kit generated` also tries every small mutation of the
+//! solution that the `mutants` crate can produce.
 //!
-//! Invariants: the reference passes before anything is compared with it; only the scenarios determine verdicts; a run
-//! without a verdict counts as neither caught nor passed. No command changes workspace files other than those it is
-//! meant to write, and no verdict depends on a clock.
+//! Invariants: the reference passes before anything is compared with it; only the scenarios
+//! determine verdicts; a run without a verdict counts as neither caught nor passed. No command
+//! changes workspace files other than those it is meant to write, and no verdict depends on a
+//! clock.
 
 pub mod attempt;
 pub mod bench;

@@ -18,7 +18,9 @@ fn main() -> ExitCode {
         Command::Reports(arguments) => reports::main(&arguments),
         Command::Shrink(arguments) => shrink::main(&arguments),
         Command::Page(arguments) => page::main(&arguments),
-        Command::Lesson(_) => Err(labs::error::CliError::usage("run this command as `cargo kit lesson`")),
+        Command::Lesson(_) => {
+            Err(labs::error::CliError::usage("run this command as `cargo kit lesson`"))
+        }
     };
     result.unwrap_or_else(|error| {
         eprintln!("error: {error}");

@@ -1,5 +1,5 @@
-//! The text output of `cargo kit mutants`, at most 80 columns wide: a matrix of mutants and scenarios, a line for each
-//! mutant, and a paragraph for each unexpected result.
+//! The text output of `cargo kit mutants`, at most 80 columns wide: a matrix of mutants and
+//! scenarios, a line for each mutant, and a paragraph for each unexpected result.
 
 use crate::corpus::Mutant;
 use crate::json_lines::{Finding, Header, MutantLine, MutantVerdict, SkippedRuns};
@@ -35,7 +35,8 @@ fn render_package(header: &Header, mutants: &[Mutant], lines: &[MutantLine]) -> 
 }
 
 /// Explains the characters in the matrix.
-pub const LEGEND: &str = "A digit: the scenario failed after this many seeds; + after more than nine;
+pub const LEGEND: &str =
+    "A digit: the scenario failed after this many seeds; + after more than nine;
 · it passed with all seeds; ? it gave no verdict.";
 
 fn legend(lines: &[MutantLine]) -> String {
@@ -47,8 +48,8 @@ fn legend(lines: &[MutantLine]) -> String {
         (None, _) => return LEGEND.to_owned(),
     };
     let text = format!(
-        "Runs are skipped once a mutant has been killed as expected. In that case, · means the scenario passed with \
-         {seeds}, and - means it did not run. Use --full to run everything."
+        "Runs are skipped once a mutant has been killed as expected. In that case, · means the \
+         scenario passed with {seeds}, and - means it did not run. Use --full to run everything."
     );
     format!("{LEGEND}\n{}", textwrap::fill(&text, WIDTH))
 }
@@ -80,7 +81,8 @@ fn split(name: &str) -> (&str, &str) {
 fn block(parts: &[&[String]], lines: &[MutantLine]) -> String {
     let format_row = |label: &str, cell: &dyn Fn(usize, &String) -> char| {
         let cells = parts.iter().map(|part| {
-            let cells: String = part.iter().enumerate().map(|(index, name)| cell(index, name)).collect();
+            let cells: String =
+                part.iter().enumerate().map(|(index, name)| cell(index, name)).collect();
             format!(" {cells}")
         });
         format!("{label:<LABEL_WIDTH$}{}", cells.collect::<String>()).trim_end().to_owned() + "\n"
@@ -109,7 +111,8 @@ fn cell(line: &MutantLine, scenario: &str) -> char {
     }
 }
 
-/// Returns a line for each mutant: how many seeds it took, what caught it, and what was expected to.
+/// Returns a line for each mutant: how many seeds it took, what caught it, and what was expected
+/// to.
 fn table(lines: &[MutantLine]) -> String {
     let mut out = format!("{:<26} {:>5}  {:>5}  found by (scenarios)\n", "mutant", "seeds", "wall");
     for line in lines {
@@ -118,7 +121,8 @@ fn table(lines: &[MutantLine]) -> String {
         let id: String = line.id.chars().take(26).collect();
         let header = format!("{id:<26} {seeds:>5}  {wall_time:>5}  ");
         let indent = " ".repeat(header.chars().count());
-        let options = textwrap::Options::new(WIDTH).initial_indent(&header).subsequent_indent(&indent);
+        let options =
+            textwrap::Options::new(WIDTH).initial_indent(&header).subsequent_indent(&indent);
         let _ = writeln!(out, "{}", textwrap::fill(&verdict(line), options));
     }
     out
@@ -167,7 +171,8 @@ fn unexpected_results(mutants: &[Mutant], lines: &[MutantLine]) -> String {
                 finding.label(),
                 finding.message()
             );
-            let options = textwrap::Options::new(WIDTH).initial_indent("  ").subsequent_indent("    ");
+            let options =
+                textwrap::Options::new(WIDTH).initial_indent("  ").subsequent_indent("    ");
             let _ = writeln!(out, "{}", textwrap::fill(&text, options));
         }
         for line in line.compiler_output.iter().flat_map(|errors| errors.lines()).take(20) {
@@ -181,7 +186,8 @@ fn unexpected_results(mutants: &[Mutant], lines: &[MutantLine]) -> String {
 pub fn totals(header: &Header, lines: &[MutantLine]) -> String {
     let equivalent = lines.iter().filter(|line| line.equivalent).count();
     let bugs: Vec<&MutantLine> = lines.iter().filter(|line| !line.equivalent).collect();
-    let count = |predicate: fn(&MutantLine) -> bool| bugs.iter().filter(|line| predicate(line)).count();
+    let count =
+        |predicate: fn(&MutantLine) -> bool| bugs.iter().filter(|line| predicate(line)).count();
     let killed = count(|line| line.verdict == MutantVerdict::Killed);
     let mut seeds: Vec<u64> = bugs.iter().filter_map(|line| line.seeds).collect();
     seeds.sort_unstable();
@@ -189,13 +195,19 @@ pub fn totals(header: &Header, lines: &[MutantLine]) -> String {
         Some(median) => format!(", after a median of {median} of {} seeds", header.seeds),
         None => String::new(),
     };
-    let mut text =
-        format!("{killed} of {} mutants killed by {} scenarios{median}.", bugs.len(), header.scenarios.len());
+    let mut text = format!(
+        "{killed} of {} mutants killed by {} scenarios{median}.",
+        bugs.len(),
+        header.scenarios.len()
+    );
     for (count, label) in [
         (count(|line| line.verdict == MutantVerdict::Survived), "survived"),
         (count(|line| line.verdict == MutantVerdict::NotJudged), "not judged"),
         (count(|line| line.verdict == MutantVerdict::NotBuilt), "not compiled"),
-        (count(|line| line.verdict == MutantVerdict::Killed && !line.as_expected), "not killed as expected"),
+        (
+            count(|line| line.verdict == MutantVerdict::Killed && !line.as_expected),
+            "not killed as expected",
+        ),
         (equivalent, "declared equivalent"),
     ] {
         if count > 0 {

@@ -18,7 +18,12 @@ pub fn main(arguments: &MutantsArguments) -> Result<ExitCode, CliError> {
     let course = Course::discover()?;
     let mutants = corpus::mutants(&course.files)?;
     let mut mutants = corpus::select(mutants, |mutant| &mutant.id, &arguments.only, "mutant")?;
-    corpus::keep_with_scenarios(&mut mutants, |mutant| &mutant.package, &course.files, &arguments.scenario)?;
+    corpus::keep_with_scenarios(
+        &mut mutants,
+        |mutant| &mutant.package,
+        &course.files,
+        &arguments.scenario,
+    )?;
     if arguments.check {
         return check(&course, &mutants);
     }
@@ -43,19 +48,26 @@ pub fn main(arguments: &MutantsArguments) -> Result<ExitCode, CliError> {
     let work = |job: usize, mutant: &Mutant| {
         let run = |suites: &[Suite]| match arguments.full {
             true => attempt::run(suites, seeds, limits),
-            false => {
-                attempt::run_until(suites, seeds, limits, |findings| is_caught_as_expected(mutant, findings))
-            }
+            false => attempt::run_until(suites, seeds, limits, |findings| {
+                is_caught_as_expected(mutant, findings)
+            }),
         };
-        bench::attempt(bench.build_change(job, mutant.change())?, run).map(|trial| result_line(mutant, trial))
+        bench::attempt(bench.build_change(job, mutant.change())?, run)
+            .map(|trial| result_line(mutant, trial))
     };
     let mut lines = Vec::new();
-    parallel::for_each(jobs, &mutants, &parallel::progress_bar(mutants.len(), "mutants"), work, |line| {
-        if json {
-            println!("{}", Line::Mutant(line.clone()).to_json());
-        }
-        lines.push(line);
-    })?;
+    parallel::for_each(
+        jobs,
+        &mutants,
+        &parallel::progress_bar(mutants.len(), "mutants"),
+        work,
+        |line| {
+            if json {
+                println!("{}", Line::Mutant(line.clone()).to_json());
+            }
+            lines.push(line);
+        },
+    )?;
     if json {
         println!("{}", Line::End { count: lines.len() as u64 }.to_json());
     } else {
@@ -75,7 +87,11 @@ fn check(course: &Course, mutants: &[Mutant]) -> Result<ExitCode, CliError> {
     let failures = combined::compile_errors(&mut tree, &course.files, &changes)?;
     spinner.finish_and_clear();
     failures.iter().for_each(|(id, errors)| println!("{id} does not compile:\n{errors}"));
-    println!("{} of {} mutants and variants compile", changes.len() - failures.len(), changes.len());
+    println!(
+        "{} of {} mutants and variants compile",
+        changes.len() - failures.len(),
+        changes.len()
+    );
     Ok(if failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(1) })
 }
 
@@ -86,9 +102,14 @@ fn is_caught_as_expected(mutant: &Mutant, findings: &[Finding]) -> bool {
 
 /// Combines the findings into a result.
 pub fn result_line(mutant: &Mutant, trial: TrialResult) -> MutantLine {
-    let TrialResult { attempt: Attempt { mut findings, skipped, .. }, compiler_output, build_ms, run_ms } =
-        trial;
-    let seeds = findings.iter().filter(|finding| finding.kills()).map(|finding| finding.seeds).min();
+    let TrialResult {
+        attempt: Attempt { mut findings, skipped, .. },
+        compiler_output,
+        build_ms,
+        run_ms,
+    } = trial;
+    let seeds =
+        findings.iter().filter(|finding| finding.kills()).map(|finding| finding.seeds).min();
     let verdict = match (&compiler_output, seeds, &findings[..]) {
         (Some(_), ..) => MutantVerdict::NotBuilt,
         (None, Some(_), _) => MutantVerdict::Killed,
@@ -99,7 +120,8 @@ pub fn result_line(mutant: &Mutant, trial: TrialResult) -> MutantLine {
         Some(_) => verdict == MutantVerdict::Survived,
         None => is_caught_as_expected(mutant, &findings),
     };
-    // Students read the first report first, and `cargo kit reports --sentences` needs the scenarios' own messages.
+    // Students read the first report first, and `cargo kit reports --sentences` needs the
+    // scenarios' own messages.
     let by_rule = findings.iter_mut().skip(1).filter(|finding| finding.label() != "scenario");
     by_rule.for_each(|finding| finding.report = None);
     MutantLine {

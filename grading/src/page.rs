@@ -1,7 +1,8 @@
-//! `cargo kit page`: adds new results to `grading/results`, and writes the page that summarizes them.
+//! `cargo kit page`: adds new results to `grading/results`, and writes the page that summarizes
+//! them.
 //!
-//! The page depends only on the stored results and the list of mutants and variants. Generating it builds and runs
-//! nothing, so it can lag behind the code.
+//! The page depends only on the stored results and the list of mutants and variants. Generating it
+//! builds and runs nothing, so it can lag behind the code.
 
 use crate::bench::Course;
 use crate::cli::PageArguments;
@@ -131,24 +132,30 @@ Most wrong answers name another bug with the same symptom. `cargo kit mutants --
 /// Returns the whole page.
 pub fn render(all_results: &ResultsByPackage, generated: &Summary, files: &Files) -> String {
     let first = all_results.get_key_value(DEFAULT_PACKAGE).into_iter();
-    let packages: Vec<_> =
-        first.chain(all_results.iter().filter(|(package, _)| *package != DEFAULT_PACKAGE)).collect();
+    let packages: Vec<_> = first
+        .chain(all_results.iter().filter(|(package, _)| *package != DEFAULT_PACKAGE))
+        .collect();
     let mut page = INTRODUCTION.to_owned();
     page.push_str(
-        "| package | bugs caught | alternatives accepted | failed reference runs |\n|---|---:|---:|---:|\n",
+        "| package | bugs caught | alternatives accepted | failed reference runs |\n\
+         |---|---:|---:|---:|\n",
     );
     for (package, results) in &packages {
         let (caught, total) = count_found(results);
         let variants = flatten_batches(&results.variants);
-        let accepted = variants.iter().filter(|variant| variant.verdict == VariantVerdict::Passed).count();
-        let runs: u64 = flatten_batches(&results.soak).iter().map(|scenario| scenario.totals.runs).sum();
-        let failed: u64 = flatten_batches(&results.soak).iter().map(|scenario| scenario.totals.failed).sum();
+        let accepted =
+            variants.iter().filter(|variant| variant.verdict == VariantVerdict::Passed).count();
+        let runs: u64 =
+            flatten_batches(&results.soak).iter().map(|scenario| scenario.totals.runs).sum();
+        let failed: u64 =
+            flatten_batches(&results.soak).iter().map(|scenario| scenario.totals.failed).sum();
         let variant_count = variants.len();
         let labs = labs(results);
         let runs = HumanCount(runs);
         let _ = writeln!(
             page,
-            "| `{package}`: {labs} | {caught} of {total} | {accepted} of {variant_count} | {failed} of {runs} |"
+            "| `{package}`: {labs} | {caught} of {total} | {accepted} of {variant_count} | \
+             {failed} of {runs} |"
         );
     }
     page.push_str(&unmeasured_note(all_results, files));
@@ -169,11 +176,13 @@ fn unmeasured_note(all_results: &ResultsByPackage, files: &Files) -> String {
     let variants = all_results.values().flat_map(|results| flatten_batches(&results.variants));
     let measured_mutants: BTreeSet<&String> = mutants.map(|mutant| &mutant.id).collect();
     let measured_variants: BTreeSet<&String> = variants.map(|variant| &variant.id).collect();
-    let count_files =
-        |folder| files.keys().filter(|path| path.starts_with(folder) && path.ends_with(".toml")).count();
+    let count_files = |folder| {
+        files.keys().filter(|path| path.starts_with(folder) && path.ends_with(".toml")).count()
+    };
     format!(
-        "\nThe table counts only stored results, which exist for {} of the {} planted bugs and {} of the {} \
-         alternatives. An alternative\nRaft can count in both rows. Bugs that no run can observe are left out.\n",
+        "\nThe table counts only stored results, which exist for {} of the {} planted bugs and {} \
+         of the {} alternatives. An alternative\nRaft can count in both rows. Bugs that no run can \
+         observe are left out.\n",
         measured_mutants.len(),
         count_files("grading/mutants/"),
         measured_variants.len(),
@@ -242,7 +251,8 @@ fn bugs_section(results: &Results) -> String {
     let first_seed_kills =
         flatten_batches(&results.mutants).iter().filter(|mutant| mutant.seeds == Some(1)).count();
     format!(
-        "The tests catch {caught} of {total} planted bugs, {first_seed_kills} of them with the first seed. {}\n",
+        "The tests catch {caught} of {total} planted bugs, {first_seed_kills} of them with the \
+         first seed. {}\n",
         commits(&results.mutants)
     )
 }
@@ -251,16 +261,20 @@ fn bugs_section(results: &Results) -> String {
 fn detectors(results: &Results) -> String {
     let mutants = flatten_batches(&results.mutants);
     let mut kinds: BTreeMap<(usize, String), usize> = BTreeMap::new();
-    mutants.into_iter().filter_map(main_detector).for_each(|kind| *kinds.entry(kind).or_default() += 1);
+    mutants
+        .into_iter()
+        .filter_map(main_detector)
+        .for_each(|kind| *kinds.entry(kind).or_default() += 1);
     let kinds: Vec<String> =
         kinds.into_iter().map(|((_, detector), count)| format!("{detector} ({count})")).collect();
     textwrap::fill(&format!("What catches them: {}.", kinds.join("; ")), WIDTH) + "\n"
 }
 
-/// Returns the detector that catches a bug in the most scenarios, along with its sort position. The judge's rules come
-/// first, in catalogue order.
+/// Returns the detector that catches a bug in the most scenarios, along with its sort position. The
+/// judge's rules come first, in catalogue order.
 fn main_detector(mutant: &MutantResult) -> Option<(usize, String)> {
-    let (detector, _) = mutant.detected_by.iter().min_by_key(|(_, count)| std::cmp::Reverse(**count))?;
+    let (detector, _) =
+        mutant.detected_by.iter().min_by_key(|(_, count)| std::cmp::Reverse(**count))?;
     let rules = tracecheck::rules();
     if let Some(index) = rules.iter().position(|rule| rule.id == detector) {
         return Some((index, format!("rule {detector}")));
@@ -288,7 +302,9 @@ fn survivors(results: &Results) -> String {
             (MutantVerdict::Survived, Some(reason)) => {
                 format!("No run can distinguish it from the reference. {reason}")
             }
-            (MutantVerdict::Killed, Some(_)) => "**It is declared equivalent, but it is not.**".to_owned(),
+            (MutantVerdict::Killed, Some(_)) => {
+                "**It is declared equivalent, but it is not.**".to_owned()
+            }
             (MutantVerdict::Killed, None) if !mutant.unexpected => continue,
             (MutantVerdict::Killed, None) => {
                 "**It is caught, but not by the expected rule or scenario.**".to_owned()
@@ -312,7 +328,10 @@ fn variants_section(results: &Results) -> String {
         .partition(|variant| variant.verdict == VariantVerdict::Passed);
     let mut seeds: BTreeMap<u64, usize> = BTreeMap::new();
     passed.iter().for_each(|variant| *seeds.entry(variant.seeds).or_default() += 1);
-    let seeds = seeds.iter().rev().map(|(seeds, count)| format!("{count} with {} seeds", HumanCount(*seeds)));
+    let seeds = seeds
+        .iter()
+        .rev()
+        .map(|(seeds, count)| format!("{count} with {} seeds", HumanCount(*seeds)));
     let mut out = format!(
         "{} correct alternatives pass every scenario: {}. {}\n",
         passed.len(),
@@ -321,7 +340,11 @@ fn variants_section(results: &Results) -> String {
     );
     for variant in failed {
         let failed = variant.failed.join(", ");
-        let _ = writeln!(out, "- **`{}` does not pass** ({failed}): {}", variant.id, variant.difference);
+        let _ = writeln!(
+            out,
+            "- **`{}` does not pass** ({failed}): {}",
+            variant.id, variant.difference
+        );
     }
     out
 }
@@ -334,7 +357,8 @@ fn soak_section(results: &Results) -> String {
     };
     let days = sum(|scenario| scenario.totals.virtual_ns / 1_000_000) as f64 / 86_400_000.0;
     let mut out = format!(
-        "The reference had {} runs of {} scenarios, of which {} failed: {days:.1} days of virtual time. {}\n",
+        "The reference had {} runs of {} scenarios, of which {} failed: {days:.1} days of virtual \
+         time. {}\n",
         HumanCount(sum(|scenario| scenario.totals.runs)),
         scenarios.len(),
         sum(|scenario| scenario.totals.failed),

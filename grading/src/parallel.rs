@@ -7,11 +7,12 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc;
 
-/// Calls `work` on every item using `jobs` threads, and `on_result` on the results in item order. `work` also receives its
-/// zero-based thread index.
+/// Calls `work` on every item using `jobs` threads, and `on_result` on the results in item order.
+/// `work` also receives its zero-based thread index.
 ///
 /// # Errors
-/// Returns the first error from `work`. Items in progress are finished, but no new ones are started.
+/// Returns the first error from `work`. Items in progress are finished, but no new ones are
+/// started.
 pub fn for_each<T: Sync, R: Send>(
     jobs: usize,
     items: &[T],
@@ -70,5 +71,6 @@ fn claim_next<'a, T>(next: &AtomicUsize, items: &'a [T]) -> Option<(usize, &'a T
 pub fn progress_bar(count: usize, unit: &str) -> ProgressBar {
     let template = format!("{{bar:30}} {{pos}}/{{len}} {unit}  {{elapsed}} elapsed, {{eta}} left");
     let style = ProgressStyle::with_template(&template);
-    ProgressBar::new(count as u64).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
+    ProgressBar::new(count as u64)
+        .with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
 }

@@ -1,8 +1,9 @@
-//! `cargo kit shrink`: measures how small the mutants' failing runs become, and checks that the reference passes the
-//! shrunk runs.
+//! `cargo kit shrink`: measures how small the mutants' failing runs become, and checks that the
+//! reference passes the shrunk runs.
 //!
-//! `cargo labs shrink` removes faults, message losses and clients from a failing run. If the reference then fails as
-//! well, shrinking has broken the scenario itself, and the shrunk run proves nothing about the bug.
+//! `cargo labs shrink` removes faults, message losses and clients from a failing run. If the
+//! reference then fails as well, shrinking has broken the scenario itself, and the shrunk run
+//! proves nothing about the bug.
 
 use crate::bench::{self, BenchConfig, Course, TestBench};
 use crate::cli::ShrinkArguments;
@@ -50,18 +51,22 @@ pub fn main(arguments: &ShrinkArguments) -> Result<ExitCode, CliError> {
         mutant.equivalent.is_none()
             && arguments.package.as_ref().is_none_or(|package| *package == mutant.package)
     };
-    let mutants: Vec<Mutant> = corpus::select(mutants, |mutant| &mutant.id, &arguments.only, "mutant")?
-        .into_iter()
-        .filter(is_selected)
-        .collect();
+    let mutants: Vec<Mutant> =
+        corpus::select(mutants, |mutant| &mutant.id, &arguments.only, "mutant")?
+            .into_iter()
+            .filter(is_selected)
+            .collect();
     if mutants.is_empty() {
         return Err(CliError::usage("no mutants selected; choose others with --only or --package"));
     }
     let packages = corpus::packages(mutants.iter().map(|mutant| &mutant.package));
     let jobs = bench::jobs(arguments.jobs, mutants.len());
-    // Each mutant is built alone: a panic is identified by its line number, which other mutants would shift.
-    let bench =
-        TestBench::set_up(&course, BenchConfig { packages, changes: &[], scenarios: &[], seeds: 1, jobs })?;
+    // Each mutant is built alone: a panic is identified by its line number, which other mutants
+    // would shift.
+    let bench = TestBench::set_up(
+        &course,
+        BenchConfig { packages, changes: &[], scenarios: &[], seeds: 1, jobs },
+    )?;
     let json = arguments.format == Format::Json;
     let bar = parallel::progress_bar(mutants.len(), "mutants");
     let work = |job: usize, mutant: &Mutant| shrink_mutant(&bench, job, mutant, arguments);
@@ -75,7 +80,11 @@ pub fn main(arguments: &ShrinkArguments) -> Result<ExitCode, CliError> {
     if !json {
         print!("{}", render_text(&results));
     }
-    Ok(if results.iter().all(|result| result.is_sound) { ExitCode::SUCCESS } else { ExitCode::from(1) })
+    Ok(if results.iter().all(|result| result.is_sound) {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::from(1)
+    })
 }
 
 /// Builds the mutant, finds a failing run, and shrinks it.
@@ -94,11 +103,15 @@ fn shrink_mutant(
     };
     let suites = match bench.build_edited(job, &mutant.package, &mutant.edits)?.0 {
         BuildOutcome::Suites(suites) => suites,
-        BuildOutcome::CompileError(_) => return Ok(skipped_result("it does not compile".to_owned())),
+        BuildOutcome::CompileError(_) => {
+            return Ok(skipped_result("it does not compile".to_owned()));
+        }
     };
     let Some((suite, scenario, seed)) = find_failing_run(&suites, mutant, arguments)? else {
         let seeds = arguments.seeds;
-        return Ok(skipped_result(format!("no seeded scenario fails as expected with {seeds} seeds")));
+        return Ok(skipped_result(format!(
+            "no seeded scenario fails as expected with {seeds} seeds"
+        )));
     };
     let started_at = Instant::now();
     let shrunk = match suite.binary.shrink(&scenario, seed, None) {
@@ -114,11 +127,17 @@ fn shrink_mutant(
             is_sound = key.as_ref() != Some(&shrunk.key);
         }
     }
-    Ok(ShrinkResult { id: mutant.id.clone(), shrunk: Some(shrunk), skip_reason: None, is_sound, duration_ms })
+    Ok(ShrinkResult {
+        id: mutant.id.clone(),
+        shrunk: Some(shrunk),
+        skip_reason: None,
+        is_sound,
+        duration_ms,
+    })
 }
 
-/// Returns the suite, scenario and seed of a run that fails as expected: the first one or, with `--largest`, the one
-/// with the most events.
+/// Returns the suite, scenario and seed of a run that fails as expected: the first one or, with
+/// `--largest`, the one with the most events.
 fn find_failing_run<'a>(
     suites: &'a [Suite],
     mutant: &Mutant,
@@ -138,13 +157,20 @@ fn find_failing_run<'a>(
                 if let Some(cause) = cause {
                     let scenario = line.scenario;
                     let seeds = line.seed + 1;
-                    let finding =
-                        Finding { scenario, seeds, observation: Observation::Failed(cause), report: None };
+                    let finding = Finding {
+                        scenario,
+                        seeds,
+                        observation: Observation::Failed(cause),
+                        report: None,
+                    };
                     failure = Some((finding, line.events));
                 }
             })?;
-            let expected = |finding: &Finding| mutant.expect.iter().any(|expected| finding.matches(expected));
-            let Some((finding, events)) = failure.filter(|(finding, _)| expected(finding)) else { continue };
+            let expected =
+                |finding: &Finding| mutant.expect.iter().any(|expected| finding.matches(expected));
+            let Some((finding, events)) = failure.filter(|(finding, _)| expected(finding)) else {
+                continue;
+            };
             let run = (suite, finding.scenario, finding.seeds - 1);
             if !arguments.largest {
                 return Ok(Some(run));
@@ -183,11 +209,13 @@ pub fn render_text(results: &[ShrinkResult]) -> String {
     out
 }
 
-/// Summarizes how much the runs shrank, and how many are invalid because the reference fails them too.
+/// Summarizes how much the runs shrank, and how many are invalid because the reference fails them
+/// too.
 fn medians(results: &[ShrinkResult]) -> String {
     let median_of = |field: &dyn Fn(&ShrunkLine, u64) -> u64| {
-        let values =
-            results.iter().filter_map(|result| Some(field(result.shrunk.as_ref()?, result.duration_ms)));
+        let values = results
+            .iter()
+            .filter_map(|result| Some(field(result.shrunk.as_ref()?, result.duration_ms)));
         let mut values: Vec<u64> = values.collect();
         values.sort_unstable();
         values.get(values.len() / 2).copied().unwrap_or(0)
@@ -200,12 +228,17 @@ fn medians(results: &[ShrinkResult]) -> String {
             median_of(&|run, _| run.before.losses),
             median_of(&|run, _| run.after.losses),
         ),
-        ("clients", median_of(&|run, _| run.before.clients), median_of(&|run, _| run.after.clients)),
+        (
+            "clients",
+            median_of(&|run, _| run.before.clients),
+            median_of(&|run, _| run.after.clients),
+        ),
     ];
-    let sizes = sizes.map(|(label, before, after)| format!("{label} {before} → {after}")).join(", ");
+    let sizes =
+        sizes.map(|(label, before, after)| format!("{label} {before} → {after}")).join(", ");
     format!(
-        "\n{} of {} mutants shrunk. Medians: {sizes}; {} runs, {:.1} s.\nThe reference fails in the same way on {} \
-         of the plans.\n",
+        "\n{} of {} mutants shrunk. Medians: {sizes}; {} runs, {:.1} s.\nThe reference fails in \
+         the same way on {} of the plans.\n",
         results.iter().filter(|result| result.shrunk.is_some()).count(),
         results.len(),
         median_of(&|run, _| run.runs),

@@ -1,6 +1,8 @@
-//! `cargo kit store-mutants`: checks that the simulated workload finds bugs planted in the production server.
+//! `cargo kit store-mutants`: checks that the simulated workload finds bugs planted in the
+//! production server.
 //!
-//! Only the workload runs. The scenarios with a fixed story were written for known bugs, so they would prove nothing.
+//! Only the workload runs. The scenarios with a fixed story were written for known bugs, so they
+//! would prove nothing.
 
 use crate::attempt::failure;
 use crate::bench::Course;
@@ -41,22 +43,25 @@ pub struct StoreMutant {
 /// Returns an error that names the file of the first invalid mutant.
 pub fn read(files: &Files) -> Result<Vec<StoreMutant>, CliError> {
     let sources = Sources::parse(files).map_err(CliError::usage)?;
-    let check = |(id, mutant): (String, StoreMutant)| match corpus::edited_files(&mutant.edits, &sources) {
-        Ok(_) => Ok(StoreMutant { id, ..mutant }),
-        Err(error) => Err(corpus::invalid_file_error(FOLDER, &id, error)),
-    };
+    let check =
+        |(id, mutant): (String, StoreMutant)| match corpus::edited_files(&mutant.edits, &sources) {
+            Ok(_) => Ok(StoreMutant { id, ..mutant }),
+            Err(error) => Err(corpus::invalid_file_error(FOLDER, &id, error)),
+        };
     corpus::read(files, FOLDER)?.into_iter().map(check).collect()
 }
 
 /// Runs the command.
 pub fn main(arguments: &StoreMutantsArguments) -> Result<ExitCode, CliError> {
     let course = Course::discover()?;
-    let mutants = corpus::select(read(&course.files)?, |mutant| &mutant.id, &arguments.only, "mutant")?;
+    let mutants =
+        corpus::select(read(&course.files)?, |mutant| &mutant.id, &arguments.only, "mutant")?;
     let mut tree = Tree::open(&course.workspace.root, &course.files)?;
     let reference = tree.build_reference(STORE_PACKAGE)?;
     let mut survivors = 0;
     for mutant in &mutants {
-        let suites = edit::build_mutant(&mut tree, (&mutant.id, STORE_PACKAGE, &mutant.edits), "job-0")?;
+        let suites =
+            edit::build_mutant(&mut tree, (&mutant.id, STORE_PACKAGE, &mutant.edits), "job-0")?;
         let start = Instant::now();
         let finding = first_failure(&suites, Seeds::UntilFailure(arguments.seeds.get()))?;
         let seconds = start.elapsed().as_secs();
@@ -70,22 +75,33 @@ pub fn main(arguments: &StoreMutantsArguments) -> Result<ExitCode, CliError> {
         let seed = seeds - 1;
         if first_failure(&reference, Seeds::Only(seed))?.is_some() {
             return Err(CliError::failed(format!(
-                "the server fails seed {seed} without a planted bug; see `cargo labs replay {WORKLOAD} {seed}`"
+                "the server fails seed {seed} without a planted bug; see `cargo labs replay \
+                 {WORKLOAD} {seed}`"
             )));
         }
         println!("{}: found with seed {seed}, in {seconds} s\n  {}", mutant.id, cause.sentence);
     }
-    println!("\nThe workload found {} of {} planted bugs.", mutants.len() - survivors, mutants.len());
+    println!(
+        "\nThe workload found {} of {} planted bugs.",
+        mutants.len() - survivors,
+        mutants.len()
+    );
     Ok(ExitCode::from(u8::from(survivors > 0)))
 }
 
 /// Runs the workload on all processors.
 fn first_failure(suites: &[Suite], seeds: Seeds) -> Result<Option<Finding>, CliError> {
-    let request =
-        Request { names: vec![WORKLOAD.to_owned()], seeds, jobs: default_jobs(), traces: Traces::Never };
+    let request = Request {
+        names: vec![WORKLOAD.to_owned()],
+        seeds,
+        jobs: default_jobs(),
+        traces: Traces::Never,
+    };
     let mut finding = None;
     for suite in suites {
-        suite.binary.run_within(&request, None, |line| finding = finding.take().or_else(|| failure(line)))?;
+        suite.binary.run_within(&request, None, |line| {
+            finding = finding.take().or_else(|| failure(line))
+        })?;
     }
     Ok(finding)
 }

@@ -1,5 +1,5 @@
-//! The final message and exit code of commands that write generated files or, with `--check`, report which are out of
-//! date.
+//! The final message and exit code of commands that write generated files or, with `--check`,
+//! report which are out of date.
 
 use std::process::ExitCode;
 

@@ -40,12 +40,18 @@ pub fn main(arguments: &VariantsArguments) -> Result<ExitCode, CliError> {
         bench::attempt(built, run).map(|trial| result_line(variant, seeds, trial))
     };
     let mut lines = Vec::new();
-    parallel::for_each(jobs, &variants, &parallel::progress_bar(variants.len(), "variants"), work, |line| {
-        if json {
-            println!("{}", Line::Variant(line.clone()).to_json());
-        }
-        lines.push(line);
-    })?;
+    parallel::for_each(
+        jobs,
+        &variants,
+        &parallel::progress_bar(variants.len(), "variants"),
+        work,
+        |line| {
+            if json {
+                println!("{}", Line::Variant(line.clone()).to_json());
+            }
+            lines.push(line);
+        },
+    )?;
     if json {
         println!("{}", Line::End { count: lines.len() as u64 }.to_json());
     } else {
@@ -59,7 +65,10 @@ pub fn main(arguments: &VariantsArguments) -> Result<ExitCode, CliError> {
 ///
 /// # Errors
 /// Returns an error if there are none, or if `--scenario` matches no scenario that they run.
-fn selected_variants(arguments: &VariantsArguments, course: &Course) -> Result<Vec<Variant>, CliError> {
+fn selected_variants(
+    arguments: &VariantsArguments,
+    course: &Course,
+) -> Result<Vec<Variant>, CliError> {
     let variants = corpus::variants(&course.files)?;
     let mut variants = corpus::select(variants, |variant| &variant.id, &arguments.only, "variant")?;
     if let Some(package) = &arguments.under {
@@ -76,20 +85,23 @@ fn selected_variants(arguments: &VariantsArguments, course: &Course) -> Result<V
 
 /// Returns the raft variants that can also run the scenarios of `package`, which builds on raft.
 fn variants_for_package(variants: Vec<Variant>, package: &str) -> Result<Vec<Variant>, CliError> {
-    let depends_on_raft = fingerprint::tested_dirs(package).iter().any(|folder| folder == "raft/src/");
+    let depends_on_raft =
+        fingerprint::tested_dirs(package).iter().any(|folder| folder == "raft/src/");
     if package == corpus::DEFAULT_PACKAGE || !depends_on_raft {
         return Err(CliError::usage(format!(
             "`{package}` has no scenarios that build on raft; --under accepts `kvserver`"
         )));
     }
-    let is_compatible =
-        |variant: &Variant| variant.package == corpus::DEFAULT_PACKAGE && variant.only_raft.is_none();
+    let is_compatible = |variant: &Variant| {
+        variant.package == corpus::DEFAULT_PACKAGE && variant.only_raft.is_none()
+    };
     let compatible = variants.into_iter().filter(is_compatible);
     let variants: Vec<Variant> =
         compatible.map(|variant| Variant { package: package.to_owned(), ..variant }).collect();
     match variants.is_empty() {
         true => Err(CliError::usage(
-            "--under runs only raft variants that do not set `only_raft`, but --only selects none of those",
+            "--under runs only raft variants that do not set `only_raft`, but --only selects none \
+             of those",
         )),
         false => Ok(variants),
     }
@@ -97,7 +109,8 @@ fn variants_for_package(variants: Vec<Variant>, package: &str) -> Result<Vec<Var
 
 /// Combines the findings into a result.
 pub fn result_line(variant: &Variant, seeds: u64, trial: TrialResult) -> VariantLine {
-    let TrialResult { attempt: Attempt { findings, runs, .. }, compiler_output, build_ms, run_ms } = trial;
+    let TrialResult { attempt: Attempt { findings, runs, .. }, compiler_output, build_ms, run_ms } =
+        trial;
     let verdict = match (&compiler_output, &findings[..]) {
         (Some(_), _) => VariantVerdict::NotBuilt,
         (None, []) => VariantVerdict::Passed,
@@ -131,7 +144,12 @@ pub fn render_text(headers: &[Header], variants: &[Variant], lines: &[VariantLin
         let text = format!("{}: {} {}", line.id, variant.description, variant.justification);
         let _ = writeln!(out, "\n{}", textwrap::fill(&text, WIDTH));
         for finding in &line.findings {
-            let text = format!("{} with seed {}: {}", finding.scenario, finding.seeds - 1, finding.label());
+            let text = format!(
+                "{} with seed {}: {}",
+                finding.scenario,
+                finding.seeds - 1,
+                finding.label()
+            );
             let _ = writeln!(out, "  {text}");
         }
         let first = line.findings.first();
@@ -159,8 +177,8 @@ fn verdict(line: &VariantLine) -> String {
     }
 }
 
-/// Returns a summary: how many variants passed every scenario, the number of seeds for each, and the total number of
-/// runs.
+/// Returns a summary: how many variants passed every scenario, the number of seeds for each, and
+/// the total number of runs.
 pub fn totals(lines: &[VariantLine]) -> String {
     let mut passed = BTreeMap::<u64, usize>::new();
     for line in lines.iter().filter(|line| line.verdict == VariantVerdict::Passed) {
@@ -168,9 +186,15 @@ pub fn totals(lines: &[VariantLine]) -> String {
     }
     let seed_counts: Vec<String> =
         passed.iter().rev().map(|(seeds, count)| format!("{count} with {seeds} seeds")).collect();
-    let seed_counts =
-        if seed_counts.is_empty() { String::new() } else { format!(" ({})", seed_counts.join(", ")) };
+    let seed_counts = if seed_counts.is_empty() {
+        String::new()
+    } else {
+        format!(" ({})", seed_counts.join(", "))
+    };
     let runs: u64 = lines.iter().map(|line| line.runs).sum();
     let passed: usize = passed.values().sum();
-    format!("{passed} of {} correct variants passed every scenario{seed_counts}: {runs} runs.", lines.len())
+    format!(
+        "{passed} of {} correct variants passed every scenario{seed_counts}: {runs} runs.",
+        lines.len()
+    )
 }

@@ -1,5 +1,5 @@
-//! Tests [`attempt`] on a program that crashes, hangs and fails. This binary plays two roles: it is the test itself
-//! and, when started by the grader's runner, the program under test.
+//! Tests [`attempt`] on a program that crashes, hangs and fails. This binary plays two roles: it is
+//! the test itself and, when started by the grader's runner, the program under test.
 
 use anyhow::bail;
 use grading::attempt::{self, Attempt, Limits};
@@ -17,7 +17,10 @@ fn main() -> ExitCode {
             "a_crash_or_hang_does_not_affect_other_scenarios",
             a_crash_or_hang_does_not_affect_other_scenarios,
         ),
-        test("sufficient_findings_skip_the_remaining_runs", sufficient_findings_skip_the_remaining_runs),
+        test(
+            "sufficient_findings_skip_the_remaining_runs",
+            sufficient_findings_skip_the_remaining_runs,
+        ),
         test("the_total_time_limit_applies", the_total_time_limit_applies),
     ];
     let is_scenario_program = std::env::args().nth(1).is_some_and(|first| first == "--raftlab");
@@ -57,7 +60,10 @@ fn scenarios() -> Vec<Scenario> {
             }
             run(seed, Ending::Completed)
         }),
-        Scenario { seeded: false, ..make_scenario("lab2a_05_script", |seed| run(seed, unmet_ending())) },
+        Scenario {
+            seeded: false,
+            ..make_scenario("lab2a_05_script", |seed| run(seed, unmet_ending()))
+        },
         make_scenario("lab2a_06_passes", |seed| run(seed, Ending::Completed)),
     ]
 }
@@ -98,20 +104,23 @@ fn run_attempt(limits: Limits) -> Attempt {
     attempt::run(&[suite()], 5, limits).expect("the program can be started")
 }
 
-/// A scenario that crashes or hangs does not affect the others, and is reported with its name and seed.
+/// A scenario that crashes or hangs does not affect the others, and is reported with its name and
+/// seed.
 fn a_crash_or_hang_does_not_affect_other_scenarios() -> anyhow::Result<()> {
-    let limits = Limits { per_run: Duration::from_secs(3), total: Duration::from_secs(600), parallelism: 2 };
+    let limits =
+        Limits { per_run: Duration::from_secs(3), total: Duration::from_secs(600), parallelism: 2 };
     let Attempt { findings, runs, skipped } = run_attempt(limits);
-    let summarize =
-        |finding: &Finding| (finding.scenario.clone(), finding.seeds, finding.label(), finding.kills());
+    let summarize = |finding: &Finding| {
+        (finding.scenario.clone(), finding.seeds, finding.label(), finding.kills())
+    };
     let expected = [
         ("lab2a_02_dies", 3, "died", true),
         ("lab2a_03_fails", 4, "scenario", true),
         ("lab2a_04_hangs", 2, "not judged", false),
         ("lab2a_05_script", 1, "scenario", true),
     ];
-    let expected =
-        expected.map(|(name, seeds, label, kills)| (name.to_owned(), seeds, label.to_owned(), kills));
+    let expected = expected
+        .map(|(name, seeds, label, kills)| (name.to_owned(), seeds, label.to_owned(), kills));
     assert_eq!(findings.iter().map(summarize).collect::<Vec<_>>(), expected);
     assert_eq!((runs, skipped), (5 + 2 + 4 + 1 + 1 + 5, None));
     let Observation::Died(message) = &findings[0].observation else {
@@ -123,8 +132,11 @@ fn a_crash_or_hang_does_not_affect_other_scenarios() -> anyhow::Result<()> {
 }
 
 fn the_total_time_limit_applies() -> anyhow::Result<()> {
-    let Attempt { findings, runs, .. } =
-        run_attempt(Limits { per_run: Duration::from_secs(60), total: Duration::ZERO, parallelism: 2 });
+    let Attempt { findings, runs, .. } = run_attempt(Limits {
+        per_run: Duration::from_secs(60),
+        total: Duration::ZERO,
+        parallelism: 2,
+    });
     assert_eq!((findings.len(), runs), (6, 0));
     assert!(findings.iter().all(|finding| finding.label() == "not judged" && !finding.kills()));
     Ok(())
@@ -132,7 +144,11 @@ fn the_total_time_limit_applies() -> anyhow::Result<()> {
 
 /// After a few seeds, the remaining runs are skipped only if the findings are sufficient.
 fn sufficient_findings_skip_the_remaining_runs() -> anyhow::Result<()> {
-    let limits = Limits { per_run: Duration::from_secs(60), total: Duration::from_secs(600), parallelism: 2 };
+    let limits = Limits {
+        per_run: Duration::from_secs(60),
+        total: Duration::from_secs(600),
+        parallelism: 2,
+    };
     let mut suite = suite();
     suite.scenarios.retain(|scenario| !scenario.name.ends_with("hangs"));
     let suites = [suite];
@@ -149,14 +165,25 @@ fn sufficient_findings_skip_the_remaining_runs() -> anyhow::Result<()> {
         (vec!["lab2a_02_dies"], 3 + 2 + 3 + 3),
         "three seeds each, because it crashes with the third"
     );
-    assert_eq!(skipped, Some(SkippedRuns { seeds: 3, not_run: vec!["lab2a_05_script".to_owned()] }));
+    assert_eq!(
+        skipped,
+        Some(SkippedRuns { seeds: 3, not_run: vec!["lab2a_05_script".to_owned()] })
+    );
 
     let Attempt { runs, skipped, .. } =
         attempt::run_until(&suites, 5, limits, |_| true).expect("the program can be started");
-    assert_eq!((runs, skipped.map(|skipped| skipped.seeds)), (4, Some(1)), "one seed can be enough");
+    assert_eq!(
+        (runs, skipped.map(|skipped| skipped.seeds)),
+        (4, Some(1)),
+        "one seed can be enough"
+    );
 
     let complete_attempt = attempt::run(&suites, 5, limits).expect("the program can be started");
-    assert_eq!(run_until("lab2a_03_fails"), complete_attempt, "this scenario fails with the fourth seed");
+    assert_eq!(
+        run_until("lab2a_03_fails"),
+        complete_attempt,
+        "this scenario fails with the fourth seed"
+    );
     assert_eq!(run_until("missing"), complete_attempt);
     Ok(())
 }

@@ -47,7 +47,8 @@ fn mutant(id: &str, expect: &[&str]) -> Mutant {
 }
 
 fn header() -> Header {
-    let names = ["lab2a_01_first_leader", "lab2a_02_votes_once", "lab2b_01_agree", "lab2b_05_figure8"];
+    let names =
+        ["lab2a_01_first_leader", "lab2a_02_votes_once", "lab2b_01_agree", "lab2b_05_figure8"];
     Header {
         points: [("lab2a_02_votes_once".to_owned(), 2), ("lab2b_05_figure8".to_owned(), 5)].into(),
         package: "raft".to_owned(),
@@ -61,15 +62,30 @@ fn header() -> Header {
 
 fn rule_finding(scenario: &str, seeds: u64, rule: &str) -> Finding {
     let message = format!("{rule} was broken.");
-    let cause =
-        Cause { kind: CauseKind::Rule, rule: Some(rule.to_owned()), sentence: message, loses_data: false };
-    Finding { scenario: scenario.to_owned(), seeds, observation: Observation::Failed(cause), report: None }
+    let cause = Cause {
+        kind: CauseKind::Rule,
+        rule: Some(rule.to_owned()),
+        sentence: message,
+        loses_data: false,
+    };
+    Finding {
+        scenario: scenario.to_owned(),
+        seeds,
+        observation: Observation::Failed(cause),
+        report: None,
+    }
 }
 
 fn expectation_finding(scenario: &str, seeds: u64) -> Finding {
     let message = "No leader was elected for 5 s.".to_owned();
-    let cause = Cause { kind: CauseKind::Expectation, rule: None, sentence: message, loses_data: false };
-    Finding { scenario: scenario.to_owned(), seeds, observation: Observation::Failed(cause), report: None }
+    let cause =
+        Cause { kind: CauseKind::Expectation, rule: None, sentence: message, loses_data: false };
+    Finding {
+        scenario: scenario.to_owned(),
+        seeds,
+        observation: Observation::Failed(cause),
+        report: None,
+    }
 }
 
 fn line(id: &str, verdict: MutantVerdict, findings: Vec<Finding>) -> MutantLine {

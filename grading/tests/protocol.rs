@@ -1,4 +1,5 @@
-//! Builds two protocols outside the workspace, as their authors would, and reads the reports about planted mistakes.
+//! Builds two protocols outside the workspace, as their authors would, and reads the reports about
+//! planted mistakes.
 
 use std::fs;
 use std::net::TcpListener;
@@ -49,17 +50,20 @@ const fn mistake(
 #[rustfmt::skip]
 const MISTAKES: [Mistake; 11] = [
     // A participant replies before its vote is on disk.
-    mistake((TWO_PHASE_COMMIT, CODE_FILE), ("self.write(&mut account, Record::Prepared { txn, change }).await;",
+    mistake((TWO_PHASE_COMMIT, CODE_FILE), ("self.write(&mut account, Record::Prepared \
+                                             { txn, change }).await;",
         "account.prepared = Some((txn, change)); let node = self.node.clone();
          tokio::spawn(async move { node.store(&Record::Prepared { txn, change }).await; info!(txn, \"Vote stored\") });"),
         &["recorded \"Voted\" (yes=true) for txn=", "before it had recorded \"Vote stored\"", "durable-vote:"]),
     // A participant aborts on a timeout after voting yes.
-    mistake((TWO_PHASE_COMMIT, CODE_FILE), ("if let Ok(Some(commit)) = client.decide(context(), txn, None).await {",
+    mistake((TWO_PHASE_COMMIT, CODE_FILE), ("if let Ok(Some(commit)) = client.decide(context(), \
+                                             txn, None).await {",
         "if let Some(commit) = client.decide(context(), txn, None).await.unwrap_or(Some(false)) {"),
         &["recorded \"Finished\" (commit=false)", "no-lone-abort:"]),
     // The coordinator announces its decision before it is on disk.
     mistake((TWO_PHASE_COMMIT, CODE_FILE), ("self.node.store(&(txn, commit)).await;",
-        "if commit { self.announce(transfer, txn, commit); } self.node.store(&(txn, commit)).await;"),
+        "if commit { self.announce(transfer, txn, commit); } self.node.store(&(txn, \
+         commit)).await;"),
         &["recorded \"Finished\" (commit=true)", "durable-decision:"]),
     // The coordinator takes silence for a yes.
     mistake((TWO_PHASE_COMMIT, CODE_FILE), ("matches!(vote, Ok(Ok(true)))", "!matches!(vote, Ok(Ok(false)))"),
@@ -89,11 +93,14 @@ struct Project {
 
 impl Project {
     fn create(root: &Path) -> Project {
-        let kit_root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("grading is in the workspace");
+        let kit_root =
+            Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("grading is in the workspace");
         let read = |path: &str| fs::read(kit_root.join(path)).expect("the file exists");
         let mut files = labs::files::Files::new();
         files.extend(
-            labs::new::files(GOSSIP).into_iter().map(|(path, bytes)| (format!("{GOSSIP}/{path}"), bytes)),
+            labs::new::files(GOSSIP)
+                .into_iter()
+                .map(|(path, bytes)| (format!("{GOSSIP}/{path}"), bytes)),
         );
         for path in [CODE_FILE, TESTS_FILE, "Cargo.toml.in"] {
             files.insert(
@@ -106,12 +113,18 @@ impl Project {
             ("Cargo.lock".to_owned(), read("Cargo.lock")),
         ]);
         for (_, bytes) in files.iter_mut().filter(|(path, _)| path.ends_with(".toml")) {
-            let text =
-                String::from_utf8_lossy(bytes).replace("../../../", "KIT/").replace("../../", "KIT/labs/");
-            *bytes = text.replace("KIT", &kit_root.display().to_string().replace('\\', "/")).into_bytes();
+            let text = String::from_utf8_lossy(bytes)
+                .replace("../../../", "KIT/")
+                .replace("../../", "KIT/labs/");
+            *bytes = text
+                .replace("KIT", &kit_root.display().to_string().replace('\\', "/"))
+                .into_bytes();
         }
         labs::files::mirror(&files, root).expect("the directory is writable");
-        Project { root: root.to_owned(), target: Path::new(env!("CARGO_TARGET_TMPDIR")).join("protocol") }
+        Project {
+            root: root.to_owned(),
+            target: Path::new(env!("CARGO_TARGET_TMPDIR")).join("protocol"),
+        }
     }
 
     /// Runs a package's tests. Returns whether they pass, and the output without line breaks.
@@ -133,27 +146,38 @@ impl Project {
         fs::write(&path, correct_source.replace(old, new)).expect("the file is writable");
         let (passed, output) = self.test(package);
         assert!(!passed && !output.contains('\x1b'), "{new}");
-        report.iter().for_each(|words| assert!(output.contains(words), "the report lacks `{words}`"));
+        report
+            .iter()
+            .for_each(|words| assert!(output.contains(words), "the report lacks `{words}`"));
         fs::write(&path, correct_source).expect("the file is writable");
     }
 
     /// Runs the broadcast over TCP, with a server that is killed and one that starts late.
     fn check_processes(&self) {
         let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port is free"));
-        let addresses = listeners.map(|listener| listener.local_addr().expect("it is bound").to_string());
+        let addresses =
+            listeners.map(|listener| listener.local_addr().expect("it is bound").to_string());
         let program = self.target.join("debug").join(GOSSIP);
         let data = self.root.join("data");
         let start = |node| {
-            Process(Command::new(&program).arg(node).arg(&data).args(&addresses).spawn().expect("it starts"))
+            Process(
+                Command::new(&program)
+                    .arg(node)
+                    .arg(&data)
+                    .args(&addresses)
+                    .spawn()
+                    .expect("it starts"),
+            )
         };
         let has_delivered = |file: &str| {
-            let is_delivery =
-                |record: &Record| matches!(&record.event, Event::Logged { name, .. } if name == "Delivered");
+            let is_delivery = |record: &Record| matches!(&record.event, Event::Logged { name, .. } if name == "Delivered");
             records(&data.join(file)).iter().any(is_delivery)
         };
         let first = start("s1");
         let mut client = start("c1");
-        testkit::wait_until("the client exits", || client.0.try_wait().expect("it is a child").is_some());
+        testkit::wait_until("the client exits", || {
+            client.0.try_wait().expect("it is a child").is_some()
+        });
         drop(first);
         let servers = ["s1", "s2", "s3"].map(start);
         testkit::wait_until("all servers deliver", || {
@@ -161,12 +185,19 @@ impl Project {
         });
         drop(servers);
         let mut spans = tracecheck::otlp::Spans::default();
-        ["c1-1.jsonl", "s1-1.jsonl"].iter().flat_map(|file| records(&data.join(file))).for_each(|record| {
-            spans.record(&record);
-        });
-        let export: serde_json::Value = serde_json::from_str(&spans.finish().0).expect("the export is JSON");
+        ["c1-1.jsonl", "s1-1.jsonl"].iter().flat_map(|file| records(&data.join(file))).for_each(
+            |record| {
+                spans.record(&record);
+            },
+        );
+        let export: serde_json::Value =
+            serde_json::from_str(&spans.finish().0).expect("the export is JSON");
         let span = &export["resourceSpans"][0]["scopeSpans"][0]["spans"][0];
-        assert_eq!([&span["name"], &span["events"][1]["name"]], ["broadcast", "Delivered"], "{export}");
+        assert_eq!(
+            [&span["name"], &span["events"][1]["name"]],
+            ["broadcast", "Delivered"],
+            "{export}"
+        );
         assert!(span["attributes"][0]["value"]["intValue"].is_string(), "{export}");
     }
 }
@@ -183,7 +214,11 @@ impl Drop for Process {
 fn records(path: &Path) -> Vec<Record> {
     let text = fs::read_to_string(path).unwrap_or_default();
     let parse_record = |line| {
-        if let Ok(Line::Record(parse_record)) = read_line(line, false) { Some(parse_record) } else { None }
+        if let Ok(Line::Record(parse_record)) = read_line(line, false) {
+            Some(parse_record)
+        } else {
+            None
+        }
     };
     text.lines().filter_map(parse_record).collect()
 }

@@ -1,4 +1,5 @@
-//! Checks that the source check accepts the solutions of all releases. The nightly checks also build and run them.
+//! Checks that the source check accepts the solutions of all releases. The nightly checks also
+//! build and run them.
 
 use labs::forbidden::find_forbidden;
 use labs::git::Git;
@@ -8,13 +9,17 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     // The table of releases has the commit in its first column.
-    let rows = include_str!("../../COMPATIBILITY.md").lines().filter_map(|line| line.strip_prefix("| `"));
+    let rows =
+        include_str!("../../COMPATIBILITY.md").lines().filter_map(|line| line.strip_prefix("| `"));
     let commits = rows.filter_map(|row| Some(row.split_once('`')?.0));
     let releases: Vec<&str> =
         commits.filter(|commit| commit.chars().all(|digit| digit.is_ascii_hexdigit())).collect();
     assert!(releases.len() >= 4, "COMPATIBILITY.md lists only these releases: {releases:?}");
     let test_for = |release: &'static str| -> testkit::Test {
-        (format!("the_solution_of_{release}_is_accepted"), Box::new(move || assert_accepted(release)))
+        (
+            format!("the_solution_of_{release}_is_accepted"),
+            Box::new(move || assert_accepted(release)),
+        )
     };
     testkit::run(releases.into_iter().map(test_for).collect())
 }
@@ -24,7 +29,9 @@ fn assert_accepted(release: &str) {
     let git = Git::at(Path::new(env!("CARGO_MANIFEST_DIR")));
     let show = |path: &str| git.run(&["show", &format!("{release}:{path}")]);
     let Ok(text) = show(PATH) else {
-        testkit::missing(format!("this checkout lacks commit {release}; run `git fetch --unshallow`"))
+        testkit::missing(format!(
+            "this checkout lacks commit {release}; run `git fetch --unshallow`"
+        ))
     };
     let student_files = StudentFiles::parse(&text).expect("the list is readable");
     assert!(!student_files.files().is_empty());

@@ -1,6 +1,7 @@
 //! Labs 1 and 3A: the clerk retries an operation until a server responds.
 //!
-//! It picks the server for each attempt, and remembers which servers have reported having no quorum.
+//! It picks the server for each attempt, and remembers which servers have reported having no
+//! quorum.
 //!
 //! Invariant: every attempt at an operation sends the same request with the same ID.
 
@@ -30,7 +31,8 @@ impl Clerk {
         Clerk { host, servers, patience, at: 0, unavailable: Rc::default(), stopped: Rc::default() }
     }
 
-    // ---- Lab 1 ---------------------------------------------------------------------------------------
+    // ---- Lab
+    // 1 ---------------------------------------------------------------------------------------
 
     /// Called when the client starts.
     // region lab1: record KvslibStart before any other event (rule K1)
@@ -53,7 +55,8 @@ impl Clerk {
         let mut taken = false;
         loop {
             let until = end.min(self.host.now() + self.patience.attempt);
-            // Every attempt has the same ID, so that the servers execute the operation only once (§8).
+            // Every attempt has the same ID, so that the servers execute the operation only once
+            // (§8).
             match self.servers[self.at].request(&request, until).await {
                 Some(Response::Done(outcome)) => return Ok(outcome),
                 Some(Response::Refused { why, taken: proposed }) => {
@@ -70,12 +73,17 @@ impl Clerk {
             // Without a pause, clients would flood a cluster that is electing a leader.
             self.pause(end).await;
             if self.host.now() >= end {
-                return Err(if taken { KvError::Unknown { within } } else { KvError::NoQuorum { within } });
+                return Err(if taken {
+                    KvError::Unknown { within }
+                } else {
+                    KvError::NoQuorum { within }
+                });
             }
         }
     }
 
-    // ---- Lab 3A --------------------------------------------------------------------------------------
+    // ---- Lab
+    // 3A --------------------------------------------------------------------------------------
 
     /// Sends the next attempt to another server, if there is one.
     fn move_on(&mut self, refused: Option<Refusal>) {
@@ -88,17 +96,20 @@ impl Clerk {
     // region lab3a: if a server has no quorum, mark it as unavailable, record that, and watch it; move on to the next available server, or simply to the next server if none is available (§8)
     fn turn_to_another(&mut self, refused: Option<Refusal>) {
         let server = self.servers[self.at].server();
-        // `insert` is false for a server that is already being polled, so there is one task per server.
+        // `insert` is false for a server that is already being polled, so there is one task per
+        // server.
         if refused == Some(Refusal::NoQuorum) && self.unavailable.borrow_mut().insert(server) {
             self.host.recorder().record(Event::Unavailable { server_id: server }, None, None);
             self.watch(self.at);
         }
         let next = |n: usize| (self.at + n) % self.servers.len();
-        let available = |at: &usize| !self.unavailable.borrow().contains(&self.servers[*at].server());
+        let available =
+            |at: &usize| !self.unavailable.borrow().contains(&self.servers[*at].server());
         self.at = (1..=self.servers.len()).map(next).find(available).unwrap_or(next(1));
     }
 
-    // ---- Helpers -------------------------------------------------------------------------------------
+    // ----
+    // Helpers -------------------------------------------------------------------------------------
 
     /// Polls an unavailable server until it is ready again.
     fn watch(&self, at: usize) {

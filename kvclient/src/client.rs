@@ -1,7 +1,7 @@
 //! The client API for programs.
 //!
-//! The client numbers the operations and records when each one starts and ends, so the judge does not have to rely on
-//! the student's clerk for that. The clerk does everything in between.
+//! The client numbers the operations and records when each one starts and ends, so the judge does
+//! not have to rely on the student's clerk for that. The clerk does everything in between.
 
 use crate::clerk::Clerk;
 use crate::protocol::{KvCall, KvEnd, KvOutcome, Op, Request, Server};
@@ -22,8 +22,8 @@ pub struct KvClient {
 }
 
 impl KvClient {
-    /// Starts a client with a connection to each server. The `client_id` must never have been used by another client.
-    /// The clerk chooses which server to try first and where to fail over.
+    /// Starts a client with a connection to each server. The `client_id` must never have been used
+    /// by another client. The clerk chooses which server to try first and where to fail over.
     pub fn start(
         host: Rc<dyn Host>,
         client_id: u32,
@@ -33,8 +33,8 @@ impl KvClient {
         KvClient::start_after(host, client_id, 0, servers, timeouts)
     }
 
-    /// Starts a client whose operation numbers continue after `last_op`. This allows a `client_id` to be reused,
-    /// provided that its previous client has stopped and never used a higher number.
+    /// Starts a client whose operation numbers continue after `last_op`. This allows a `client_id`
+    /// to be reused, provided that its previous client has stopped and never used a higher number.
     pub fn start_after(
         host: Rc<dyn Host>,
         client_id: u32,
@@ -97,8 +97,8 @@ impl KvClient {
         }
     }
 
-    /// Returns the ID of the last operation. Before the first operation, the number is 0, or the `last_op` that the
-    /// client was started with.
+    /// Returns the ID of the last operation. Before the first operation, the number is 0, or the
+    /// `last_op` that the client was started with.
     pub fn last(&self) -> Op {
         Op { client_id: self.client_id, op_id: self.last_op }
     }
@@ -123,8 +123,9 @@ impl KvClient {
         self.operate_boxed(call).await
     }
 
-    /// An async function is compiled into the crate that awaits it. Boxing it here means that the clerk is optimised with
-    /// this crate, and that an edit of the clerk does not rebuild the tests.
+    /// An async function is compiled into the crate that awaits it. Boxing it here means that the
+    /// clerk is optimised with this crate, and that an edit of the clerk does not rebuild the
+    /// tests.
     fn operate_boxed(&mut self, call: KvCall) -> LocalBoxFuture<'_, Result<KvOutcome, KvError>> {
         Box::pin(self.execute(call))
     }

@@ -1,15 +1,15 @@
 //! The client of the key/value service, and the protocol between clients and servers.
 //!
-//! Programs use [`KvClient`]. It is built on the clerk, which students write and which retries an operation until a
-//! server responds. Servers also use [`protocol`] and [`remote`].
+//! Programs use [`KvClient`]. It is built on the clerk, which students write and which retries an
+//! operation until a server responds. Servers also use [`protocol`] and [`remote`].
 //!
 //! Invariants
 //! - An operation keeps the same ID across retries, and a client runs one operation at a time.
 //! - An operation with an unknown outcome is reported as unknown. A timeout is never a success.
 //! - The kit records every message on both sides, regardless of what the student's code records.
 //!
-//! The client depends on Raft only for the server ID and term types. It does not know which server is the coordinator,
-//! or whether it is running in a simulation.
+//! The client depends on Raft only for the server ID and term types. It does not know which server
+//! is the coordinator, or whether it is running in a simulation.
 
 #[allow(unused_imports, reason = "output from student code belongs in the run's trace")]
 #[macro_use(print, println, eprint, eprintln, dbg, note)]
@@ -30,6 +30,7 @@ pub mod shards;
 
 pub use client::{KvClient, KvError, Patience};
 
-/// Provides the dependencies for the library's own test target, which is empty. The tests are in `kvserver`.
+/// Provides the dependencies for the library's own test target, which is empty. The tests are in
+/// `kvserver`.
 #[cfg(test)]
 fn main() {}

@@ -6,7 +6,8 @@ use std::time::Duration;
 /// A client's timeouts and intervals. In a simulation, they are in virtual time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Patience {
-    /// Timeout for one attempt. It must be longer than it takes a server to detect that it has no quorum.
+    /// Timeout for one attempt. It must be longer than it takes a server to detect that it has no
+    /// quorum.
     pub attempt: Duration,
     /// Timeout for an operation, including all attempts.
     pub operation: Duration,
@@ -28,9 +29,12 @@ impl Default for Patience {
 /// Why an operation has no result.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KvError {
-    /// No server with a quorum accepted the operation, so it was not applied and never will be. (A network that
-    /// duplicates requests could still deliver it. TCP does not.)
-    #[error("no server with a quorum accepted the operation within {within:?}. It was not applied; retry it")]
+    /// No server with a quorum accepted the operation, so it was not applied and never will be. (A
+    /// network that duplicates requests could still deliver it. TCP does not.)
+    #[error(
+        "no server with a quorum accepted the operation within {within:?}. It was not applied; \
+         retry it"
+    )]
     NoQuorum {
         /// How long the client tried.
         within: Duration,

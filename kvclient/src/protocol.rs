@@ -2,11 +2,13 @@
 //!
 //! # Decisions
 //!
-//! **The protocol belongs to the client crate**, and servers depend on it, so that a client does not link Raft.
+//! **The protocol belongs to the client crate**, and servers depend on it, so that a client does
+//! not link Raft.
 //! Rejected: defining the protocol in `kvserver`.
 //!
-//! **A refusal states whether the operation may have been accepted** ([`Response::Refused`]), so the client can
-//! distinguish "not applied" from "outcome unknown". Rejected: reporting an unknown outcome for every failed operation.
+//! **A refusal states whether the operation may have been accepted** ([`Response::Refused`]), so
+//! the client can distinguish "not applied" from "outcome unknown". Rejected: reporting an unknown
+//! outcome for every failed operation.
 
 use labrpc::End;
 use serde::{Deserialize, Serialize};
@@ -33,13 +35,15 @@ pub struct Request {
     pub call: KvCall,
 }
 
-/// Maximum total size of the keys and values in one request. Every message that carries a request has a higher limit.
+/// Maximum total size of the keys and values in one request. Every message that carries a request
+/// has a higher limit.
 pub const MAX_OPERATION_BYTES: usize = 1 << 20;
 
 /// A request exceeds the size limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the operation's keys and values total {bytes} bytes, but the limit is {MAX_OPERATION_BYTES}. Split the value"
+    "the operation's keys and values total {bytes} bytes, but the limit is {MAX_OPERATION_BYTES}. \
+     Split the value"
 )]
 pub struct TooLarge {
     /// The size of the request.
@@ -79,7 +83,8 @@ pub enum Response {
 /// Why a request was not executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Refusal {
-    /// The server found no coordinator with a quorum in time: it is partitioned, or too many other servers are down.
+    /// The server found no coordinator with a quorum in time: it is partitioned, or too many other
+    /// servers are down.
     NoQuorum,
     /// Too many requests are already waiting on this server.
     Busy,
@@ -90,7 +95,8 @@ pub enum Refusal {
 /// The status of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Status {
-    /// Whether the server has joined: since it started, it has caught up to a commit index reported by a coordinator.
+    /// Whether the server has joined: since it started, it has caught up to a commit index reported
+    /// by a coordinator.
     pub joined: bool,
     /// The term of the current coordinator, if the server knows it.
     pub coord_term: Option<Term>,
@@ -108,8 +114,8 @@ impl Status {
 pub trait KvRpc {
     /// Handles a client's request. Clients may use any server.
     async fn request(request: Request) -> Response;
-    /// Handles a client request forwarded by another server that believes this server is the coordinator. The request
-    /// is never forwarded again.
+    /// Handles a client request forwarded by another server that believes this server is the
+    /// coordinator. The request is never forwarded again.
     async fn forward(request: Request) -> Response;
     /// Announces that a server has just started.
     async fn server_join(server: Server);

@@ -1,13 +1,16 @@
-//! Both ends of the protocol. [`Remote`] sends calls, [`KvService`] answers them, and both record every message
-//! (KvSend, KvRecv).
+//! Both ends of the protocol. [`Remote`] sends calls, [`KvService`] answers them, and both record
+//! every message (KvSend, KvRecv).
 //!
 //! A call ends at its deadline. A response that arrives later is dropped.
 //!
-//! Decision: the kit records messages here, below the student's code, just as it records the start, end and execution
-//! of each operation. The judge compares the student's records against the kit's. Rejected: trusting the student's
-//! records; deriving all of them, which would leave nothing to learn in lab 1.
+//! Decision: the kit records messages here, below the student's code, just as it records the start,
+//! end and execution of each operation. The judge compares the student's records against the kit's.
+//! Rejected: trusting the student's records; deriving all of them, which would leave nothing to
+//! learn in lab 1.
 
-use crate::protocol::{KvEnd, KvRpc, KvRpcRequest, KvRpcResponse, Op, Request, Response, Server, Status};
+use crate::protocol::{
+    KvEnd, KvRpc, KvRpcRequest, KvRpcResponse, Op, Request, Response, Server, Status,
+};
 use futures::future::{Either, select};
 use labrpc::schema::{Event, KvKind, Node, Stamp};
 use labrpc::{Host, incoming, refuse, reply_with_stamp};
@@ -49,8 +52,8 @@ impl Remote {
         self.to
     }
 
-    /// Sends a client's request and waits for the response until the deadline `at`. `None` means that no response
-    /// arrived, so the outcome is unknown.
+    /// Sends a client's request and waits for the response until the deadline `at`. `None` means
+    /// that no response arrived, so the outcome is unknown.
     pub async fn request(&self, request: &Request, at: Duration) -> Option<Response> {
         let rpc = KvRpcRequest::Request { request: request.clone() };
         match self.recorded(request.op, KvKind::Request, KvKind::Reply, rpc, at).await? {
@@ -120,7 +123,8 @@ pub trait Handlers: Clone {
     fn status(&self) -> Status;
 }
 
-/// Serves these calls: records every message and passes it to the handlers. tarpc generates `serve()`.
+/// Serves these calls: records every message and passes it to the handlers. tarpc generates
+/// `serve()`.
 #[derive(Clone)]
 pub struct KvService<H> {
     host: Rc<dyn Host>,
@@ -145,7 +149,8 @@ impl<H: Handlers> KvService<H> {
     }
 }
 
-/// Rejects a request that is too large to fit in a server-to-server message. Student code never receives it.
+/// Rejects a request that is too large to fit in a server-to-server message. Student code never
+/// receives it.
 async fn check_size(request: &Request) {
     if let Err(error) = request.check_size() {
         refuse(ErrorKind::InvalidInput, error.to_string()).await

@@ -1,10 +1,13 @@
-//! Measures the throughput of a simulated three-server cluster in operations per second of wall-clock time. Clients
-//! send their requests to a server that is not the coordinator. Each workload runs twice: with every event recorded and
-//! every rule checked, including linearizability, and with recording off.
+//! Measures the throughput of a simulated three-server cluster in operations per second of
+//! wall-clock time. Clients send their requests to a server that is not the coordinator. Each
+//! workload runs twice: with every event recorded and every rule checked, including
+//! linearizability, and with recording off.
 //!
-//! Run it with `cargo bench -p kvserver`. A run of lab 3 takes 16 ms of CPU time in the test profile, with all rules
-//! (`RAFTLAB_SEEDS=40 cargo test -p kvserver lab3`). On the same machine, a run of MadRaft's 19 key/value scenarios takes
-//! 69 ms with one public solution and 1,030 ms with another, in the release profile and without linearizability checks.
+//! Run it with `cargo bench -p kvserver`. A run of lab 3 takes 16 ms of CPU time in the test
+//! profile, with all rules (`RAFTLAB_SEEDS=40 cargo test -p kvserver
+//! lab3`). On the same machine, a run of MadRaft's 19 key/value scenarios takes 69 ms with one
+//! public solution and 1,030 ms with another, in the release profile and without linearizability
+//! checks.
 
 use kvserver_labs::check::ok;
 use kvserver_labs::harness::simulate;
@@ -42,10 +45,11 @@ fn measure(label: &str, clients: u32, record: bool) {
     );
 }
 
-/// Runs one seed. A third of the operations are reads, and all requests go through one server that is not the
-/// coordinator.
+/// Runs one seed. A third of the operations are reads, and all requests go through one server that
+/// is not the coordinator.
 fn run(seed: u64, clients: u32, record: bool) -> Run {
-    let setup = Setup { options: Options { record, ..Options::default() }, ..Setup::new("bench", 3) };
+    let setup =
+        Setup { options: Options { record, ..Options::default() }, ..Setup::new("bench", 3) };
     simulate(seed, setup, async move |cluster| {
         cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;

@@ -1,7 +1,7 @@
 //! Lab 1: a single server that executes client requests.
 //!
-//! The server owns its state machine. It replicates nothing and writes nothing to disk, because it never crashes in
-//! this lab.
+//! The server owns its state machine. It replicates nothing and writes nothing to disk, because it
+//! never crashes in this lab.
 
 use crate::machine::Machine;
 use kvclient::protocol::{KvOutcome, Refusal, Request, Response, Server, Status};

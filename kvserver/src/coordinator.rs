@@ -1,9 +1,9 @@
-//! Lab 3A: how the coordinator handles a request. It commits writes through the log, and confirms its leadership before
-//! serving reads.
+//! Lab 3A: how the coordinator handles a request. It commits writes through the log, and confirms
+//! its leadership before serving reads.
 //!
-//! Invariant: every result that the coordinator returns either comes from executing the committed log, or was read from
-//! the state machine after a quorum confirmed that this server is still the leader. If it has lost leadership, it
-//! reports that the outcome is unknown.
+//! Invariant: every result that the coordinator returns either comes from executing the committed
+//! log, or was read from the state machine after a quorum confirmed that this server is still the
+//! leader. If it has lost leadership, it reports that the outcome is unknown.
 
 use crate::start::{KvServer, unless};
 use kvclient::protocol::{Refusal, Request, Response};
@@ -12,8 +12,8 @@ use labrpc::encode;
 use std::time::Duration;
 
 impl KvServer {
-    /// Executes a request as the coordinator. Returns no later than `end`, with an unknown outcome if the request is
-    /// still in progress.
+    /// Executes a request as the coordinator. Returns no later than `end`, with an unknown outcome
+    /// if the request is still in progress.
     // region lab3a: serve a get as a read and propose anything else; give up at `end`, in which case the outcome of a write is unknown (§8)
     pub(crate) async fn coordinate(&self, request: &Request, end: Duration) -> Response {
         let work = async {

@@ -1,7 +1,7 @@
 //! The servers' handlers for a simulated network.
 //!
-//! Generic and async code is compiled into the crate that uses it. These functions are not generic, so the servers' code
-//! is optimised with this crate, although the tests that call them are not.
+//! Generic and async code is compiled into the crate that uses it. These functions are not generic,
+//! so the servers' code is optimised with this crate, although the tests that call them are not.
 
 use crate::shards::{ConfigServer, GroupServer};
 use crate::{KvServer, LoneServer};

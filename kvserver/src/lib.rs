@@ -1,21 +1,27 @@
-//! The key/value server. Any server accepts requests; the coordinator (Raft's leader) executes them.
+//! The key/value server. Any server accepts requests; the coordinator (Raft's leader) executes
+//! them.
 //!
-//! [`KvServer`] is a replicated server, [`LoneServer`] the single server of lab 1. Both execute operations on the state
-//! machine in `machine`. Students write the state machine, the request handlers and the coordinator.
+//! [`KvServer`] is a replicated server, [`LoneServer`] the single server of lab 1. Both execute
+//! operations on the state machine in `machine`. Students write the state machine, the request
+//! handlers and the coordinator.
 //!
 //! Invariants
-//! - An operation takes effect at most once, no matter how many times it is sent, proposed or delivered.
-//! - A write is acknowledged only after it has been committed, and a read returns only after a quorum has confirmed the
-//!   coordinator's leadership.
+//! - An operation takes effect at most once, no matter how many times it is sent, proposed or
+//!   delivered.
+//! - A write is acknowledged only after it has been committed, and a read returns only after a
+//!   quorum has confirmed the coordinator's leadership.
 //! - A forwarded request is never forwarded again.
 //!
 //! Elections, replication and persistence are left to Raft.
 //!
-//! Decision: a session holds only its client's last write, because a client has only one operation in flight at a time;
-//! reads need no session. Rejected: a window of recent results, which takes more memory; expiring sessions, because the
-//! servers would have to agree on the time.
+//! Decision: a session holds only its client's last write, because a client has only one operation
+//! in flight at a time; reads need no session. Rejected: a window of recent results, which takes
+//! more memory; expiring sessions, because the servers would have to agree on the time.
 
-#[allow(unused_imports, reason = "the output of students' print statements belongs in the trace of the run")]
+#[allow(
+    unused_imports,
+    reason = "the output of students' print statements belongs in the trace of the run"
+)]
 #[macro_use(print, println, eprint, eprintln, dbg, note)]
 extern crate labrpc;
 

@@ -1,16 +1,18 @@
 //! Server limits: timeouts, the number of pending requests, and the log size.
 //!
-//! Decision: a snapshot is due when the log exceeds its limit and the previous snapshot is durable, so only one is in
-//! progress at a time. The log may also grow to the size of the last snapshot, so that a snapshot transfer can finish
-//! before the next snapshot replaces it. Rejected: waiting for the log to drop below the limit between snapshots;
-//! uncommitted commands alone can exceed the limit, in which case no further snapshot would ever be taken.
+//! Decision: a snapshot is due when the log exceeds its limit and the previous snapshot is durable,
+//! so only one is in progress at a time. The log may also grow to the size of the last snapshot, so
+//! that a snapshot transfer can finish before the next snapshot replaces it. Rejected: waiting for
+//! the log to drop below the limit between snapshots; uncommitted commands alone can exceed the
+//! limit, in which case no further snapshot would ever be taken.
 
 use std::time::Duration;
 
 /// The limits of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// How long a request waits for a coordinator with a quorum before it is refused. Must be longer than an election.
+    /// How long a request waits for a coordinator with a quorum before it is refused. Must be
+    /// longer than an election.
     pub no_quorum: Duration,
     /// The delay between attempts to find a coordinator.
     pub pause: Duration,

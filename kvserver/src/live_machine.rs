@@ -1,7 +1,8 @@
 //! The state machine of a running server.
 //!
-//! Lab 3 solutions call `service.machine.read(key)`. In lab 6 the same call must reach the key's shard, so the field is a
-//! wrapper that overrides `read` and otherwise behaves like the [`Machine`] inside.
+//! Lab 3 solutions call `service.machine.read(key)`. In lab 6 the same call must reach the key's
+//! shard, so the field is a wrapper that overrides `read` and otherwise behaves like the
+//! [`Machine`] inside.
 
 use crate::machine::Machine;
 use kvclient::protocol::{KvOutcome, Request};
@@ -18,13 +19,15 @@ pub(crate) trait ShardedState {
     /// Executes a client's request. The outcome is `Failed` if the group does not serve its key.
     fn execute(&self, request: &Request) -> KvOutcome;
 
-    /// Records the state of the shard that the entry at `index` refers to, and of any other shard that it changed.
+    /// Records the state of the shard that the entry at `index` refers to, and of any other shard
+    /// that it changed.
     fn record_entry(&self, index: Index, target: Shard);
 
     /// Executes a log entry if it contains a command. Returns whether it did.
     fn execute_command(&self, index: Index, entry: &[u8]) -> bool;
 
-    /// Returns a snapshot and its index. It is restored once, so that the judge sees what it contains.
+    /// Returns a snapshot and its index. It is restored once, so that the judge sees what it
+    /// contains.
     fn save(&self) -> (Index, Vec<u8>);
 
     /// Replaces the state with the snapshot that has this index.
@@ -59,8 +62,8 @@ impl DerefMut for LiveMachine {
     }
 }
 
-/// Solutions may encode the field directly. The bound is written this way so that it may be false: a solution need not
-/// derive `Serialize`.
+/// Solutions may encode the field directly. The bound is written this way so that it may be false:
+/// a solution need not derive `Serialize`.
 impl Serialize for LiveMachine
 where
     for<'a> Machine: Serialize,

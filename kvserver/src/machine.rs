@@ -3,13 +3,13 @@
 //! Owns the keys and, for each client, the last write that was executed.
 //!
 //! Invariants
-//! - The state depends only on the operations executed and their order, so all servers that execute the same log reach
-//!   the same state.
-//! - A client's operation is executed at most once. A client has only one operation in progress at a time, so
-//!   remembering its last write is enough.
+//! - The state depends only on the operations executed and their order, so all servers that execute
+//!   the same log reach the same state.
+//! - A client's operation is executed at most once. A client has only one operation in progress at
+//!   a time, so remembering its last write is enough.
 //!
-//! The machine must be deterministic: it never reads a clock, uses random numbers, or iterates in an order that could
-//! differ on another server.
+//! The machine must be deterministic: it never reads a clock, uses random numbers, or iterates in
+//! an order that could differ on another server.
 
 use kvclient::protocol::{KvCall, KvOutcome, Op};
 use serde::{Deserialize, Serialize};
@@ -42,7 +42,8 @@ impl Machine {
         }
         match self.sessions.get(&op.client_id) {
             Some(session) if session.op_id == op.op_id => return session.outcome.clone(),
-            // A late retry. The client has moved on to its next operation and is no longer waiting for a response.
+            // A late retry. The client has moved on to its next operation and is no longer waiting
+            // for a response.
             Some(session) if session.op_id > op.op_id => return KvOutcome::Unknown {},
             _ => {}
         }
@@ -67,7 +68,9 @@ impl Machine {
             KvCall::Put { value, .. } => (value.clone(), KvOutcome::Done {}),
             KvCall::Append { value, .. } => (current.to_owned() + value, KvOutcome::Done {}),
             KvCall::Delete { .. } => (String::new(), KvOutcome::Done {}),
-            KvCall::Cas { from, .. } if current != from => return KvOutcome::Swapped { swapped: false },
+            KvCall::Cas { from, .. } if current != from => {
+                return KvOutcome::Swapped { swapped: false };
+            }
             KvCall::Cas { to, .. } => (to.clone(), KvOutcome::Swapped { swapped: true }),
         };
         if value.is_empty() {

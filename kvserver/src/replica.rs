@@ -1,8 +1,9 @@
-//! The Raft server underneath the service. Snapshots pass through here on their way to Raft, so that the judge can
-//! check each snapshot's contents against its index.
+//! The Raft server underneath the service. Snapshots pass through here on their way to Raft, so
+//! that the judge can check each snapshot's contents against its index.
 //!
-//! Decision: the kit decodes the state from the snapshot's bytes. Rejected: recording the machine's current state,
-//! which may be newer than a snapshot that was encoded earlier; checking at the next restart, which may never happen.
+//! Decision: the kit decodes the state from the snapshot's bytes. Rejected: recording the machine's
+//! current state, which may be newer than a snapshot that was encoded earlier; checking at the next
+//! restart, which may never happen.
 
 use crate::live_machine::ShardedState;
 use crate::machine::Machine;
@@ -22,11 +23,12 @@ pub struct Replica {
 }
 
 impl Replica {
-    /// Passes Raft the service's state as of `index`, which must have been delivered. Raft then deletes the log up to
-    /// that index.
+    /// Passes Raft the service's state as of `index`, which must have been delivered. Raft then
+    /// deletes the log up to that index.
     pub fn snapshot(&self, index: Index, data: Vec<u8>) {
         if let Some(group) = &self.group {
-            // In lab 6, the lab 3 code decides when to take a snapshot, and the group decides what it contains.
+            // In lab 6, the lab 3 code decides when to take a snapshot, and the group decides what
+            // it contains.
             let (index, data) = group.save();
             return self.raft.snapshot(index, data);
         }

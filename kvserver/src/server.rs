@@ -1,8 +1,9 @@
 //! Lab 3A: how a server handles a request, whether or not it is the coordinator.
 //!
 //! Invariants
-//! - A client's request waits here until a coordinator responds, no matter how often the coordinator changes in the
-//!   meantime. It waits no longer than `limits.no_quorum`, and at most `limits.waiting` requests are pending at a time.
+//! - A client's request waits here until a coordinator responds, no matter how often the
+//!   coordinator changes in the meantime. It waits no longer than `limits.no_quorum`, and at most
+//!   `limits.waiting` requests are pending at a time.
 //! - A request from another server is never forwarded again.
 
 use crate::start::{KvServer, unless};
@@ -48,7 +49,8 @@ impl KvServer {
         }
     }
 
-    /// Forwards a request to the coordinator. Waits for the response as long as that server remains the coordinator.
+    /// Forwards a request to the coordinator. Waits for the response as long as that server remains
+    /// the coordinator.
     // region lab3a: record that you are forwarding the request, forward it, and give up once the coordinator changes or becomes unknown (rule K3)
     async fn pass_on(&self, request: &Request, coordinator: Server, end: Duration) -> Response {
         let lost = Response::Refused { why: Refusal::NoQuorum, taken: true };

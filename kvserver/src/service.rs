@@ -1,10 +1,12 @@
-//! Applies the commands delivered by Raft to the state machine, records them, and responds to the pending requests.
+//! Applies the commands delivered by Raft to the state machine, records them, and responds to the
+//! pending requests.
 //!
 //! Invariant: the machine's state is the result of applying the log up to `applied`.
 //!
-//! Decision: a request waits on its operation's ID, not on a log index, and starts waiting before it is proposed, so
-//! any entry that executes the operation on this server completes the request. Rejected: waiting on the index that the
-//! proposal returns, because the entry may already have been executed by then.
+//! Decision: a request waits on its operation's ID, not on a log index, and starts waiting before
+//! it is proposed, so any entry that executes the operation on this server completes the request.
+//! Rejected: waiting on the index that the proposal returns, because the entry may already have
+//! been executed by then.
 
 use crate::live_machine::{LiveMachine, ShardedState};
 use crate::machine::Machine;
@@ -23,8 +25,8 @@ pub(crate) fn digest(request: &Request) -> u64 {
     xxh3_64(&encode(request))
 }
 
-/// Hooks that the service calls to restore the state machine and to execute requests. Servers in a real cluster use
-/// them to store snapshots elsewhere and to collect metrics.
+/// Hooks that the service calls to restore the state machine and to execute requests. Servers in a
+/// real cluster use them to store snapshots elsewhere and to collect metrics.
 pub trait MachineHooks {
     /// Restores the machine from a snapshot.
     fn restore(&self, snap: &Snap) -> Machine;
@@ -83,7 +85,12 @@ impl Service {
         match delivery {
             Delivery::Command { index, term, command } => {
                 self.term = term;
-                if self.machine.group.as_ref().is_some_and(|group| group.execute_command(index, &command)) {
+                if self
+                    .machine
+                    .group
+                    .as_ref()
+                    .is_some_and(|group| group.execute_command(index, &command))
+                {
                     self.applied = index;
                     return true;
                 }
@@ -118,8 +125,13 @@ impl Service {
         self.applied = index;
         if recorder.is_enabled() {
             let operation = xxh3_64(command);
-            let event =
-                Event::Executed { index, operation, op, call: Box::new(call), outcome: outcome.clone() };
+            let event = Event::Executed {
+                index,
+                operation,
+                op,
+                call: Box::new(call),
+                outcome: outcome.clone(),
+            };
             recorder.record(event, None, None);
         }
         if let Some(group) = &self.machine.group {

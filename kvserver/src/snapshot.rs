@@ -1,7 +1,7 @@
 //! Lab 3B: snapshots of the state machine.
 //!
-//! Decides when a snapshot is taken and what it contains: the keys *and* the sessions. Without the sessions, a retry
-//! that arrives after a restart would be executed again.
+//! Decides when a snapshot is taken and what it contains: the keys *and* the sessions. Without the
+//! sessions, a retry that arrives after a restart would be executed again.
 
 use crate::machine::Machine;
 use crate::start::KvServer;
@@ -27,11 +27,12 @@ impl KvServer {
     pub(crate) fn trim_log(&self) {
         let Some(limit) = self.limits.log_bytes else { return };
         let Some(raft) = self.raft.get() else { return };
-        // The log may grow to the size of the last snapshot. This keeps the bytes written proportional to what clients
-        // write, and lets a transfer of the last snapshot finish before that snapshot is replaced.
+        // The log may grow to the size of the last snapshot. This keeps the bytes written
+        // proportional to what clients write, and lets a transfer of the last snapshot finish
+        // before that snapshot is replaced.
         let limit = limit.max(raft.snapshot_bytes());
-        // The last snapshot is durable. The log may still be long, because it keeps the entries that had not been
-        // executed yet.
+        // The last snapshot is durable. The log may still be long, because it keeps the entries
+        // that had not been executed yet.
         let is_durable = raft.snapshot_index() >= self.snapshot_at.get();
         if is_durable && raft.live_bytes() > limit {
             let service = self.service.borrow();

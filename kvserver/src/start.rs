@@ -1,4 +1,5 @@
-//! A replicated server: its components, its startup, and the helper functions that the kit provides for students.
+//! A replicated server: its components, its startup, and the helper functions that the kit provides
+//! for students.
 
 use crate::limits::Limits;
 use crate::machine::Machine;
@@ -79,8 +80,8 @@ impl KvServer {
         })
     }
 
-    /// Starts a server with `store` as its disk. `hooks` restore the machine from snapshots, which are created and
-    /// stored elsewhere.
+    /// Starts a server with `store` as its disk. `hooks` restore the machine from snapshots, which
+    /// are created and stored elsewhere.
     ///
     /// # Errors
     /// Returns an error if the configuration is invalid.
@@ -93,9 +94,14 @@ impl KvServer {
         store: Box<dyn Store>,
         hooks: Box<dyn MachineHooks>,
     ) -> Result<KvServer, StartError> {
-        KvServer::start_with_raft(host.clone(), me, peers, limits, Service::new(hooks), |ends, deliver| {
-            Raft::start_from(host, me, ends, config, store, deliver)
-        })
+        KvServer::start_with_raft(
+            host.clone(),
+            me,
+            peers,
+            limits,
+            Service::new(hooks),
+            |ends, deliver| Raft::start_from(host, me, ends, config, store, deliver),
+        )
     }
 
     pub(crate) fn start_with_raft(
@@ -106,7 +112,9 @@ impl KvServer {
         service: Service,
         start: impl FnOnce(Vec<(Server, RaftEnd)>, Deliver) -> Result<Raft, StartError>,
     ) -> Result<KvServer, StartError> {
-        let remote = |peer: &PeerEnds| (peer.server, Remote::new(host.clone(), peer.server, peer.kv.clone()));
+        let remote = |peer: &PeerEnds| {
+            (peer.server, Remote::new(host.clone(), peer.server, peer.kv.clone()))
+        };
         let group = service.machine.group.clone();
         let server = KvServer(Rc::new(Shared {
             me,
@@ -120,12 +128,14 @@ impl KvServer {
         }));
         let deliver_to = server.clone();
         let deliver = Box::new(move |delivery| {
-            let has_grown = deliver_to.service.borrow_mut().deliver(delivery, deliver_to.host.recorder());
+            let has_grown =
+                deliver_to.service.borrow_mut().deliver(delivery, deliver_to.host.recorder());
             if has_grown && deliver_to.limits.log_bytes.is_some() {
                 deliver_to.trim_log();
             }
         });
-        let raft = start(peers.into_iter().map(|peer| (peer.server, peer.raft)).collect(), deliver)?;
+        let raft =
+            start(peers.into_iter().map(|peer| (peer.server, peer.raft)).collect(), deliver)?;
         // Cannot fail: nothing else sets it.
         let _ = server.raft.set(Replica { raft, host: host.clone(), group });
         let announcer = server.clone();
@@ -150,7 +160,12 @@ impl KvServer {
     }
 
     /// Refuses a request from a client, or one forwarded by another server, without processing it.
-    pub fn refuse(&self, request: &Request, forwarded_by: Option<Server>, reason: Refusal) -> Response {
+    pub fn refuse(
+        &self,
+        request: &Request,
+        forwarded_by: Option<Server>,
+        reason: Refusal,
+    ) -> Response {
         match forwarded_by {
             Some(from) => self.forward_received(request, from),
             None => self.received(request),
@@ -163,7 +178,8 @@ impl KvServer {
         self.service.borrow().machine.snapshot().len()
     }
 
-    // ---- For students ----------------------------------------------------------------------------------
+    // ---- For
+    // students ----------------------------------------------------------------------------------
 
     /// Returns the current coordinator, if this server knows it.
     pub(crate) fn coordinator(&self) -> Option<Server> {
@@ -173,20 +189,32 @@ impl KvServer {
     /// Records that a request from a client arrived.
     pub(crate) fn received(&self, request: &Request) {
         let op = request.op;
-        self.record(if request.call.is_get() { Event::GetRecvd { op } } else { Event::PutRecvd { op } });
+        self.record(if request.call.is_get() {
+            Event::GetRecvd { op }
+        } else {
+            Event::PutRecvd { op }
+        });
     }
 
     /// Records that a request forwarded by another server arrived.
     pub(crate) fn forward_received(&self, request: &Request, from: Server) {
         let op = request.op;
         let get = request.call.is_get();
-        self.record(if get { Event::GetFwdRecvd { op, from } } else { Event::PutFwdRecvd { op, from } });
+        self.record(if get {
+            Event::GetFwdRecvd { op, from }
+        } else {
+            Event::PutFwdRecvd { op, from }
+        });
     }
 
     /// Records that a request is being forwarded to another server.
     pub(crate) fn forwards(&self, request: &Request, to: Server) {
         let op = request.op;
-        self.record(if request.call.is_get() { Event::GetFwd { op, to } } else { Event::PutFwd { op, to } });
+        self.record(if request.call.is_get() {
+            Event::GetFwd { op, to }
+        } else {
+            Event::PutFwd { op, to }
+        });
     }
 
     /// Records the response to a request and returns it.
@@ -198,7 +226,11 @@ impl KvServer {
             Response::Refused { taken: true, .. } => KvOutcome::Unknown {},
             Response::Refused { taken: false, .. } => KvOutcome::Failed {},
         };
-        self.record(if get { Event::GetResult { op, outcome } } else { Event::PutResult { op, outcome } });
+        self.record(if get {
+            Event::GetResult { op, outcome }
+        } else {
+            Event::PutResult { op, outcome }
+        });
         response
     }
 
@@ -208,7 +240,10 @@ impl KvServer {
 }
 
 /// Returns the result of `future`, or `None` if `other` completes first.
-pub(crate) async fn unless<T>(future: impl Future<Output = T>, other: impl Future<Output = ()>) -> Option<T> {
+pub(crate) async fn unless<T>(
+    future: impl Future<Output = T>,
+    other: impl Future<Output = ()>,
+) -> Option<T> {
     match select(pin!(future), pin!(other)).await {
         Either::Left((value, _)) => Some(value),
         Either::Right(_) => None,

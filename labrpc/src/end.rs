@@ -1,8 +1,9 @@
 //! The client's end of a connection: the same type for the simulated network and for TCP.
 //!
-//! In a simulation, a [`Wire`] carries the calls as bytes, so that whole calls can be lost, counted and delayed.
-//! Rejected: tarpc's channels with in-memory transports, which are slower, and whose deadlines and span ids do not
-//! depend on the seed.
+//! In a simulation, a [`Wire`] carries the calls as bytes, so that whole calls can be lost, counted
+//! and delayed.
+//! Rejected: tarpc's channels with in-memory transports, which are slower, and whose deadlines and
+//! span ids do not depend on the seed.
 
 use crate::{LocalBoxFuture, Packet, decode, encode, tcp};
 use serde::{Serialize, de::DeserializeOwned};
@@ -16,12 +17,16 @@ use tracecheck_schema::{Node, Stamp};
 
 /// A network that carries serialized calls. The simulation implements this trait.
 pub trait Wire {
-    /// Carries a request to its server, and the response back. The error does not reveal which of them was lost.
-    fn call(&self, request: Packet<Vec<u8>>) -> LocalBoxFuture<'static, Result<Packet<Vec<u8>>, RpcError>>;
+    /// Carries a request to its server, and the response back. The error does not reveal which of
+    /// them was lost.
+    fn call(
+        &self,
+        request: Packet<Vec<u8>>,
+    ) -> LocalBoxFuture<'static, Result<Packet<Vec<u8>>, RpcError>>;
 }
 
-/// The client's end of a connection to one server. Pass it to the client type that `#[tarpc::service]` generates:
-/// `RaftRpcClient::from(end)`.
+/// The client's end of a connection to one server. Pass it to the client type that
+/// `#[tarpc::service]` generates: `RaftRpcClient::from(end)`.
 pub struct End<Req, Resp> {
     me: Node,
     /// Returns the stamp of the sender's last record.
@@ -34,10 +39,13 @@ enum Link<Req, Resp> {
     Tcp(Rc<dyn TcpLink<Req, Resp>>),
 }
 
-/// A TCP connection. As a trait object, its code is compiled only into the programs that create one, and does not enlarge
-/// the future of a simulated call.
+/// A TCP connection. As a trait object, its code is compiled only into the programs that create
+/// one, and does not enlarge the future of a simulated call.
 trait TcpLink<Req, Resp> {
-    fn call<'a>(&'a self, request: Packet<&'a Req>) -> LocalBoxFuture<'a, Result<Packet<Resp>, RpcError>>;
+    fn call<'a>(
+        &'a self,
+        request: Packet<&'a Req>,
+    ) -> LocalBoxFuture<'a, Result<Packet<Resp>, RpcError>>;
 }
 
 impl<Req, Resp> TcpLink<Req, Resp> for tcp::Connection<Req, Resp>
@@ -45,7 +53,10 @@ where
     Req: Serialize + RequestName + 'static,
     Resp: DeserializeOwned + 'static,
 {
-    fn call<'a>(&'a self, request: Packet<&'a Req>) -> LocalBoxFuture<'a, Result<Packet<Resp>, RpcError>> {
+    fn call<'a>(
+        &'a self,
+        request: Packet<&'a Req>,
+    ) -> LocalBoxFuture<'a, Result<Packet<Resp>, RpcError>> {
         Box::pin(async move { self.send(&request).await })
     }
 }
@@ -55,9 +66,13 @@ where
     Req: Serialize + RequestName + 'static,
     Resp: DeserializeOwned + 'static,
 {
-    /// Creates an endpoint for `me` on a network that carries bytes. `last_stamp` returns the stamp of the sender's last
-    /// record.
-    pub fn over_wire(me: Node, last_stamp: Rc<dyn Fn() -> Option<Stamp>>, wire: Rc<dyn Wire>) -> Self {
+    /// Creates an endpoint for `me` on a network that carries bytes. `last_stamp` returns the stamp
+    /// of the sender's last record.
+    pub fn over_wire(
+        me: Node,
+        last_stamp: Rc<dyn Fn() -> Option<Stamp>>,
+        wire: Rc<dyn Wire>,
+    ) -> Self {
         End { me, last_stamp, link: Link::Wire(wire, PhantomData) }
     }
 
@@ -70,7 +85,8 @@ where
         End { me, last_stamp, link: Link::Tcp(Rc::new(connection)) }
     }
 
-    /// Makes a call with a stamp chosen by the caller, and returns the response together with its stamp.
+    /// Makes a call with a stamp chosen by the caller, and returns the response together with its
+    /// stamp.
     pub async fn call_stamped(
         &self,
         stamp: Option<Stamp>,

@@ -1,5 +1,5 @@
-//! Describes what a server is handling so that the panic message can include it, since a step that panics records
-//! nothing.
+//! Describes what a server is handling so that the panic message can include it, since a step that
+//! panics records nothing.
 
 use std::cell::Cell;
 use std::fmt::Display;

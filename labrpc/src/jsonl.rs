@@ -1,7 +1,8 @@
 //! Trace files: writes typed records as JSON lines through `tracing`, without dropping any.
 //!
-//! `tracing` can only carry typed values as `&dyn Error`, so records are passed as such. Nothing is queued or dropped:
-//! [`emit`] returns once the line has been written, and [`JsonLines::finish`] reports the first failed write.
+//! `tracing` can only carry typed values as `&dyn Error`, so records are passed as such. Nothing is
+//! queued or dropped: [`emit`] returns once the line has been written, and [`JsonLines::finish`]
+//! reports the first failed write.
 
 use std::error::Error;
 use std::fmt;
@@ -53,8 +54,8 @@ impl<W: Write + Send + 'static> JsonLines<W> {
         JsonLines { state: self.state.clone() }
     }
 
-    /// Returns another handle as a `tracing` layer. It only handles records, and leaves all other events to other
-    /// layers.
+    /// Returns another handle as a `tracing` layer. It only handles records, and leaves all other
+    /// events to other layers.
     pub fn layer<S>(&self) -> impl Layer<S> + use<S, W>
     where
         S: tracing::Subscriber + for<'a> LookupSpan<'a>,
@@ -62,13 +63,16 @@ impl<W: Write + Send + 'static> JsonLines<W> {
         self.handle().with_filter(filter_fn(is_record))
     }
 
-    /// Runs `f` and writes the records that it [`emit`]s on this thread. All other events go to the previous
-    /// subscriber, such as the program's log.
+    /// Runs `f` and writes the records that it [`emit`]s on this thread. All other events go to the
+    /// previous subscriber, such as the program's log.
     pub fn listen<T>(&self, f: impl FnOnce() -> T) -> T {
         let previous = PreviousSubscriber(dispatcher::get_default(Dispatch::clone));
         let previous =
             previous.with_filter(filter_fn(|metadata| metadata.is_event() && !is_record(metadata)));
-        tracing::subscriber::with_default(tracing_subscriber::registry().with(self.layer()).with(previous), f)
+        tracing::subscriber::with_default(
+            tracing_subscriber::registry().with(self.layer()).with(previous),
+            f,
+        )
     }
 
     /// Writes a record directly, without `tracing`.

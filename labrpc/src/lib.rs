@@ -1,12 +1,13 @@
 //! A node's interface to its environment: remote calls, time, randomness, a disk, and a recorder.
 //!
-//! This crate defines the interfaces ([`Host`], [`End`], [`Disk`], [`Recorder`]) and their real implementations: calls
-//! over TCP ([`tcp`]), clock and files ([`real`]). The simulation lives in `labrpc-sim`, which is not a dependency of
-//! this crate.
+//! This crate defines the interfaces ([`Host`], [`End`], [`Disk`], [`Recorder`]) and their real
+//! implementations: calls over TCP ([`tcp`]), clock and files ([`real`]). The simulation lives in
+//! `labrpc-sim`, which is not a dependency of this crate.
 //!
 //! Invariants
 //! - Code that uses these interfaces cannot tell whether it is running in a simulation.
-//! - Every message carries the stamp of its sender's last record. The kit sets and reads stamps; students never do.
+//! - Every message carries the stamp of its sender's last record. The kit sets and reads stamps;
+//!   students never do.
 //! - All tasks of a node run on one thread, so nothing here is `Send` or needs a lock.
 //! - Random numbers and clock readings come only from the host.
 //! - Nothing here is specific to Raft or the key/value service.
@@ -40,7 +41,8 @@ pub use packet::{Packet, decode, encode};
 pub use printed::{PrintHook, offer_prints, print};
 pub use recorder::{Recorder, Sink};
 pub use serve::{
-    Handler, Incoming, ServiceHandler, allow_delayed_reply, context, incoming, refuse, reply_with_stamp,
+    Handler, Incoming, ServiceHandler, allow_delayed_reply, context, incoming, refuse,
+    reply_with_stamp,
 };
 pub use shared_cell::{STILL_BORROWED, SharedCell};
 pub use stub::{NotImplemented, panic_message};

@@ -23,13 +23,14 @@ impl<T: tarpc::RequestName> tarpc::RequestName for Packet<T> {
 /// Serializes a message.
 ///
 /// # Panics
-/// Panics if postcard cannot serialize the type because part of it has an unknown length, for example with
-/// `#[serde(flatten)]`.
+/// Panics if postcard cannot serialize the type because part of it has an unknown length, for
+/// example with `#[serde(flatten)]`.
 #[track_caller]
 pub fn encode<T: Serialize>(message: &T) -> Vec<u8> {
     // Most messages fit, and growing from zero would copy them several times.
-    postcard::to_io(message, Vec::with_capacity(64))
-        .unwrap_or_else(|error| panic!("postcard cannot serialize `{}`: {error}", std::any::type_name::<T>()))
+    postcard::to_io(message, Vec::with_capacity(64)).unwrap_or_else(|error| {
+        panic!("postcard cannot serialize `{}`: {error}", std::any::type_name::<T>())
+    })
 }
 
 /// Deserializes a message.
@@ -37,6 +38,7 @@ pub fn encode<T: Serialize>(message: &T) -> Vec<u8> {
 /// # Errors
 /// Returns an error message if the bytes are not valid.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    let describe = |error| format!("cannot decode a message of type {}: {error}", std::any::type_name::<T>());
+    let describe =
+        |error| format!("cannot decode a message of type {}: {error}", std::any::type_name::<T>());
     postcard::from_bytes(bytes).map_err(describe)
 }

@@ -1,9 +1,12 @@
-//! Captures what a node's code prints with `println!`, `eprintln!`, `dbg!` and [`note!`](crate::note).
+//! Captures what a node's code prints with `println!`, `eprintln!`, `dbg!` and
+//! [`note!`](crate::note).
 //!
-//! The lab crates use this crate's macros in place of the standard library's macros of the same name. In a simulation,
-//! the lines are written to the trace at their virtual time; elsewhere they go to the terminal.
+//! The lab crates use this crate's macros in place of the standard library's macros of the same
+//! name. In a simulation, the lines are written to the trace at their virtual time; elsewhere they
+//! go to the terminal.
 //!
-//! Rejected: redirecting standard output, because partial lines from parallel runs would be interleaved.
+//! Rejected: redirecting standard output, because partial lines from parallel runs would be
+//! interleaved.
 
 use std::fmt::Arguments;
 use std::io::{self, Write};
@@ -30,8 +33,8 @@ pub fn print(text: Arguments<'_>, to_stderr: bool) {
     let _ = if to_stderr { io::stderr().write_fmt(text) } else { io::stdout().write_fmt(text) };
 }
 
-/// Writes a line to the trace of a simulated run, at the current virtual time. Outside a simulation, writes it to
-/// standard error.
+/// Writes a line to the trace of a simulated run, at the current virtual time. Outside a
+/// simulation, writes it to standard error.
 #[macro_export]
 macro_rules! note {
     ($($text:tt)*) => { $crate::eprintln!($($text)*) };

@@ -1,5 +1,5 @@
-//! Creates files and directories that only their owner can access, whatever the umask. On Windows, they inherit the
-//! permissions of their parent.
+//! Creates files and directories that only their owner can access, whatever the umask. On Windows,
+//! they inherit the permissions of their parent.
 
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io;

@@ -26,7 +26,12 @@ impl Process {
     /// # Errors
     /// Returns an error if the program cannot be started.
     pub fn start(command: &mut Command, output: File) -> io::Result<Process> {
-        command.stdin(Stdio::piped()).stdout(output.try_clone()?).stderr(output).spawn().map(Process)
+        command
+            .stdin(Stdio::piped())
+            .stdout(output.try_clone()?)
+            .stderr(output)
+            .spawn()
+            .map(Process)
     }
 
     /// Returns the process ID.
@@ -61,19 +66,24 @@ impl Drop for Process {
 /// Returns a command for this program that does not inherit server settings from the environment.
 pub fn command(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(program);
-    for (name, _) in env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("KVSERVER_")) {
+    for (name, _) in
+        env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("KVSERVER_"))
+    {
         command.env_remove(name);
     }
     command
 }
 
-/// Ports outside the operating systems' ephemeral ranges, so they stay free until a server binds them.
+/// Ports outside the operating systems' ephemeral ranges, so they stay free until a server binds
+/// them.
 const PORTS: Range<u16> = 10_000..32_768;
-/// A counter for the ports tried by this process, starting at a random value. No port is returned twice.
-static PORT_COUNTER: LazyLock<Mutex<u64>> = LazyLock::new(|| (RandomState::new().hash_one(0) >> 1).into());
+/// A counter for the ports tried by this process, starting at a random value. No port is returned
+/// twice.
+static PORT_COUNTER: LazyLock<Mutex<u64>> =
+    LazyLock::new(|| (RandomState::new().hash_one(0) >> 1).into());
 
-/// Returns `count` free addresses on this machine. No other call returns a port between two of them, so the caller may pass
-/// the first to a program that searches upwards for free ports.
+/// Returns `count` free addresses on this machine. No other call returns a port between two of
+/// them, so the caller may pass the first to a program that searches upwards for free ports.
 ///
 /// # Errors
 /// Returns an error if there are not enough free ports.
@@ -96,13 +106,14 @@ pub fn free_addresses(count: usize) -> io::Result<Vec<SocketAddr>> {
     sockets.iter().map(TcpListener::local_addr).collect()
 }
 
-/// Sends an HTTP request to a server on this machine. Returns the status and the body, or `None` if there is no
-/// complete response.
+/// Sends an HTTP request to a server on this machine. Returns the status and the body, or `None` if
+/// there is no complete response.
 pub fn http(port: u16, method: &str, path: &str, body: &str) -> Option<(u16, String)> {
     let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).ok()?;
     stream.set_read_timeout(Some(HTTP_TIMEOUT)).ok()?;
     // With HTTP/1.0, the response ends when the connection is closed.
-    write!(stream, "{method} {path} HTTP/1.0\r\ncontent-length: {}\r\n\r\n{body}", body.len()).ok()?;
+    write!(stream, "{method} {path} HTTP/1.0\r\ncontent-length: {}\r\n\r\n{body}", body.len())
+        .ok()?;
     let mut response = String::new();
     stream.read_to_string(&mut response).ok()?;
     let (head, body) = response.split_once("\r\n\r\n")?;
@@ -121,7 +132,8 @@ mod tests {
             let threads = [scope.spawn(reserve), scope.spawn(reserve), scope.spawn(reserve)];
             threads.map(|thread| thread.join().expect("no panic")).concat()
         });
-        let mut ranges: Vec<_> = reserved.iter().map(|free| (free[0].port(), free[19].port())).collect();
+        let mut ranges: Vec<_> =
+            reserved.iter().map(|free| (free[0].port(), free[19].port())).collect();
         ranges.sort_unstable();
         assert!(ranges.iter().all(|(first, last)| first < last), "{ranges:?}");
         assert!(ranges.windows(2).all(|pair| pair[0].1 < pair[1].0), "{ranges:?}");

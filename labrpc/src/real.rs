@@ -1,17 +1,20 @@
 //! The real environment: a [`Host`] that uses the system's clock, randomness and files.
 //!
-//! A process is one incarnation of one node. It calls [`run`], opens the disk with [`FileDisk::open`], creates the host
-//! with [`RealHost::new`], and creates an [`End`](crate::End) over [`tcp`](crate::tcp) for each peer.
+//! A process is one incarnation of one node. It calls [`run`], opens the disk with
+//! [`FileDisk::open`], creates the host with [`RealHost::new`], and creates an [`End`](crate::End)
+//! over [`tcp`](crate::tcp) for each peer.
 //!
 //! Invariants
 //! - All tasks of a node share one thread.
-//! - If a task panics, the incarnation ends as in a crash: all other tasks are dropped, and nothing more is recorded.
-//!   Then [`RealHost::ended`] completes, and the caller should terminate the process.
-//! - Each record is written before the next one is created, provided that its [`JsonLines`](crate::JsonLines) uses an
-//!   unbuffered file. If the process is killed, at most the last line is incomplete.
+//! - If a task panics, the incarnation ends as in a crash: all other tasks are dropped, and nothing
+//!   more is recorded. Then [`RealHost::ended`] completes, and the caller should terminate the
+//!   process.
+//! - Each record is written before the next one is created, provided that its
+//!   [`JsonLines`](crate::JsonLines) uses an unbuffered file. If the process is killed, at most the
+//!   last line is incomplete.
 //!
-//! The labs never use this module in a simulation. The production server does, so its host takes time and tasks from
-//! `labrpc/tokio`.
+//! The labs never use this module in a simulation. The production server does, so its host takes
+//! time and tasks from `labrpc/tokio`.
 
 mod disk;
 mod journal;
@@ -36,7 +39,8 @@ use std::time::Duration;
 use tokio::task::LocalSet;
 use tracecheck_schema::{Node, Record};
 
-/// Runs `main` and everything it spawns on this thread. When `main` completes, the other tasks are dropped.
+/// Runs `main` and everything it spawns on this thread. When `main` completes, the other tasks are
+/// dropped.
 ///
 /// # Errors
 /// Returns an error if the runtime cannot be created.
@@ -48,8 +52,9 @@ pub fn run<T>(main: impl Future<Output = T>) -> io::Result<T> {
 /// Options for a host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HostOptions {
-    /// The time since the run started. The host's clock starts at this value, so that the traces of several processes
-    /// show similar times. This is only for readability; the order of events is determined by the records' causes.
+    /// The time since the run started. The host's clock starts at this value, so that the traces of
+    /// several processes show similar times. This is only for readability; the order of events is
+    /// determined by the records' causes.
     pub elapsed: Duration,
     /// The seed for [`Host::draw`]; random by default.
     pub seed: Option<u64>,
@@ -117,8 +122,8 @@ impl RealHost {
         })
     }
 
-    /// Creates a host for an incarnation of `node` without a [`Disk`]. Its records are stored only if a trace is being
-    /// written.
+    /// Creates a host for an incarnation of `node` without a [`Disk`]. Its records are stored only
+    /// if a trace is being written.
     ///
     /// # Errors
     /// Returns an error if the operating system cannot provide a random seed.
@@ -137,7 +142,11 @@ impl RealHost {
     ///
     /// # Errors
     /// Returns an error if the operating system cannot provide a random seed.
-    pub fn recording_to(sink: Rc<dyn Sink>, node: Node, incarnation: u32) -> io::Result<Rc<RealHost>> {
+    pub fn recording_to(
+        sink: Rc<dyn Sink>,
+        node: Node,
+        incarnation: u32,
+    ) -> io::Result<Rc<RealHost>> {
         RealHost::with_recorder(Recorder::new(sink, node, incarnation), HostOptions::default())
     }
 
@@ -174,8 +183,8 @@ impl RealHost {
         end(&self.end_reason, EndReason::Stopped);
     }
 
-    /// Completes when the incarnation has ended. Returns the panic message if a task panicked, or `None` after
-    /// [`end`](RealHost::end).
+    /// Completes when the incarnation has ended. Returns the panic message if a task panicked, or
+    /// `None` after [`end`](RealHost::end).
     pub async fn ended(&self) -> Option<String> {
         let mut end_reason = self.end_reason.subscribe();
         match end_reason.wait_for(Option::is_some).await.as_deref() {
@@ -210,7 +219,8 @@ impl Host for RealHost {
         let recorder = self.recorder.clone();
         spawn_local(async move {
             tokio::select! {
-                // This branch is polled first, so that no task runs after the incarnation has ended.
+                // This branch is polled first, so that no task runs after the incarnation has
+                // ended.
                 biased;
                 _ = end_receiver.wait_for(Option::is_some) => {}
                 result = AssertUnwindSafe(task).catch_unwind() => if let Err(panic) = result {
@@ -230,6 +240,8 @@ impl Host for RealHost {
     }
 
     fn disk(&self) -> Rc<dyn Disk> {
-        Rc::new(self.disk.clone().expect("`disk()` called on a host that was created without a disk"))
+        Rc::new(
+            self.disk.clone().expect("`disk()` called on a host that was created without a disk"),
+        )
     }
 }

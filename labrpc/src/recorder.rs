@@ -33,7 +33,8 @@ impl Recorder {
         Recorder { sink, node, inc, seq: Rc::default(), open: Rc::new(Cell::new(true)) }
     }
 
-    /// Records `event` along with the resulting state and, for received messages, its cause. Returns its stamp.
+    /// Records `event` along with the resulting state and, for received messages, its cause.
+    /// Returns its stamp.
     pub fn record(&self, event: Event, state: Option<State>, cause: Option<Stamp>) -> Stamp {
         if !self.open.get() {
             return self.stamp();
@@ -41,13 +42,20 @@ impl Recorder {
         self.seq.set(self.seq.get() + 1);
         let at = self.stamp();
         if self.sink.keeps() {
-            self.sink.take(Record { at, t_ns: self.sink.now_ns(), event, state, cause, clock: None });
+            self.sink.take(Record {
+                at,
+                t_ns: self.sink.now_ns(),
+                event,
+                state,
+                cause,
+                clock: None,
+            });
         }
         at
     }
 
-    /// Returns whether records are stored at all. If not, callers can skip computing data that is needed only for
-    /// records.
+    /// Returns whether records are stored at all. If not, callers can skip computing data that is
+    /// needed only for records.
     pub fn is_enabled(&self) -> bool {
         self.open.get() && self.sink.keeps()
     }
@@ -57,8 +65,8 @@ impl Recorder {
         (self.seq.get() > 0).then(|| self.stamp())
     }
 
-    /// Returns a function for [`End`](crate::End) and [`ServiceHandler`](crate::ServiceHandler) that returns the stamp of
-    /// the last record, if records are stored.
+    /// Returns a function for [`End`](crate::End) and [`ServiceHandler`](crate::ServiceHandler)
+    /// that returns the stamp of the last record, if records are stored.
     pub fn stamps(&self) -> Rc<dyn Fn() -> Option<Stamp>> {
         let recorder = self.clone();
         Rc::new(move || if recorder.is_enabled() { recorder.last() } else { None })

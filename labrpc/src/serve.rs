@@ -52,14 +52,16 @@ pub fn incoming() -> Option<Incoming> {
     INCOMING.try_with(|incoming| *incoming).ok()
 }
 
-/// Sets the stamp of the response. Use this if the response was sent before the server's most recent record.
+/// Sets the stamp of the response. Use this if the response was sent before the server's most
+/// recent record.
 pub fn reply_with_stamp(stamp: Stamp) {
     // Outside a call, there is no response.
     let _ = REPLY.try_with(|reply| reply.stamp.set(Some(stamp)));
 }
 
-/// Allows TCP to hold the response back for a few milliseconds, until another one is sent on the same connection. That
-/// saves a packet, and a wake-up of the caller. The simulated network ignores this.
+/// Allows TCP to hold the response back for a few milliseconds, until another one is sent on the
+/// same connection. That saves a packet, and a wake-up of the caller. The simulated network ignores
+/// this.
 pub fn allow_delayed_reply() {
     // Outside a call, there is no response.
     let _ = REPLY.try_with(|reply| reply.may_wait.set(true));
@@ -75,7 +77,8 @@ pub async fn refuse<T>(kind: ErrorKind, message: String) -> T {
 /// Returns the context that tarpc's generated methods require. Its deadline is not used.
 pub fn context() -> Context {
     thread_local! {
-        // Creating a context reads the real clock and the current span, which takes as long as a simulated call.
+        // Creating a context reads the real clock and the current span, which takes as long as a
+        // simulated call.
         static CONTEXT: Context = tarpc::context::current();
     }
     CONTEXT.with(|context| *context)
@@ -94,21 +97,24 @@ impl<S> ServiceHandler<S>
 where
     S: Serve + Clone + 'static,
 {
-    /// Serves `service` (the result of the generated `serve()`) as node `me`. `last_stamp` returns the stamp of that node's
-    /// last record.
+    /// Serves `service` (the result of the generated `serve()`) as node `me`. `last_stamp` returns
+    /// the stamp of that node's last record.
     pub fn new(me: Node, last_stamp: Rc<dyn Fn() -> Option<Stamp>>, service: S) -> Self {
         ServiceHandler { me, last_stamp, service, peer: None }
     }
 
-    /// Returns a copy of the handler for a connection to `peer`. The copy rejects requests that claim to come from
-    /// another server.
+    /// Returns a copy of the handler for a connection to `peer`. The copy rejects requests that
+    /// claim to come from another server.
     #[must_use]
     pub fn to(&self, peer: Node) -> Self {
         ServiceHandler { peer: Some(peer), ..self.clone() }
     }
 
     /// Handles an already decoded request.
-    pub(crate) async fn respond(&self, request: Packet<S::Req>) -> Result<Reply<S::Resp>, ServerError> {
+    pub(crate) async fn respond(
+        &self,
+        request: Packet<S::Req>,
+    ) -> Result<Reply<S::Resp>, ServerError> {
         if request.from.server().is_some() && self.peer.is_some_and(|peer| peer != request.from) {
             let message = format!("this connection does not belong to {}", request.from);
             return Err(ServerError::new(ErrorKind::PermissionDenied, message));
@@ -153,8 +159,8 @@ where
     ) -> LocalBoxFuture<'static, Result<Packet<Vec<u8>>, ServerError>> {
         let handler = self.clone();
         Box::pin(async move {
-            let body =
-                decode(&request.body).map_err(|error| ServerError::new(ErrorKind::InvalidData, error))?;
+            let body = decode(&request.body)
+                .map_err(|error| ServerError::new(ErrorKind::InvalidData, error))?;
             let (response, _) =
                 handler.respond(Packet { from: request.from, stamp: request.stamp, body }).await?;
             Ok(Packet { from: response.from, stamp: response.stamp, body: encode(&response.body) })

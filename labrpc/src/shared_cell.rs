@@ -3,8 +3,8 @@
 use std::cell::{Cell, Ref, RefCell, RefMut};
 use std::panic::Location;
 
-/// A `RefCell` shared by the kit and students' code. If it is still borrowed when other code needs it, the panic names
-/// the line that borrowed it, not the one that failed.
+/// A `RefCell` shared by the kit and students' code. If it is still borrowed when other code needs
+/// it, the panic names the line that borrowed it, not the one that failed.
 #[derive(Debug, Default)]
 pub struct SharedCell<T> {
     cell: RefCell<T>,
@@ -12,8 +12,8 @@ pub struct SharedCell<T> {
 }
 
 /// The rest of the panic message, which follows the location of the borrow.
-pub const STILL_BORROWED: &str = ": the value borrowed here is still borrowed when other code needs it; drop the borrow before you \
-     .await";
+pub const STILL_BORROWED: &str = ": the value borrowed here is still borrowed when other code \
+                                  needs it; drop the borrow before you .await";
 
 impl<T> SharedCell<T> {
     /// Creates a cell that is not borrowed.

@@ -13,15 +13,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Stream for S {}
 
 /// Prepares a socket for requests and responses.
 ///
-/// Disables Nagle's algorithm, because each call waits for its reply, so there is nothing to batch. Enables TCP
-/// keepalive, because a machine that loses power or its network never closes its connections.
+/// Disables Nagle's algorithm, because each call waits for its reply, so there is nothing to batch.
+/// Enables TCP keepalive, because a machine that loses power or its network never closes its
+/// connections.
 ///
 /// # Errors
 /// Returns an error if the socket has been closed.
 pub fn configure(socket: &TcpStream) -> io::Result<()> {
     // With the usual 9 probes, the connection ends after two minutes of silence.
-    let keepalive =
-        TcpKeepalive::new().with_time(Duration::from_secs(30)).with_interval(Duration::from_secs(10));
+    let keepalive = TcpKeepalive::new()
+        .with_time(Duration::from_secs(30))
+        .with_interval(Duration::from_secs(10));
     socket.set_nodelay(true)?;
     SockRef::from(socket).set_tcp_keepalive(&keepalive)
 }

@@ -1,4 +1,5 @@
-//! Panic payloads: the marker for an unimplemented part of a lab, and message extraction for all other panics.
+//! Panic payloads: the marker for an unimplemented part of a lab, and message extraction for all
+//! other panics.
 
 use std::any::Any;
 
@@ -15,7 +16,10 @@ impl NotImplemented {
     /// Panics with this value.
     #[doc(hidden)]
     pub fn raise(what: &str, file: &str, line: u32) -> ! {
-        std::panic::panic_any(NotImplemented { what: what.to_owned(), place: format!("{file}:{line}") })
+        std::panic::panic_any(NotImplemented {
+            what: what.to_owned(),
+            place: format!("{file}:{line}"),
+        })
     }
 }
 

@@ -1,8 +1,8 @@
-//! What a production program needs from its machine besides timers, tasks and files: sockets, host names, the wall clock
-//! and threads.
+//! What a production program needs from its machine besides timers, tasks and files: sockets, host
+//! names, the wall clock and threads.
 //!
-//! These functions use the operating system, unless a simulation has [installed](simulate) its own [`System`] on this
-//! thread. The same server and client therefore run in both.
+//! These functions use the operating system, unless a simulation has [installed](simulate) its own
+//! [`System`] on this thread. The same server and client therefore run in both.
 
 use crate::LocalBoxFuture;
 use crate::socket::{Stream, configure};
@@ -59,14 +59,18 @@ pub(crate) fn simulated() -> Option<Rc<dyn System>> {
 
 /// Returns the time since 1970. This clock can jump in either direction.
 pub fn unix_time() -> Duration {
-    simulated().map_or_else(|| UNIX_EPOCH.elapsed().unwrap_or_default(), |system| system.unix_time())
+    simulated()
+        .map_or_else(|| UNIX_EPOCH.elapsed().unwrap_or_default(), |system| system.unix_time())
 }
 
-/// Runs blocking work on another thread. It must not wait for a task, because a simulation runs it in one piece.
+/// Runs blocking work on another thread. It must not wait for a task, because a simulation runs it
+/// in one piece.
 ///
 /// # Errors
 /// Returns an error if the work panics, or the runtime is shutting down.
-pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
+pub async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> io::Result<T> {
     match simulated() {
         Some(system) => {
             system.wait_for_thread().await;
@@ -87,7 +91,8 @@ pub async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
     if let Ok(address) = address.parse() {
         return Ok(vec![address]);
     }
-    // The runtime waits for its own blocking threads at shutdown, so a slow lookup there would delay the program's exit.
+    // The runtime waits for its own blocking threads at shutdown, so a slow lookup there would
+    // delay the program's exit.
     let (sender, receiver) = oneshot::channel();
     let address = address.to_owned();
     std::thread::Builder::new().name("lookup".to_owned()).spawn(move || {

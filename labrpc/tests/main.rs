@@ -1,4 +1,5 @@
-//! Tests of `labrpc` itself: endpoints, TCP, trace files and the real host. The simulation has its own tests.
+//! Tests of `labrpc` itself: endpoints, TCP, trace files and the real host. The simulation has its
+//! own tests.
 
 mod cases {
     mod echo;

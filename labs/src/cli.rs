@@ -33,7 +33,9 @@ pub enum Command {
     #[command(after_help = "Examples:\n  cargo labs watch\n  cargo labs watch lab2a_05")]
     Watch(WatchArguments),
     /// Run tests over many seeds and print a table of the results.
-    #[command(after_help = "Examples:\n  cargo labs run lab2a\n  cargo labs run lab2a_01 --seeds 100")]
+    #[command(
+        after_help = "Examples:\n  cargo labs run lab2a\n  cargo labs run lab2a_01 --seeds 100"
+    )]
     Run(RunArguments),
     /// Play a classic Raft scenario, first with a faulty implementation, then with a correct one.
     #[command(after_help = "Examples:\n  cargo labs demo\n  cargo labs demo figure8")]
@@ -43,57 +45,84 @@ pub enum Command {
                       cargo labs replay target/raftlab/shrunk/lab2a_01_first_leader-7.toml")]
     Replay(ReplayArguments),
     /// Run tests over many seeds, group the failures by cause, and shrink one run from each group.
-    #[command(after_help = "Progress is saved. If you stop the command with Ctrl-C, run it again to \
-            continue.\n\nExamples:\n  cargo labs stress lab2a_13_many_disconnections --seeds 1000\n  cargo labs \
-            stress lab2c\n\nExit code: 0 if all runs passed, 1 if some did not, 2 if the command could not \
-            run.")]
+    #[command(
+        after_help = "Progress is saved. If you stop the command with Ctrl-C, run it again to \
+                      continue.\n\nExamples:\n  cargo labs stress lab2a_13_many_disconnections \
+                      --seeds 1000\n  cargo labs stress lab2c\n\nExit code: 0 if all runs passed, \
+                      1 if some did not, 2 if the command could not run."
+    )]
     Stress(StressArguments),
-    /// Find the smallest run that still fails for the same reason, with fewer faults, lost messages and clients.
+    /// Find the smallest run that still fails for the same reason, with fewer faults, lost messages
+    /// and clients.
     #[command(after_help = "Example:\n  cargo labs shrink lab2a_13_many_disconnections 7")]
     Shrink(ShrinkArguments),
     /// Run all tests over thousands of seeds, to prove that correct code never fails.
-    #[command(after_help = "Progress is saved. If you stop the command with Ctrl-C, run it again to \
-            continue.\n\nExamples:\n  cargo labs soak\n  cargo labs soak lab2a --seeds 1000\n  cargo labs \
-            soak --from 10000 --seeds 10000")]
-    Soak(SoakArguments),
-    /// Explore every ordering of events within the given bounds, and check Raft's properties in every state.
     #[command(
-        after_help = "Specify the bounds as a preset name (see --list), as numbers, or as a preset name followed by \
-            overrides.\n\nExamples:\n  cargo labs explore\n  cargo labs explore --bounds figure8\n  cargo labs \
-            explore --bounds \"servers=2 timeouts=2 log=1 proposals=2 failures=1\""
+        after_help = "Progress is saved. If you stop the command with Ctrl-C, run it again to \
+                      continue.\n\nExamples:\n  cargo labs soak\n  cargo labs soak lab2a --seeds \
+                      1000\n  cargo labs soak --from 10000 --seeds 10000"
+    )]
+    Soak(SoakArguments),
+    /// Explore every ordering of events within the given bounds, and check Raft's properties in
+    /// every state.
+    #[command(
+        after_help = "Specify the bounds as a preset name (see --list), as numbers, or as a preset \
+                      name followed by overrides.\n\nExamples:\n  cargo labs explore\n  cargo labs \
+                      explore --bounds figure8\n  cargo labs explore --bounds \"servers=2 \
+                      timeouts=2 log=1 proposals=2 failures=1\""
     )]
     Explore(ExploreArguments),
-    /// Play a script of messages, timeouts and crashes, for example a counterexample from `explore`.
+    /// Play a script of messages, timeouts and crashes, for example a counterexample from
+    /// `explore`.
     Play(PlayArguments),
     /// Control your own Raft servers in the browser, one message, timer or crash at a time.
     #[command(
-        after_help = "Examples:\n  cargo labs step\n  cargo labs step lab2b_09_catch_up 3\n  cargo labs step figure8\n  cargo labs step my.script\n  cargo labs step lab6    (moves shards, in the terminal)"
+        after_help = "Examples:\n  cargo labs step\n  cargo labs step lab2b_09_catch_up 3\n  cargo \
+                      labs step figure8\n  cargo labs step my.script\n  cargo labs step lab6    \
+                      (moves shards, in the terminal)"
     )]
     Step(StepArguments),
-    /// Answer questions about your own code: what does it do next, and what if one line were different?
-    #[command(disable_help_flag = true, after_help = "Run `cargo labs quiz --help` for its options.")]
+    /// Answer questions about your own code: what does it do next, and what if one line were
+    /// different?
+    #[command(
+        disable_help_flag = true,
+        after_help = "Run `cargo labs quiz --help` for its options."
+    )]
     Quiz(ForwardedArguments),
     /// Find a small bug planted in a copy of your own code.
-    #[command(disable_help_flag = true, after_help = "Run `cargo labs hunt --help` for its options.")]
+    #[command(
+        disable_help_flag = true,
+        after_help = "Run `cargo labs hunt --help` for its options."
+    )]
     Hunt(ForwardedArguments),
     /// Run a cluster of real servers under faults, and check that it loses no data.
-    #[command(disable_help_flag = true, after_help = "Run `cargo labs chaos --help` for its options.")]
+    #[command(
+        disable_help_flag = true,
+        after_help = "Run `cargo labs chaos --help` for its options."
+    )]
     Chaos(ForwardedArguments),
     /// Create a crate for your own protocol, with a working example, a rule and a test.
     #[command(after_help = "Example:\n  cargo labs new gossip")]
     New(NewArguments),
     /// Check whether this machine is ready for the labs.
-    #[command(after_help = "Exit code: 0 if the labs can run here, 1 if a problem must be fixed first.")]
+    #[command(
+        after_help = "Exit code: 0 if the labs can run here, 1 if a problem must be fixed first."
+    )]
     Doctor(DoctorArguments),
     /// Upgrade this tree to a newer release of the course, in one commit. Your own files are kept.
     #[command(after_help = "Examples:\n  cargo labs upgrade ../new-starter\n  \
                       cargo labs upgrade https://git.example.org/course/starter.git\n  \
                       cargo labs upgrade ../new-starter --take lab2a")]
     Upgrade(UpgradeArguments),
-    /// Create the repository that students start from: this workspace, with stubs in place of the solution.
-    #[command(disable_help_flag = true, after_help = "Run `cargo labs starter --help` for its options.")]
+    /// Create the repository that students start from: this workspace, with stubs in place of the
+    /// solution.
+    #[command(
+        disable_help_flag = true,
+        after_help = "Run `cargo labs starter --help` for its options."
+    )]
     Starter(ForwardedArguments),
-    /// Check that the starter's stubs compile and fail, and that the solution passes once it is restored.
+    /// Check that the starter's stubs compile and fail, and that the solution passes once it is
+    /// restored.
     #[command(disable_help_flag = true, hide = true)]
     CheckStarter(ForwardedArguments),
 }
@@ -119,7 +148,8 @@ pub struct NewArguments {
 /// Arguments of `hint`.
 #[derive(Debug, Args)]
 pub struct HintArguments {
-    /// Name of a function (execute), a test or its prefix (lab2a_02), a rule (E3) or a part (lab2a).
+    /// Name of a function (execute), a test or its prefix (lab2a_02), a rule (E3) or a part
+    /// (lab2a).
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Level of detail: 1 asks a question, 2 explains the idea, 3 lists the steps.
@@ -173,8 +203,8 @@ pub struct ManySeedsArguments {
     /// Number of parallel runs [default: the number of processors].
     #[arg(long, short, value_name = "J", allow_negative_numbers = true, value_parser = parse_jobs)]
     pub jobs: Option<NonZeroUsize>,
-    /// Directory for saved progress, the report and failing traces [default: a directory in target/raftlab/, named
-    /// after the build].
+    /// Directory for saved progress, the report and failing traces [default: a directory in
+    /// target/raftlab/, named after the build].
     #[arg(long, value_name = "DIR")]
     pub dir: Option<PathBuf>,
     /// Discard the saved progress and start over.
@@ -200,8 +230,8 @@ pub struct SoakArguments {
     /// Arguments shared by `soak` and `stress`.
     #[command(flatten)]
     pub common: ManySeedsArguments,
-    /// Build optimized test programs first, keeping the checks that `cargo test` enables. Takes minutes; worthwhile for
-    /// 100,000 runs or more.
+    /// Build optimized test programs first, keeping the checks that `cargo test` enables. Takes
+    /// minutes; worthwhile for 100,000 runs or more.
     #[arg(long, conflicts_with = "binary")]
     pub optimized: bool,
 }
@@ -287,7 +317,8 @@ pub struct ExploreArguments {
     /// List the presets and exit.
     #[arg(long)]
     pub list: bool,
-    /// Also print a hash of the externally visible behaviour. Matching hashes mean there is no observable difference.
+    /// Also print a hash of the externally visible behaviour. Matching hashes mean there is no
+    /// observable difference.
     #[arg(long)]
     pub digest: bool,
     /// Directory for counterexamples [default: target/raftlab/explore].
@@ -301,7 +332,8 @@ pub struct ExploreArguments {
 /// Arguments of `step`.
 #[derive(Debug, Args)]
 pub struct StepArguments {
-    /// Where to start: the end of a test run or trace, a script, or a demo [default: freshly started servers].
+    /// Where to start: the end of a test run or trace, a script, or a demo [default: freshly
+    /// started servers].
     #[arg(value_name = "TEST|FILE|DEMO")]
     pub what: Option<String>,
     /// Seed for the test run [default: 0].
@@ -360,7 +392,8 @@ pub struct DoctorArguments {
     pub build: bool,
 }
 
-/// Arguments of `starter`, `check-starter`, `quiz`, `hunt` and `chaos`, which are parsed by separate programs.
+/// Arguments of `starter`, `check-starter`, `quiz`, `hunt` and `chaos`, which are parsed by
+/// separate programs.
 #[derive(Debug, Args)]
 pub struct ForwardedArguments {
     /// See `--help`.
@@ -389,11 +422,13 @@ fn parse_seed(text: &str) -> anyhow::Result<u64> {
 }
 
 fn parse_seed_count(text: &str) -> anyhow::Result<NonZeroU64> {
-    text.parse().map_err(|_| anyhow!("expected a whole number, 1 or greater, for example --seeds 10"))
+    text.parse()
+        .map_err(|_| anyhow!("expected a whole number, 1 or greater, for example --seeds 10"))
 }
 
 fn parse_run_count(text: &str) -> anyhow::Result<NonZeroU64> {
-    text.parse().map_err(|_| anyhow!("expected a whole number, 1 or greater, for example --runs 600"))
+    text.parse()
+        .map_err(|_| anyhow!("expected a whole number, 1 or greater, for example --runs 600"))
 }
 
 fn parse_jobs(text: &str) -> anyhow::Result<NonZeroUsize> {
@@ -401,5 +436,6 @@ fn parse_jobs(text: &str) -> anyhow::Result<NonZeroUsize> {
 }
 
 fn parse_millis(text: &str) -> anyhow::Result<u64> {
-    text.parse().map_err(|_| anyhow!("expected a whole number of milliseconds, for example --auto 4000"))
+    text.parse()
+        .map_err(|_| anyhow!("expected a whole number of milliseconds, for example --auto 4000"))
 }

@@ -43,8 +43,8 @@ impl From<anyhow::Error> for CliError {
     }
 }
 
-/// Exits silently when the output is closed, for example by `| head`. The exit code is non-zero because the unprinted
-/// output might have reported a failure.
+/// Exits silently when the output is closed, for example by `| head`. The exit code is non-zero
+/// because the unprinted output might have reported a failure.
 pub fn exit_quietly_when_output_closes() {
     const SIGPIPE_EXIT_CODE: i32 = 141;
     let report = std::panic::take_hook();

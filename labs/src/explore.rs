@@ -1,4 +1,5 @@
-//! `cargo labs explore`: explores every interleaving within given bounds, using the code in this tree.
+//! `cargo labs explore`: explores every interleaving within given bounds, using the code in this
+//! tree.
 //!
 //! An exploration that stopped early never counts as a pass.
 
@@ -30,17 +31,23 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
         return Ok(ExitCode::SUCCESS);
     }
     let names = presets.iter().map(|preset| preset.name.clone());
-    let quick_presets =
-        names.filter(|name| !SLOW_PRESETS.contains(&name.as_str()) && !name.starts_with(UNSAFE_PREFIX));
-    let selected =
-        if arguments.bounds.is_empty() { quick_presets.collect() } else { arguments.bounds.clone() };
+    let quick_presets = names
+        .filter(|name| !SLOW_PRESETS.contains(&name.as_str()) && !name.starts_with(UNSAFE_PREFIX));
+    let selected = if arguments.bounds.is_empty() {
+        quick_presets.collect()
+    } else {
+        arguments.bounds.clone()
+    };
     let mut code = 0;
     for bounds in &selected {
         let (exploration, elapsed) = explore(&program, bounds, arguments)?;
         if arguments.format == Format::Human {
             // The description of a preset no longer applies if its numbers are overridden.
             let preset = presets.iter().find(|preset| preset.name == *bounds);
-            print!("{}", render(&exploration, preset.map(|preset| preset.sentence.as_str()), elapsed));
+            print!(
+                "{}",
+                render(&exploration, preset.map(|preset| preset.sentence.as_str()), elapsed)
+            );
         }
         code = match (&exploration.broken, &exploration.unfinished) {
             (Some(_), _) => 1,
@@ -51,7 +58,8 @@ pub fn main(arguments: &ExploreArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::from(code))
 }
 
-/// Builds the test programs. Returns the one that supports exploration and scripts, and its presets.
+/// Builds the test programs. Returns the one that supports exploration and scripts, and its
+/// presets.
 pub(crate) fn build_explorer() -> Result<(Binary, Vec<PresetLine>), CliError> {
     for program in Workspace::current()?.build(&["lab2".to_owned()])? {
         let presets = program.presets()?;
@@ -71,7 +79,11 @@ impl Binary {
                 presets.push(preset);
             }
         })?;
-        if status.success() { Ok(presets) } else { Err(self.no_answer_error("list its bounds", status)) }
+        if status.success() {
+            Ok(presets)
+        } else {
+            Err(self.no_answer_error("list its bounds", status))
+        }
     }
 
     /// Explores within these bounds, and forwards each message as it arrives.
@@ -104,8 +116,9 @@ fn explore(
     arguments: &ExploreArguments,
 ) -> Result<(ExploredLine, Duration), CliError> {
     let start = Instant::now();
-    let bar = ProgressBar::new_spinner()
-        .with_style(ProgressStyle::with_template("{msg}").unwrap_or(ProgressStyle::default_spinner()));
+    let bar = ProgressBar::new_spinner().with_style(
+        ProgressStyle::with_template("{msg}").unwrap_or(ProgressStyle::default_spinner()),
+    );
     bar.set_message(format!("{bounds}: starting"));
     let json = arguments.format == Format::Json;
     let exploration = program.explore(bounds, arguments.digest, arguments.out.as_deref(), |line| {
@@ -147,9 +160,15 @@ fn list(presets: &[PresetLine]) -> String {
         };
         let indent = " ".repeat(14);
         // A long name gets its own line.
-        let heading =
-            if name.len() < indent.len() { format!("{name:<14}") } else { format!("{name}\n{indent}") };
-        out.push_str(&format!("{}\n", paragraph(&format!("{description}{suffix}"), &heading, &indent)));
+        let heading = if name.len() < indent.len() {
+            format!("{name:<14}")
+        } else {
+            format!("{name}\n{indent}")
+        };
+        out.push_str(&format!(
+            "{}\n",
+            paragraph(&format!("{description}{suffix}"), &heading, &indent)
+        ));
         out.push_str(&format!("{}\n", paragraph(bounds, &indent, &indent)));
     }
     out
@@ -170,7 +189,9 @@ pub fn render(exploration: &ExploredLine, description: Option<&str>, elapsed: Du
     let (label, verdict) = match (&exploration.broken, &exploration.unfinished) {
         (Some(broken), _) => ("broken", format!("{broken}.")),
         (None, Some(reason)) => ("unknown", format!("{reason}.")),
-        (None, None) => ("covered", "every state within the bounds; all properties hold.".to_owned()),
+        (None, None) => {
+            ("covered", "every state within the bounds; all properties hold.".to_owned())
+        }
     };
     row(&mut out, label, &verdict);
     if let Some(actions) = impossible_actions(exploration) {
@@ -198,8 +219,10 @@ const BOUNDS_NEEDING_LOG: [&str; 3] = ["proposals", "snapshots", "failures"];
 /// Returns the requested actions that cannot happen within these bounds.
 fn impossible_actions(exploration: &ExploredLine) -> Option<String> {
     let bound_of = |key: &str| exploration.numbers.get(key).map(|(bound, _)| *bound);
-    let requested: Vec<&str> =
-        BOUNDS_NEEDING_LOG.into_iter().filter(|key| bound_of(key).is_some_and(|value| value > 0)).collect();
+    let requested: Vec<&str> = BOUNDS_NEEDING_LOG
+        .into_iter()
+        .filter(|key| bound_of(key).is_some_and(|value| value > 0))
+        .collect();
     (bound_of("log") == Some(0) && !requested.is_empty())
         .then(|| format!("{}: these need a log; add log=1.", requested.join(", ")))
 }

@@ -13,12 +13,13 @@ pub type Files = BTreeMap<String, Vec<u8>>;
 /// The folder that holds copies of the course, used to build modified versions.
 pub const COPIES_DIR: &str = ".copies";
 
-/// Returns every file of a published starter, including those that the instructor has added: in a checkout, the files
-/// that git would commit; otherwise, everything except build output. For a course, use [`crate::kit_files::read`].
+/// Returns every file of a published starter, including those that the instructor has added: in a
+/// checkout, the files that git would commit; otherwise, everything except build output. For a
+/// course, use [`crate::kit_files::read`].
 ///
 /// # Errors
-/// Returns an error if git refuses to read the checkout or a file cannot be read. There is no fallback to listing all
-/// files, because ignored files may be private.
+/// Returns an error if git refuses to read the checkout or a file cannot be read. There is no
+/// fallback to listing all files, because ignored files may be private.
 pub fn read_published(root: &Path) -> anyhow::Result<Files> {
     read(root, not_ignored(root)?.map_or_else(|| paths_below(root), Ok)?)
 }
@@ -40,25 +41,28 @@ pub fn read(root: &Path, paths: impl IntoIterator<Item = String>) -> anyhow::Res
     Ok(files)
 }
 
-/// Returns whether the workspace or a parent directory looks like a checkout. Does not ask git, because git gives the
-/// same answer when it merely refuses access, for example to a checkout owned by another user.
+/// Returns whether the workspace or a parent directory looks like a checkout. Does not ask git,
+/// because git gives the same answer when it merely refuses access, for example to a checkout owned
+/// by another user.
 fn in_checkout(root: &Path) -> bool {
     let root = root.canonicalize().unwrap_or_else(|_| root.to_owned());
     root.ancestors().any(|directory| directory.join(".git").exists())
 }
 
-/// Returns the tracked files and the new files that are not ignored; `None` outside a checkout, and in a directory that
-/// the surrounding checkout ignores.
+/// Returns the tracked files and the new files that are not ignored; `None` outside a checkout, and
+/// in a directory that the surrounding checkout ignores.
 pub(crate) fn not_ignored(root: &Path) -> anyhow::Result<Option<Vec<String>>> {
     if !in_checkout(root) {
         return Ok(None);
     }
-    let paths = Git::at(root).paths(&["ls-files", "-z", "--cached", "--others", "--exclude-standard"]);
+    let paths =
+        Git::at(root).paths(&["ls-files", "-z", "--cached", "--others", "--exclude-standard"]);
     let paths = paths.with_context(|| format!("cannot list the files of {}", root.display()))?;
     Ok(paths.iter().any(|path| path == "Cargo.toml").then_some(paths))
 }
 
-/// Returns the paths of all files below `root`, ignored or not, except build output and git's own files.
+/// Returns the paths of all files below `root`, ignored or not, except build output and git's own
+/// files.
 ///
 /// # Errors
 /// Returns an error if a directory cannot be read.
@@ -68,8 +72,8 @@ pub fn paths_below(root: &Path) -> anyhow::Result<Vec<String>> {
     Ok(paths)
 }
 
-/// Makes `directory` contain exactly these files. Does not rewrite unchanged files, so that cargo does not rebuild
-/// them.
+/// Makes `directory` contain exactly these files. Does not rewrite unchanged files, so that cargo
+/// does not rebuild them.
 ///
 /// # Errors
 /// Returns an error if a file cannot be deleted or written.
@@ -87,7 +91,8 @@ fn walk(root: &Path, subdirectory: &str, paths: &mut Vec<String>) -> std::io::Re
     for entry in std::fs::read_dir(root.join(subdirectory))? {
         let entry = entry?;
         let name = entry.file_name().to_string_lossy().into_owned();
-        let path = if subdirectory.is_empty() { name.clone() } else { format!("{subdirectory}/{name}") };
+        let path =
+            if subdirectory.is_empty() { name.clone() } else { format!("{subdirectory}/{name}") };
         let kind = entry.file_type()?;
         if kind.is_dir() && path != "target" && path != COPIES_DIR && name != ".git" {
             walk(root, &path, paths)?;
@@ -98,7 +103,8 @@ fn walk(root: &Path, subdirectory: &str, paths: &mut Vec<String>) -> std::io::Re
     Ok(())
 }
 
-/// Writes the files to `directory`. Does not rewrite unchanged files, so that cargo does not rebuild them.
+/// Writes the files to `directory`. Does not rewrite unchanged files, so that cargo does not
+/// rebuild them.
 ///
 /// # Errors
 /// Returns an error if a file cannot be written.
@@ -109,7 +115,8 @@ pub fn write(files: &Files, directory: &Path) -> anyhow::Result<()> {
             continue;
         }
         let parent = target.parent().unwrap_or(directory);
-        let write_result = std::fs::create_dir_all(parent).and_then(|()| std::fs::write(&target, bytes));
+        let write_result =
+            std::fs::create_dir_all(parent).and_then(|()| std::fs::write(&target, bytes));
         write_result.with_context(|| format!("cannot write {}", target.display()))?;
     }
     Ok(())

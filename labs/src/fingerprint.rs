@@ -1,8 +1,9 @@
-//! Source fingerprints. [`code`] covers everything that can change the result of a test, and decides whether results and
-//! builds are reused. [`kit`] covers only what gives the numbers in a shrunk run's file their meaning.
+//! Source fingerprints. [`code`] covers everything that can change the result of a test, and
+//! decides whether results and builds are reused. [`kit`] covers only what gives the numbers in a
+//! shrunk run's file their meaning.
 //!
-//! Changes to comments, documentation and formatting do not affect a fingerprint, and neither do `#` comments in
-//! scripts and lists. Any other change does.
+//! Changes to comments, documentation and formatting do not affect a fingerprint, and neither do
+//! `#` comments in scripts and lists. Any other change does.
 
 use crate::files::Files;
 use crate::kit_files::crates::{self, MANIFEST, Manifest};
@@ -21,8 +22,8 @@ const TEST_PROGRAMS: [&str; 2] = ["/tests/labs/main.rs", "/tests/labs.rs"];
 /// The parts of [`KIT_DIRS`] that are not used in simulated runs.
 const EXCLUDED_PATHS: [&str; 3] = ["labrpc/src/process.rs", "labrpc/src/real", "labrpc/src/tcp"];
 
-/// The folders that contain the scenarios, their harness and the simulation. The numbers in a shrunk run's file are
-/// only meaningful for this code.
+/// The folders that contain the scenarios, their harness and the simulation. The numbers in a
+/// shrunk run's file are only meaningful for this code.
 const KIT_DIRS: [&str; 8] = [
     "kvserver/tests/labs/",
     "labrpc/src/",
@@ -34,22 +35,26 @@ const KIT_DIRS: [&str; 8] = [
     "raft/tests/labs/",
 ];
 
-/// Returns the hash of everything that the test programs are built from: the crates with scenarios, the crates that they
-/// depend on, the files that those include, and the build settings. `files` are [the kit's](crate::kit_files).
+/// Returns the hash of everything that the test programs are built from: the crates with scenarios,
+/// the crates that they depend on, the files that those include, and the build settings. `files`
+/// are [the kit's](crate::kit_files).
 ///
 /// # Errors
 /// Returns an error if a source file is not valid Rust.
 pub fn code(files: &Files) -> anyhow::Result<String> {
     let workspace =
         Manifest::parse(files, "")?.with_context(|| format!("the workspace has no {MANIFEST}"))?;
-    let tested =
-        files.keys().filter_map(|path| TEST_PROGRAMS.iter().find_map(|suffix| path.strip_suffix(suffix)));
+    let tested = files
+        .keys()
+        .filter_map(|path| TEST_PROGRAMS.iter().find_map(|suffix| path.strip_suffix(suffix)));
     let tested = tested.map(str::to_owned).collect();
-    let used_crates = crates::with_dependencies(&workspace, tested, |folder| Manifest::parse(files, folder))?;
+    let used_crates =
+        crates::with_dependencies(&workspace, tested, |folder| Manifest::parse(files, folder))?;
 
     let mut inputs: BTreeSet<String> = BUILD_SETTINGS.map(str::to_owned).into();
     for (path, bytes) in files.iter().filter(|(path, _)| !path.ends_with(".md")) {
-        let owner = folders_of(path).find(|folder| files.contains_key(&format!("{folder}/{MANIFEST}")));
+        let owner =
+            folders_of(path).find(|folder| files.contains_key(&format!("{folder}/{MANIFEST}")));
         if owner.is_some_and(|folder| used_crates.contains_key(folder)) {
             inputs.insert(path.clone());
             inputs.extend(crates::referenced_files(path, bytes));
@@ -63,7 +68,8 @@ pub fn code(files: &Files) -> anyhow::Result<String> {
 /// # Errors
 /// Returns an error if a source file is not valid Rust.
 pub fn kit(files: &Files) -> anyhow::Result<String> {
-    let is_source = |path: &str| [".rs", ".script", ".toml"].iter().any(|suffix| path.ends_with(suffix));
+    let is_source =
+        |path: &str| [".rs", ".script", ".toml"].iter().any(|suffix| path.ends_with(suffix));
     hash_files(files, |path| {
         is_source(path) && is_in_folders(path, &KIT_DIRS) && !is_in_folders(path, &EXCLUDED_PATHS)
     })
@@ -74,7 +80,8 @@ fn is_in_folders(path: &str, folders: &[&str]) -> bool {
 }
 
 /// The additional folders covered by a package's scenarios.
-const DEPENDENCIES: [(&str, &[&str]); 1] = [("kvserver", &["kvclient/src/", "raft/src/", "raft/wal/src/"])];
+const DEPENDENCIES: [(&str, &[&str]); 1] =
+    [("kvserver", &["kvclient/src/", "raft/src/", "raft/wal/src/"])];
 
 /// Returns the folders covered by this package's scenarios.
 pub fn tested_dirs(package: &str) -> Vec<String> {
@@ -88,7 +95,11 @@ pub fn tested_dirs(package: &str) -> Vec<String> {
 /// Returns the labs' packages in `files` that have scenarios, in order.
 pub fn packages(files: &Files) -> Vec<String> {
     let package = |path: &String| path.strip_suffix("/tests/labs/main.rs").map(str::to_owned);
-    files.keys().filter_map(package).filter(|package| !package.starts_with(scenario::PROJECTS_DIR)).collect()
+    files
+        .keys()
+        .filter_map(package)
+        .filter(|package| !package.starts_with(scenario::PROJECTS_DIR))
+        .collect()
 }
 
 /// Returns the hash of the `is_included` files.
@@ -97,7 +108,9 @@ pub fn hash_files(files: &Files, is_included: impl Fn(&str) -> bool) -> anyhow::
     for (path, bytes) in files.iter().filter(|(path, _)| is_included(path)) {
         let text = String::from_utf8_lossy(bytes);
         let normalized = match path.rsplit_once('.').map(|(_, extension)| extension) {
-            Some("rs") => tokens(&text).with_context(|| format!("{path} is not valid Rust"))?.into_bytes(),
+            Some("rs") => {
+                tokens(&text).with_context(|| format!("{path} is not valid Rust"))?.into_bytes()
+            }
             Some("script" | "toml") => significant_lines(&text).into_bytes(),
             _ => bytes.clone(),
         };
@@ -144,8 +157,8 @@ fn write_tokens(stream: TokenStream, out: &mut String) {
     }
 }
 
-/// Returns the tokens after a doc comment, if one starts here. The compiler represents it as `#[doc = "…"]` or `#![doc
-/// = "…"]`.
+/// Returns the tokens after a doc comment, if one starts here. The compiler represents it as
+/// `#[doc = "…"]` or `#![doc = "…"]`.
 fn skip_doc_comment<'a>(tree: &TokenTree, after: &'a [TokenTree]) -> Option<&'a [TokenTree]> {
     let is_punct = |tree: &TokenTree, character: char| matches!(tree, TokenTree::Punct(punct) if punct.as_char() == character);
     if !is_punct(tree, '#') {
@@ -164,6 +177,7 @@ fn skip_doc_comment<'a>(tree: &TokenTree, after: &'a [TokenTree]) -> Option<&'a 
 
 /// Returns the text without comment lines and blank lines.
 pub fn significant_lines(text: &str) -> String {
-    let is_significant = |line: &&str| !line.trim().is_empty() && !line.trim_start().starts_with('#');
+    let is_significant =
+        |line: &&str| !line.trim().is_empty() && !line.trim_start().starts_with('#');
     text.lines().filter(is_significant).map(|line| format!("{}\n", line.trim_end())).collect()
 }

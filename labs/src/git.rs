@@ -19,7 +19,8 @@ pub struct Git {
 }
 
 impl Git {
-    /// Returns a handle for this directory. `GIT_DIR` and similar environment variables are ignored.
+    /// Returns a handle for this directory. `GIT_DIR` and similar environment variables are
+    /// ignored.
     pub fn at(directory: &Path) -> Git {
         Git { directory: directory.to_owned(), environment: Vec::new() }
     }
@@ -27,10 +28,12 @@ impl Git {
     /// Sets the kit as the commit author.
     #[must_use]
     pub fn as_kit(mut self) -> Git {
-        self.environment
-            .extend(["GIT_AUTHOR_NAME", "GIT_COMMITTER_NAME"].map(|name| (name, AUTHOR_NAME.into())));
-        self.environment
-            .extend(["GIT_AUTHOR_EMAIL", "GIT_COMMITTER_EMAIL"].map(|name| (name, AUTHOR_EMAIL.into())));
+        self.environment.extend(
+            ["GIT_AUTHOR_NAME", "GIT_COMMITTER_NAME"].map(|name| (name, AUTHOR_NAME.into())),
+        );
+        self.environment.extend(
+            ["GIT_AUTHOR_EMAIL", "GIT_COMMITTER_EMAIL"].map(|name| (name, AUTHOR_EMAIL.into())),
+        );
         self
     }
 
@@ -43,7 +46,8 @@ impl Git {
         self
     }
 
-    /// Returns the abbreviated hash of the current commit, with `-dirty` appended if files have been modified.
+    /// Returns the abbreviated hash of the current commit, with `-dirty` appended if files have
+    /// been modified.
     ///
     /// # Errors
     /// See [`Git::run`].
@@ -64,7 +68,10 @@ impl Git {
     /// # Errors
     /// See [`Git::run`].
     pub fn run_with_paths(&self, arguments: &[&str], paths: &[&str]) -> anyhow::Result<String> {
-        self.run_with_input(arguments, &paths.iter().map(|path| format!("{path}\0")).collect::<String>())
+        self.run_with_input(
+            arguments,
+            &paths.iter().map(|path| format!("{path}\0")).collect::<String>(),
+        )
     }
 
     /// Runs a git command that reads this text from standard input.
@@ -73,7 +80,10 @@ impl Git {
     /// See [`Git::run`].
     pub fn run_with_input(&self, arguments: &[&str], input: &str) -> anyhow::Result<String> {
         let mut command = Command::new("git");
-        command.current_dir(&self.directory).args(["-c", "core.hooksPath=.git/no-hooks"]).args(arguments);
+        command
+            .current_dir(&self.directory)
+            .args(["-c", "core.hooksPath=.git/no-hooks"])
+            .args(arguments);
         for name in ["GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_PREFIX"] {
             command.env_remove(name);
         }

@@ -41,14 +41,16 @@ fn groups(command: &Command) -> String {
         }
         out.push_str(&format!("{title}:\n"));
         for name in names {
-            let Some(about) = command.find_subcommand(name).and_then(Command::get_about) else { continue };
+            let Some(about) = command.find_subcommand(name).and_then(Command::get_about) else {
+                continue;
+            };
             let text = paragraph(&about.to_string(), &format!("  {name:<10}"), &" ".repeat(12));
             out.push_str(&format!("{text}\n"));
         }
     }
     out.push_str(
-        "\nSee `cargo labs help COMMAND` for more information on a command.\nSet TERM=dumb to print plain \
-         lines instead of progress bars.",
+        "\nSee `cargo labs help COMMAND` for more information on a command.\nSet TERM=dumb to \
+         print plain lines instead of progress bars.",
     );
     out
 }

@@ -1,9 +1,11 @@
 //! The hint files: `labs/hints/PART.toml` for each part, and `labs/hints/rules.toml` for the rules.
 //!
-//! Hints are data files, ordered like the steps in the book, so that instructors can edit them. A test detects missing
-//! and outdated hints. Rejected: hints in the code; hints generated from the solution.
+//! Hints are data files, ordered like the steps in the book, so that instructors can edit them. A
+//! test detects missing and outdated hints. Rejected: hints in the code; hints generated from the
+//! solution.
 //!
-//! Every function and every test has three hints, one for each level. A part without a file has none.
+//! Every function and every test has three hints, one for each level. A part without a file has
+//! none.
 
 use crate::error::CliError;
 use serde::Deserialize;

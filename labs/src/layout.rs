@@ -1,4 +1,5 @@
-//! Text layout for 80-column terminals. Commands in backticks are never split across lines, so that they can be copied.
+//! Text layout for 80-column terminals. Commands in backticks are never split across lines, so that
+//! they can be copied.
 
 use textwrap::{Options, WordSplitter};
 
@@ -9,7 +10,8 @@ const NO_BREAK_SPACE: char = '\u{a0}';
 /// The column where a row's text starts.
 const ROW_INDENT: usize = 14;
 
-/// Wraps the text, without a trailing newline. The first line is prefixed with `first_prefix`, the others with `indent`.
+/// Wraps the text, without a trailing newline. The first line is prefixed with `first_prefix`, the
+/// others with `indent`.
 pub(crate) fn paragraph(text: &str, first_prefix: &str, indent: &str) -> String {
     wrap(text, Options::new(WIDTH).initial_indent(first_prefix).subsequent_indent(indent))
 }
@@ -26,8 +28,8 @@ fn wrap(text: &str, options: Options<'_>) -> String {
     textwrap::fill(&unbreakable_text.collect::<String>(), options).replace(NO_BREAK_SPACE, " ")
 }
 
-/// Adds a row with a label and wrapped text. Consecutive rows with the same label print it only once. The width leaves
-/// room for a comment prefix.
+/// Adds a row with a label and wrapped text. Consecutive rows with the same label print it only
+/// once. The width leaves room for a comment prefix.
 pub(crate) fn row(out: &mut String, label: &str, text: &str) {
     let first = |label: &str| format!("  {label:<width$}", width = ROW_INDENT - 2);
     let last_label = out.lines().rev().find(|line| line.len() > 2 && !line.starts_with("   "));

@@ -1,7 +1,7 @@
 //! The library behind `cargo labs`. Each command has a module of the same name.
 //!
-//! The commands run the test programs that `cargo test` builds. Standard output depends only on the code and the seeds.
-//! Every usage error is reported in one sentence.
+//! The commands run the test programs that `cargo test` builds. Standard output depends only on the
+//! code and the seeds. Every usage error is reported in one sentence.
 //!
 //! This crate never judges runs and knows nothing about individual scenarios.
 

@@ -1,5 +1,5 @@
-//! `cargo labs play`: plays a script against the code in this tree. The script is either handwritten or a
-//! counterexample from an exploration.
+//! `cargo labs play`: plays a script against the code in this tree. The script is either
+//! handwritten or a counterexample from an exploration.
 
 use crate::cli::PlayArguments;
 use crate::error::CliError;
@@ -15,9 +15,11 @@ use std::process::ExitCode;
 /// Runs the command.
 pub fn main(arguments: &PlayArguments) -> Result<ExitCode, CliError> {
     let path = &arguments.script;
-    let script = std::path::absolute(path).and_then(|script| std::fs::File::open(&script).map(|_| script));
-    let script = script
-        .map_err(|error| CliError::usage(format!("cannot open the script {}: {error}", path.display())))?;
+    let script =
+        std::path::absolute(path).and_then(|script| std::fs::File::open(&script).map(|_| script));
+    let script = script.map_err(|error| {
+        CliError::usage(format!("cannot open the script {}: {error}", path.display()))
+    })?;
     let trace = arguments.trace.as_deref().map(writable_file).transpose()?;
     let program = match shards::read_script(&script) {
         Some(_) => shards::build(&Workspace::current()?)?,

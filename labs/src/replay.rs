@@ -25,29 +25,39 @@ pub fn main(arguments: &ReplayArguments) -> Result<ExitCode, CliError> {
         ))),
         (false, Some(seed)) => replay_seed(arguments, seed, trace),
         (false, None) => Err(CliError::usage(format!(
-            "missing seed: specify one, for example `cargo labs replay {} 7`, or pass a shrunk-run file",
+            "missing seed: specify one, for example `cargo labs replay {} 7`, or pass a shrunk-run \
+             file",
             arguments.test
         ))),
     }
 }
 
 /// Runs a scenario with a seed.
-fn replay_seed(arguments: &ReplayArguments, seed: u64, trace: Option<PathBuf>) -> Result<ExitCode, CliError> {
+fn replay_seed(
+    arguments: &ReplayArguments,
+    seed: u64,
+    trace: Option<PathBuf>,
+) -> Result<ExitCode, CliError> {
     let traces = trace.map_or(Traces::Failing { hashes: true }, Traces::File);
     let (suites, _) = suites(arguments, &arguments.test)?;
     let (suite, test) = run::find_scenario(&suites, &arguments.test)?;
-    let request = Request { names: vec![test.to_owned()], seeds: Seeds::Only(seed), jobs: 1, traces };
+    let request =
+        Request { names: vec![test.to_owned()], seeds: Seeds::Only(seed), jobs: 1, traces };
     let mut results = Vec::new();
     let (binary, _cores) = suite.binary.isolated_if(arguments.apart)?;
     binary.run(&request, |line| results.push(line))?;
-    let result = results
-        .pop()
-        .ok_or_else(|| CliError::failed("the test program returned no result. This is a bug in the kit"))?;
+    let result = results.pop().ok_or_else(|| {
+        CliError::failed("the test program returned no result. This is a bug in the kit")
+    })?;
     Ok(print_result(suite, &result))
 }
 
 /// Replays a shrunk run.
-fn replay_file(arguments: &ReplayArguments, file: &Path, trace: Option<&Path>) -> Result<ExitCode, CliError> {
+fn replay_file(
+    arguments: &ReplayArguments,
+    file: &Path,
+    trace: Option<&Path>,
+) -> Result<ExitCode, CliError> {
     let schedule = Schedule::read(file)?;
     let path = file.display();
     let Schedule { test, seed, cause, plan, .. } = &schedule;
@@ -58,8 +68,8 @@ fn replay_file(arguments: &ReplayArguments, file: &Path, trace: Option<&Path>) -
         && recorded != current
     {
         return Err(CliError::usage(format!(
-            "{path} was written for a different version of the kit, which numbers faults differently: shrink the \
-             run again with `cargo labs shrink {test} {seed}`"
+            "{path} was written for a different version of the kit, which numbers faults \
+             differently: shrink the run again with `cargo labs shrink {test} {seed}`"
         )));
     }
     let replay_command = format!("cargo labs replay {}", shell_word(&path.to_string()));
@@ -69,17 +79,17 @@ fn replay_file(arguments: &ReplayArguments, file: &Path, trace: Option<&Path>) -
     let is_same = result.key.as_ref() == Some(cause);
     if !is_same && test_cannot_finish(&result) {
         print_note(&format!(
-            "The original failure no longer occurs: {failure}. The shrunk run is otherwise inconclusive, because \
-             the test cannot finish without the parts that were removed. Check whether the full run passes: cargo \
-             labs replay {test} {seed}"
+            "The original failure no longer occurs: {failure}. The shrunk run is otherwise \
+             inconclusive, because the test cannot finish without the parts that were removed. \
+             Check whether the full run passes: cargo labs replay {test} {seed}"
         ));
         return Ok(ExitCode::from(1));
     }
     let code = print_result(suite, &result);
     if result.verdict == RunVerdict::Pass {
         print_note(&format!(
-            "The original failure no longer occurs: {failure}. Check that the full run also passes: cargo labs \
-             replay {test} {seed}"
+            "The original failure no longer occurs: {failure}. Check that the full run also \
+             passes: cargo labs replay {test} {seed}"
         ));
     } else if !is_same {
         print_note(&format!("This failure differs from the original one, which was: {failure}."));
@@ -87,8 +97,8 @@ fn replay_file(arguments: &ReplayArguments, file: &Path, trace: Option<&Path>) -
     Ok(code)
 }
 
-/// Returns whether the run failed only because the test waited for something that cannot happen with idle clients and
-/// removed faults.
+/// Returns whether the run failed only because the test waited for something that cannot happen
+/// with idle clients and removed faults.
 fn test_cannot_finish(result: &RunLine) -> bool {
     use CauseKind::{Deadlock, Expectation, Missed, TimeUp, Undecided};
     let kind = result.cause.as_ref().map(|cause| cause.kind);
@@ -100,7 +110,10 @@ fn print_note(message: &str) {
 }
 
 /// Returns the suites that may contain this test, built as requested, and the kit's fingerprint.
-fn suites(arguments: &ReplayArguments, test: &String) -> Result<(Vec<Suite>, Option<String>), CliError> {
+fn suites(
+    arguments: &ReplayArguments,
+    test: &String,
+) -> Result<(Vec<Suite>, Option<String>), CliError> {
     if arguments.release {
         let workspace = Workspace::current()?;
         let binaries = workspace.build_release(std::slice::from_ref(test))?;
@@ -126,20 +139,26 @@ fn describe_pass(listed: Option<&Listed>, result: &RunLine) -> String {
     let script = if is_script { "(a script, so the seed has no effect)" } else { "" };
     let mut out = format!("{}, seed {}, passed{script}\n\n", result.scenario, result.seed);
     if let Some(listed) = listed {
-        row(&mut out, "tried", &format!("{} ({}).", listed.sentence.trim_end_matches('.'), listed.source));
+        row(
+            &mut out,
+            "tried",
+            &format!("{} ({}).", listed.sentence.trim_end_matches('.'), listed.source),
+        );
     }
     if let Some(report) = &result.report {
         row(&mut out, "broken", report);
     }
     let RunLine { rpcs, bytes, events, .. } = result;
     let seconds = result.virtual_ns as f64 / 1e9;
-    let size = format!("{seconds:.3} s of virtual time, {rpcs} RPCs, {bytes} bytes, {events} events");
+    let size =
+        format!("{seconds:.3} s of virtual time, {rpcs} RPCs, {bytes} bytes, {events} events");
     row(&mut out, "ran", &size);
     row(&mut out, "rules", &table::abbreviate_rules(result.rules.keys().map(String::as_str)));
     out + &trace_rows(result)
 }
 
-/// Returns the path of the run's trace and the command that shows it; empty if no trace was written.
+/// Returns the path of the run's trace and the command that shows it; empty if no trace was
+/// written.
 pub(crate) fn trace_rows(result: &RunLine) -> String {
     result.trace.as_ref().map_or_else(String::new, |path| {
         format!("  trace       {path}\n              cargo tracecheck log {}\n", shell_word(path))

@@ -1,5 +1,5 @@
-//! `cargo labs run`: runs scenarios over many seeds, and prints a table with reports or JSON lines. Also builds test
-//! programs and selects scenarios for the other commands.
+//! `cargo labs run`: runs scenarios over many seeds, and prints a table with reports or JSON lines.
+//! Also builds test programs and selects scenarios for the other commands.
 
 use crate::cli::{Format, RunArguments};
 use crate::error::CliError;
@@ -25,7 +25,8 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     check_labs(&workspace, &arguments.labs)?;
     let mut suites = suites(&workspace, &arguments.labs)?;
     let mut cores = Vec::new();
-    for suite in suites.iter_mut().filter(|suite| arguments.apart && suite.has_any(&arguments.labs)) {
+    for suite in suites.iter_mut().filter(|suite| arguments.apart && suite.has_any(&arguments.labs))
+    {
         let (binary, suite_cores) = suite.binary.isolated()?;
         suite.binary = binary;
         cores.push(suite_cores);
@@ -70,7 +71,8 @@ pub(crate) fn run_quietly(workspace: &Workspace, labs: &[String]) -> Result<(), 
     let suites = suites(workspace, labs)?;
     let selected = select(&suites, labs)?;
     let traces = Traces::Failing { hashes: false };
-    let request = Request { names: Vec::new(), seeds: Seeds::UpTo(SEEDS), jobs: default_jobs(), traces };
+    let request =
+        Request { names: Vec::new(), seeds: Seeds::UpTo(SEEDS), jobs: default_jobs(), traces };
     let rows = run(&selected, &request, |_| {})?;
     save_results(&selected, &rows);
     Ok(())
@@ -81,13 +83,18 @@ pub(crate) fn save_results(selected: &[Selection<'_>], rows: &[Row]) {
     for Selection { suite, scenarios } in selected {
         let directory = results_directory(suite.binary.target());
         let built_ms = built_ms(suite.binary.path());
-        for row in
-            rows.iter().filter(|row| scenarios.iter().any(|scenario| scenario.name == row.scenario.name))
+        for row in rows
+            .iter()
+            .filter(|row| scenarios.iter().any(|scenario| scenario.name == row.scenario.name))
         {
             let failed_seed = row.failures().next().map(|run| run.seed);
             let has_enough_runs = !row.scenario.seeded || row.runs.len() as u64 >= SEEDS;
             if failed_seed.is_some() || has_enough_runs && !row.runs.is_empty() {
-                let last = LastResult { scenario: row.scenario.name.clone(), failed: failed_seed, built_ms };
+                let last = LastResult {
+                    scenario: row.scenario.name.clone(),
+                    failed: failed_seed,
+                    built_ms,
+                };
                 // Ignore errors: the result has already been printed.
                 let _ = last.save(&directory);
             }
@@ -95,14 +102,16 @@ pub(crate) fn save_results(selected: &[Selection<'_>], rows: &[Row]) {
     }
 }
 
-/// Rejects unknown labs before a build that may take minutes. Unknown tests are detected only after the build.
+/// Rejects unknown labs before a build that may take minutes. Unknown tests are detected only after
+/// the build.
 ///
 /// # Errors
 /// Returns an error with suggestions if a name does not match any lab.
 pub fn check_labs(workspace: &Workspace, names: &[String]) -> Result<(), CliError> {
     // Without the list of parts, no name can be rejected.
     let Ok(list) = StudentFiles::load(&workspace.root) else { return Ok(()) };
-    let is_project = |package: &String| workspace.root.join(scenario::PROJECTS_DIR).join(package).is_dir();
+    let is_project =
+        |package: &String| workspace.root.join(scenario::PROJECTS_DIR).join(package).is_dir();
     let is_known = |name: &&String| {
         let lab = name.split('_').next().unwrap_or(name);
         list.parts.iter().any(|part| part.lab.starts_with(lab))
@@ -110,7 +119,8 @@ pub fn check_labs(workspace: &Workspace, names: &[String]) -> Result<(), CliErro
             || scenario::packages_with_part(&workspace.root, name).iter().any(is_project)
     };
     let Some(unknown) = names.iter().find(|name| !is_known(name)) else { return Ok(()) };
-    let hints = |lab: &String| hint_files::read_part_hints(&workspace.root, lab).unwrap_or_default().tests;
+    let hints =
+        |lab: &String| hint_files::read_part_hints(&workspace.root, lab).unwrap_or_default().tests;
     let labs = list.parts.iter().map(|part| &part.lab);
     let tests = labs.clone().flat_map(hints).map(|hints| hints.name);
     let known_names: Vec<String> = tests.chain(labs.cloned()).collect();
@@ -135,7 +145,10 @@ impl Suite {
     /// Returns this suite with an additional environment variable for its program.
     #[must_use]
     pub fn with_variable(&self, variable: &'static str, value: &str) -> Suite {
-        Suite { binary: self.binary.with_variable(variable, value), scenarios: self.scenarios.clone() }
+        Suite {
+            binary: self.binary.with_variable(variable, value),
+            scenarios: self.scenarios.clone(),
+        }
     }
 }
 
@@ -170,13 +183,20 @@ pub(crate) struct Selection<'a> {
     pub(crate) scenarios: Vec<Listed>,
 }
 
-/// Selects the scenarios whose names start with one of `labs`, or all scenarios if `labs` is empty. Omits suites
-/// without a match.
-pub(crate) fn select<'a>(suites: &'a [Suite], labs: &[String]) -> Result<Vec<Selection<'a>>, CliError> {
-    let names: Vec<String> =
-        suites.iter().flat_map(|suite| &suite.scenarios).map(|scenario| scenario.name.clone()).collect();
-    if let Some(unknown) =
-        labs.iter().find(|lab| !names.iter().any(|name| name.starts_with(scenario::current_name(lab))))
+/// Selects the scenarios whose names start with one of `labs`, or all scenarios if `labs` is empty.
+/// Omits suites without a match.
+pub(crate) fn select<'a>(
+    suites: &'a [Suite],
+    labs: &[String],
+) -> Result<Vec<Selection<'a>>, CliError> {
+    let names: Vec<String> = suites
+        .iter()
+        .flat_map(|suite| &suite.scenarios)
+        .map(|scenario| scenario.name.clone())
+        .collect();
+    if let Some(unknown) = labs
+        .iter()
+        .find(|lab| !names.iter().any(|name| name.starts_with(scenario::current_name(lab))))
     {
         return Err(CliError::usage(suggest::unknown_prefix(unknown, &names)));
     }
@@ -190,21 +210,27 @@ pub(crate) fn select<'a>(suites: &'a [Suite], labs: &[String]) -> Result<Vec<Sel
 
 /// An empty list matches every name.
 fn matches_any_prefix(name: &str, prefixes: &[String]) -> bool {
-    prefixes.is_empty() || prefixes.iter().any(|prefix| name.starts_with(scenario::current_name(prefix)))
+    prefixes.is_empty()
+        || prefixes.iter().any(|prefix| name.starts_with(scenario::current_name(prefix)))
 }
 
-/// Finds the scenario named `query`, or the only one whose name starts with it. Returns it with its suite.
-pub(crate) fn find_scenario<'a>(suites: &'a [Suite], query: &str) -> Result<(&'a Suite, &'a str), CliError> {
+/// Finds the scenario named `query`, or the only one whose name starts with it. Returns it with its
+/// suite.
+pub(crate) fn find_scenario<'a>(
+    suites: &'a [Suite],
+    query: &str,
+) -> Result<(&'a Suite, &'a str), CliError> {
     let query = scenario::current_name(query);
     let candidates = || {
-        suites
-            .iter()
-            .flat_map(|suite| suite.scenarios.iter().map(move |scenario| (suite, scenario.name.as_str())))
+        suites.iter().flat_map(|suite| {
+            suite.scenarios.iter().map(move |scenario| (suite, scenario.name.as_str()))
+        })
     };
     if let Some(exact_match) = candidates().find(|(_, name)| *name == query) {
         return Ok(exact_match);
     }
-    let matches: Vec<(&Suite, &str)> = candidates().filter(|(_, name)| name.starts_with(query)).collect();
+    let matches: Vec<(&Suite, &str)> =
+        candidates().filter(|(_, name)| name.starts_with(query)).collect();
     match &matches[..] {
         [scenario] => Ok(*scenario),
         [] => {
@@ -212,15 +238,18 @@ pub(crate) fn find_scenario<'a>(suites: &'a [Suite], query: &str) -> Result<(&'a
             Err(CliError::usage(suggest::unknown_prefix(query, &names)))
         }
         [(_, first), (_, second), rest @ ..] => {
-            let suffix = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
+            let suffix =
+                if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
             Err(CliError::usage(format!(
-                "`{query}` is ambiguous: {first}, {second}{suffix}. Use a longer prefix or the full name"
+                "`{query}` is ambiguous: {first}, {second}{suffix}. Use a longer prefix or the \
+                 full name"
             )))
         }
     }
 }
 
-/// Runs the selected scenarios with a progress bar. Passes each result to `on_result` as it arrives.
+/// Runs the selected scenarios with a progress bar. Passes each result to `on_result` as it
+/// arrives.
 fn run(
     selected: &[Selection<'_>],
     request: &Request,
@@ -233,17 +262,22 @@ fn run(
     };
     let total = selected.iter().flat_map(|selected| &selected.scenarios).map(run_count_of).sum();
     let style = ProgressStyle::with_template("{bar:30} {pos}/{len} runs  {msg}");
-    let bar = ProgressBar::new(total).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
+    let bar =
+        ProgressBar::new(total).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
     let mut rows = Vec::new();
     for Selection { suite, scenarios } in selected {
         let names = scenarios.iter().map(|scenario| scenario.name.clone()).collect();
         let first = rows.len();
-        rows.extend(scenarios.iter().map(|scenario| Row { scenario: scenario.clone(), runs: Vec::new() }));
+        rows.extend(
+            scenarios.iter().map(|scenario| Row { scenario: scenario.clone(), runs: Vec::new() }),
+        );
         suite.binary.run(&Request { names, ..request.clone() }, |line| {
             bar.inc(1);
             bar.set_message(line.scenario.clone());
             bar.suspend(|| on_result(&line));
-            if let Some(row) = rows[first..].iter_mut().find(|row| row.scenario.name == line.scenario) {
+            if let Some(row) =
+                rows[first..].iter_mut().find(|row| row.scenario.name == line.scenario)
+            {
                 row.runs.push(line);
             }
         })?;
@@ -261,7 +295,8 @@ pub fn wrap_report(report: &str) -> String {
 /// Renders the table, the report for each scenario's first failing seed, and the totals.
 pub fn render_results(rows: &[Row]) -> String {
     let mut out = table::render(rows);
-    // A stub is reported in one line. It often blocks many scenarios, so the line is printed only once.
+    // A stub is reported in one line. It often blocks many scenarios, so the line is printed only
+    // once.
     let mut stubs: Vec<(&str, Vec<&str>)> = Vec::new();
     for row in rows {
         let mut failures = row.failures();
@@ -292,15 +327,18 @@ pub fn render_results(rows: &[Row]) -> String {
     out
 }
 
-/// Demonstrates that violations are detected: the test program plants one in a trace and checks that trace.
+/// Demonstrates that violations are detected: the test program plants one in a trace and checks
+/// that trace.
 fn show_planted(selected: &[Selection<'_>]) -> Result<(), CliError> {
     let Some(selected) = selected.first() else { return Ok(()) };
-    let names: Vec<String> = selected.scenarios.iter().map(|scenario| scenario.name.clone()).collect();
-    let PlantedLine { scenario, seed, planted, rule, report } = selected.suite.binary.plant(&names)?;
+    let names: Vec<String> =
+        selected.scenarios.iter().map(|scenario| scenario.name.clone()).collect();
+    let PlantedLine { scenario, seed, planted, rule, report } =
+        selected.suite.binary.plant(&names)?;
     let intro = format!(
         "Would the tests have caught a bug? Here is a demonstration with a planted violation. In a \
-         temporary copy of the trace of {scenario} (seed {seed}), {planted}. This breaks rule {rule}, and \
-         a failure looks like this:"
+         temporary copy of the trace of {scenario} (seed {seed}), {planted}. This breaks rule \
+         {rule}, and a failure looks like this:"
     );
     let outro = "That was only a demonstration: your code passed.";
     println!("\n{}\n\n{}\n\n{outro}", paragraph(&intro, "", ""), report.trim_end());

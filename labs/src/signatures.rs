@@ -1,8 +1,8 @@
-//! Extracts the interface that a source file exposes to other files: its visible functions, structs and fields, and the
-//! traits that its types implement.
+//! Extracts the interface that a source file exposes to other files: its visible functions, structs
+//! and fields, and the traits that its types implement.
 //!
-//! Students write whole files in crates whose other files belong to the kit. The two are compatible if the student's
-//! file exposes the same items, with the same types, as the kit's stub.
+//! Students write whole files in crates whose other files belong to the kit. The two are compatible
+//! if the student's file exposes the same items, with the same types, as the kit's stub.
 
 use anyhow::anyhow;
 use proc_macro2::{Delimiter, Group, Punct, Spacing, TokenStream, TokenTree};
@@ -31,20 +31,22 @@ pub fn interface(text: &str) -> anyhow::Result<Interface> {
     Ok(interface)
 }
 
-/// Returns a message for each item in `required` that `actual` lacks or declares with different types.
+/// Returns a message for each item in `required` that `actual` lacks or declares with different
+/// types.
 pub fn missing(required: &Interface, actual: &Interface) -> Vec<String> {
     let describe_mismatch = |(name, signature): (&String, &Signature)| match actual.get(name) {
         Some(other) if other.types == signature.types => None,
-        Some(other) => {
-            Some(format!("`{name}` must be declared as `{}`, but is `{}`", signature.text, other.text))
-        }
+        Some(other) => Some(format!(
+            "`{name}` must be declared as `{}`, but is `{}`",
+            signature.text, other.text
+        )),
         None => Some(format!("`{name}` is missing: `{}`", signature.text)),
     };
     required.iter().filter_map(describe_mismatch).collect()
 }
 
-/// Adds the items among these tokens. `owner` is the prefix of function and field names, for example `Core::` or
-/// `Core.`.
+/// Adds the items among these tokens. `owner` is the prefix of function and field names, for
+/// example `Core::` or `Core.`.
 fn add_items(file: &str, tokens: TokenStream, owner: &str, interface: &mut Interface) {
     let mut item = Vec::new();
     let mut angle_depth = 0;
@@ -62,8 +64,8 @@ fn add_items(file: &str, tokens: TokenStream, owner: &str, interface: &mut Inter
                 angle_depth = 0;
             }
             _ => {
-                angle_depth +=
-                    i32::from(character == '<') - i32::from(character == '>' && !ends_with_arrow(&item));
+                angle_depth += i32::from(character == '<')
+                    - i32::from(character == '>' && !ends_with_arrow(&item));
                 item.push(token);
             }
         }
@@ -71,12 +73,19 @@ fn add_items(file: &str, tokens: TokenStream, owner: &str, interface: &mut Inter
 }
 
 /// Adds an item if it is visible to other files. `head` is the item without its body.
-fn add_item(file: &str, head: &[TokenTree], body: Option<&Group>, owner: &str, interface: &mut Interface) {
+fn add_item(
+    file: &str,
+    head: &[TokenTree],
+    body: Option<&Group>,
+    owner: &str,
+    interface: &mut Interface,
+) {
     // Attributes and documentation come first: `#` followed by brackets.
     let attribute_count = head.chunks(2).take_while(|pair| pair[0].to_string() == "#").count();
     let head = &head[2 * attribute_count..];
     let words: Vec<String> = head.iter().map(ToString::to_string).collect();
-    let index_after = |word: &str| words.iter().position(|other| other == word).map(|index| index + 1);
+    let index_after =
+        |word: &str| words.iter().position(|other| other == word).map(|index| index + 1);
     let (Some(first), Some(last)) = (head.first(), head.last()) else { return };
     let text = one_line(&file[first.span().byte_range().start..last.span().byte_range().end]);
     let name = match (words[0].as_str(), index_after("fn"), index_after("struct")) {
@@ -126,7 +135,8 @@ fn ends_with_arrow(tokens: &[TokenTree]) -> bool {
     tokens.last().is_some_and(|last| last.to_string() == "-")
 }
 
-/// Normalizes whitespace. Removes the trailing commas that rustfmt adds when it breaks long lists into lines.
+/// Normalizes whitespace. Removes the trailing commas that rustfmt adds when it breaks long lists
+/// into lines.
 fn one_line(text: &str) -> String {
     let words: Vec<&str> = text.split_whitespace().collect();
     words.join(" ").replace("( ", "(").replace(", )", ")").replace(" )", ")")

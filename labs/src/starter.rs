@@ -1,5 +1,5 @@
-//! `cargo labs starter` and `cargo labs check-starter`, implemented by the `starter` package. That package exists only
-//! in the instructors' repository, so students neither download nor build it.
+//! `cargo labs starter` and `cargo labs check-starter`, implemented by the `starter` package. That
+//! package exists only in the instructors' repository, so students neither download nor build it.
 
 use crate::cli::ForwardedArguments;
 use crate::error::CliError;
@@ -11,15 +11,16 @@ pub fn main(command: &str, forwarded: &ForwardedArguments) -> Result<ExitCode, C
     let workspace = Workspace::current()?;
     if !workspace.root.join("labs/starter/Cargo.toml").is_file() {
         return Err(CliError::usage(format!(
-            "`cargo labs {command}` is only available in the instructors' repository, but this tree is a \
-             starter"
+            "`cargo labs {command}` is only available in the instructors' repository, but this \
+             tree is a starter"
         )));
     }
     let mut cargo = workspace.cargo();
     let manifest = workspace.root.join("Cargo.toml");
     // Relative paths in the arguments refer to the user's current directory.
     cargo.current_dir(std::env::current_dir().unwrap_or(workspace.root));
-    // Without `--package`, dependencies get the same features as under `cargo test`, and are not built again.
+    // Without `--package`, dependencies get the same features as under `cargo test`, and are not
+    // built again.
     cargo.args(["run", "--quiet", "--bin", "starter", "--manifest-path"]).arg(manifest);
     cargo.args(["--", command]).args(&forwarded.arguments);
     let status = cargo.status().map_err(cargo_spawn_error)?;

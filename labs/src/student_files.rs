@@ -1,7 +1,7 @@
 //! `labs/student-files.toml`: the files that students own, part by part.
 //!
-//! In a parsed list, the parts are in course order with one entry each, and every path is relative, inside the
-//! workspace, and uses `/` as the separator.
+//! In a parsed list, the parts are in course order with one entry each, and every path is relative,
+//! inside the workspace, and uses `/` as the separator.
 
 use anyhow::{Context, anyhow, bail};
 use serde::{Deserialize, Serialize};
@@ -23,8 +23,9 @@ pub struct StudentFiles {
     /// The parts, in course order.
     #[serde(rename = "part")]
     pub parts: Vec<Part>,
-    /// The parts that a newer starter will add. Their stubs already exist, because the kit calls them, but their
-    /// scenarios do not, and their files belong to the kit. Empty in the instructors' repository.
+    /// The parts that a newer starter will add. Their stubs already exist, because the kit calls
+    /// them, but their scenarios do not, and their files belong to the kit. Empty in the
+    /// instructors' repository.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub later: Vec<Part>,
 }
@@ -57,12 +58,13 @@ impl StudentFiles {
                 bail!("{PATH}: duplicate part {}: use one table per part", part.lab);
             }
             for file in &part.files {
-                let is_inside =
-                    Path::new(file).components().all(|component| matches!(component, Component::Normal(_)));
+                let is_inside = Path::new(file)
+                    .components()
+                    .all(|component| matches!(component, Component::Normal(_)));
                 if !is_inside || file.contains('\\') {
                     bail!(
-                        "{PATH}: invalid path `{file}`; expected a path relative to the workspace root, \
-                         with `/` as the separator"
+                        "{PATH}: invalid path `{file}`; expected a path relative to the workspace \
+                         root, with `/` as the separator"
                     );
                 }
             }
@@ -70,7 +72,8 @@ impl StudentFiles {
         Ok(list)
     }
 
-    /// Returns the list for the open style, with [`OWN_CORE`] instead of the files of the Raft core.
+    /// Returns the list for the open style, with [`OWN_CORE`] instead of the files of the Raft
+    /// core.
     pub fn for_open_style(&self) -> StudentFiles {
         let to_open_style = |part: &Part| {
             let is_core = |file: &&String| file.starts_with(CORE_DIR);

@@ -20,7 +20,8 @@ pub fn unknown_demo(query: &str, names: &[String]) -> String {
 
 fn with_suggestions(prefix: String, query: &str, names: &[String]) -> String {
     let labs = labs(names);
-    // If the lab itself does not exist, listing the labs is more helpful than suggesting tests from another lab.
+    // If the lab itself does not exist, listing the labs is more helpful than suggesting tests from
+    // another lab.
     let lab = query.split('_').next().unwrap_or(query).to_lowercase();
     let no_such_lab = lab.starts_with("lab") && !labs.contains(&lab);
     let suggestions = if no_such_lab { vec![] } else { nearest(query, names) };
@@ -54,20 +55,24 @@ pub fn nearest(query: &str, names: &[String]) -> Vec<String> {
     }
     let length = query.chars().count();
     let score = |name: &String| {
-        // A substring match, for example `deaf` or `05`, outweighs any number of matching characters.
+        // A substring match, for example `deaf` or `05`, outweighs any number of matching
+        // characters.
         let substring_bonus = if length > 1 && name.contains(&query) { 1.0 } else { 0.0 };
-        // Users usually type a prefix, so also compare against the name's prefix of the same length.
+        // Users usually type a prefix, so also compare against the name's prefix of the same
+        // length.
         let prefix: String = name.chars().take(length).collect();
-        let similarity =
-            strsim::jaro_winkler(&query, name).max(strsim::normalized_damerau_levenshtein(&query, &prefix));
-        // All names start similarly, so similarity alone is not enough: at most one character in four may be wrong.
-        let typos =
-            strsim::damerau_levenshtein(&query, &prefix).min(strsim::damerau_levenshtein(&query, name));
+        let similarity = strsim::jaro_winkler(&query, name)
+            .max(strsim::normalized_damerau_levenshtein(&query, &prefix));
+        // All names start similarly, so similarity alone is not enough: at most one character in
+        // four may be wrong.
+        let typos = strsim::damerau_levenshtein(&query, &prefix)
+            .min(strsim::damerau_levenshtein(&query, name));
         (substring_bonus > 0.0 || typos * 4 <= length).then_some(substring_bonus + similarity)
     };
     let mut scored_names: Vec<(f64, &String)> =
         names.iter().filter_map(|name| Some((score(name)?, name))).collect();
-    scored_names.sort_by(|(left, name), (right, other)| right.total_cmp(left).then(name.cmp(other)));
+    scored_names
+        .sort_by(|(left, name), (right, other)| right.total_cmp(left).then(name.cmp(other)));
     // Names that are much less similar than the best match are omitted.
     let threshold = scored_names.first().map_or(1.0, |(best, _)| (best - 0.08).max(0.7));
     scored_names.retain(|(score, _)| *score >= threshold);

@@ -29,7 +29,8 @@ impl Row {
         u64::try_from(sum / (self.runs.len().max(1) as u128)).unwrap_or(u64::MAX)
     }
 
-    /// Returns the rules that were exercised; empty if a run failed, because the report is what matters then.
+    /// Returns the rules that were exercised; empty if a run failed, because the report is what
+    /// matters then.
     fn rules(&self) -> String {
         if self.passed() < self.runs.len() {
             return String::new();
@@ -60,7 +61,8 @@ pub fn render(rows: &[Row]) -> String {
         ]
     });
     let lines: Vec<[String; 5]> = std::iter::once(header).chain(cells).collect();
-    let width = |column: usize| lines.iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
+    let width =
+        |column: usize| lines.iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
     let widths: [usize; 4] = std::array::from_fn(width);
     let used_width = widths.iter().sum::<usize>() + 2 * widths.len();
     let mut out = String::new();
@@ -82,7 +84,8 @@ pub fn render(rows: &[Row]) -> String {
 /// Abbreviates rule IDs: `E1`, `E2`, `E3`, `E6` become `E1–E3 E6`.
 pub fn abbreviate_rules<'a>(ids: impl Iterator<Item = &'a str>) -> String {
     let split = |id: &'a str| {
-        let digits_start = id.find(|character: char| character.is_ascii_digit()).unwrap_or(id.len());
+        let digits_start =
+            id.find(|character: char| character.is_ascii_digit()).unwrap_or(id.len());
         (&id[..digits_start], id[digits_start..].parse::<u32>().ok(), id)
     };
     let sorted: BTreeSet<(&str, Option<u32>, &str)> = ids.map(split).collect();
@@ -119,7 +122,8 @@ pub fn totals(rows: &[Row]) -> String {
     let seconds = runs.iter().map(|run| run.virtual_ns as f64 / 1e9).sum::<f64>();
     let rules: BTreeSet<&String> = runs.iter().flat_map(|run| run.rules.keys()).collect();
     let failed = rows.iter().filter(|row| row.passed() < row.runs.len()).count();
-    let plural = |count: usize, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
+    let plural =
+        |count: usize, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
     format!(
         "{} simulated {seconds:.0} s and checked {}.\n{}",
         plural(runs.len(), "run"),

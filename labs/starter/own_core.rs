@@ -1,11 +1,12 @@
-//! Your Raft server. The code around it only uses the five functions below: it passes inputs in and receives effects,
-//! and the judge reads the server's state, log and membership. Everything inside is up to you: fields, functions,
-//! types, and modules within this file.
+//! Your Raft server. The code around it only uses the five functions below: it passes inputs in and
+//! receives effects, and the judge reads the server's state, log and membership. Everything inside
+//! is up to you: fields, functions, types, and modules within this file.
 //!
-//! `message.rs` in the same folder explains each input and effect, and `labs/book/src/design.md` helps you find a
-//! design.
+//! `message.rs` in the same folder explains each input and effect, and `labs/book/src/design.md`
+//! helps you find a design.
 //!
-//! The core must not do I/O, read a clock or draw random numbers. Timers, writes and messages are effects.
+//! The core must not do I/O, read a clock or draw random numbers. Timers, writes and messages are
+//! effects.
 
 use super::{Config, Effect, Input, Log, Membership, Saved, Server, State};
 
@@ -14,12 +15,13 @@ use super::{Config, Effect, Input, Log, Membership, Saved, Server, State};
 pub struct Core {}
 
 impl Core {
-    /// Creates a server on startup or restart, and returns its first effects. `saved` holds the contents of its disk.
+    /// Creates a server on startup or restart, and returns its first effects. `saved` holds the
+    /// contents of its disk.
     // region lab2a: create the server's state, and return its initial effects
     pub fn restore(me: Server, config: Config, saved: Saved) -> (Core, Vec<Effect>) {}
 
-    /// Handles one input and appends its effects to `out`. Order matters: a message is not sent until all earlier
-    /// writes have completed.
+    /// Handles one input and appends its effects to `out`. Order matters: a message is not sent
+    /// until all earlier writes have completed.
     // region lab2a: handle an input: update the state, and return the resulting effects
     pub fn step(&mut self, input: Input, out: &mut Vec<Effect>) {}
 

@@ -1,4 +1,5 @@
-//! Tests of the command line and its components. They never build a package; `check-starter` covers that.
+//! Tests of the command line and its components. They never build a package; `check-starter` covers
+//! that.
 
 mod cli;
 mod demo;
@@ -17,5 +18,6 @@ use std::path::Path;
 
 /// Writes a file below `root`, and creates its directory if necessary.
 fn write_file(root: &Path, path: &str, text: &str) {
-    labs::files::write(&[(path.to_owned(), text.into())].into(), root).expect("the file can be written");
+    labs::files::write(&[(path.to_owned(), text.into())].into(), root)
+        .expect("the file can be written");
 }

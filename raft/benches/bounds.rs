@@ -1,5 +1,5 @@
-//! Measures how close the reference solution comes to the labs' limits on bytes, messages, virtual time and disk space.
-//! Reports the worst of a hundred seeds.
+//! Measures how close the reference solution comes to the labs' limits on bytes, messages, virtual
+//! time and disk space. Reports the worst of a hundred seeds.
 //!
 //! `cargo bench -p raft --bench bounds`.
 

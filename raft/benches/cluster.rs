@@ -1,7 +1,8 @@
-//! Measures the CPU time of a five-server cluster: 60 virtual seconds of elections under faults, with every event
-//! recorded and every rule checked.
+//! Measures the CPU time of a five-server cluster: 60 virtual seconds of elections under faults,
+//! with every event recorded and every rule checked.
 //!
-//! `cargo bench -p raft`. For comparison: MadRaft reports 6.1 ms of CPU time per run of its Raft tests, without rules.
+//! `cargo bench -p raft`. For comparison: MadRaft reports 6.1 ms of CPU time per run of its Raft
+//! tests, without rules.
 
 use labrpc_sim::{Link, Options};
 use raft::core::Durability;
@@ -70,7 +71,8 @@ fn bench_one_minute(name: &str, run: fn(u64) -> Run) {
     }
     let ms = start.elapsed().as_secs_f64() * 1000.0 / RUNS as f64;
     println!(
-        "60 virtual seconds, 5 servers, {name}: {ms:.1} ms per run, {} RPCs, {} events, {:.0} ns per RPC",
+        "60 virtual seconds, 5 servers, {name}: {ms:.1} ms per run, {} RPCs, {} events, {:.0} ns \
+         per RPC",
         rpcs / RUNS,
         events / RUNS,
         ms * 1e6 / (rpcs as f64 / RUNS as f64)

@@ -1,15 +1,17 @@
-//! Runs a Raft server as a process with the real clock, a real disk and TCP. It uses the same code as the simulation.
+//! Runs a Raft server as a process with the real clock, a real disk and TCP. It uses the same code
+//! as the simulation.
 //!
 //! Standard input contains one command per line:
-//! - `propose TEXT`; the response is `ok INDEX TERM`, `notleader sN`, or `notleader -` if no leader is known
+//! - `propose TEXT`; the response is `ok INDEX TERM`, `notleader sN`, or `notleader -` if no leader
+//!   is known
 //! - `state`; the response is `state TERM ROLE LEADER COMMIT`
 //! - `stop`; end of input has the same effect
 //!
-//! The process prints a line `applied INDEX TEXT` for every command that is delivered. After a restart, all commands
-//! are delivered again, because this service stores nothing.
+//! The process prints a line `applied INDEX TEXT` for every command that is delivered. After a
+//! restart, all commands are delivered again, because this service stores nothing.
 //!
-//! Each start creates a new trace file: `--trace t/s1` creates `t/s1-1.jsonl`, `t/s1-2.jsonl`, …. Records are written
-//! immediately, so `kill -9` truncates at most the last line.
+//! Each start creates a new trace file: `--trace t/s1` creates `t/s1-1.jsonl`, `t/s1-2.jsonl`, ….
+//! Records are written immediately, so `kill -9` truncates at most the last line.
 
 use anyhow::{Context, bail};
 use clap::Parser;
@@ -47,14 +49,15 @@ struct Args {
     /// Name of the cluster in the trace
     #[arg(long, value_name = "NAME")]
     run: String,
-    /// Start time of the cluster's run in nanoseconds since the Unix epoch; must be the same for all servers and
-    /// incarnations
+    /// Start time of the cluster's run in nanoseconds since the Unix epoch; must be the same for
+    /// all servers and incarnations
     #[arg(long, value_name = "NS")]
     started: u64,
 }
 
 fn parse_peer(text: &str) -> anyhow::Result<(Server, String)> {
-    let (server, address) = text.split_once('=').context("invalid peer; expected SERVER=ADDRESS")?;
+    let (server, address) =
+        text.split_once('=').context("invalid peer; expected SERVER=ADDRESS")?;
     Ok((server.parse()?, address.to_owned()))
 }
 
@@ -78,7 +81,8 @@ fn trace_file(prefix: &Path, incarnation: u32) -> PathBuf {
 }
 
 fn servers(args: &Args) -> Vec<Server> {
-    let mut servers: Vec<Server> = args.peers.iter().map(|(server, _)| *server).chain([args.me]).collect();
+    let mut servers: Vec<Server> =
+        args.peers.iter().map(|(server, _)| *server).chain([args.me]).collect();
     servers.sort_unstable();
     servers.dedup();
     servers
@@ -133,7 +137,8 @@ fn connect(recorder: &Recorder, address: &str) -> RaftEnd {
     End::over_tcp(me, Rc::new(move || recorder.last()), connection)
 }
 
-/// Returns the lines of standard input. A separate thread reads them, because a read cannot be cancelled.
+/// Returns the lines of standard input. A separate thread reads them, because a read cannot be
+/// cancelled.
 fn read_commands() -> mpsc::UnboundedReceiver<String> {
     let (to, commands) = mpsc::unbounded_channel();
     thread::spawn(move || {
@@ -148,14 +153,17 @@ fn read_commands() -> mpsc::UnboundedReceiver<String> {
 }
 
 async fn execute_command(raft: &Raft, command: &str) -> String {
-    let leader = |leader: Option<Server>| leader.map_or("-".to_owned(), |leader| leader.to_string());
+    let leader =
+        |leader: Option<Server>| leader.map_or("-".to_owned(), |leader| leader.to_string());
     match command.split_once(' ').unwrap_or((command, "")) {
         ("propose", text) if text.len() > MAX_COMMAND_BYTES => {
             format!("the command is {} bytes long; the maximum is {MAX_COMMAND_BYTES}", text.len())
         }
         ("propose", text) => match raft.propose(text.as_bytes().to_vec()).await {
             Ok((index, term)) => format!("ok {index} {term}"),
-            Err(ProposeError::NotLeader(_)) => format!("notleader {}", leader(raft.state().leader_id)),
+            Err(ProposeError::NotLeader(_)) => {
+                format!("notleader {}", leader(raft.state().leader_id))
+            }
             Err(ProposeError::Gone) => "gone".to_owned(),
         },
         ("state", "") => {
@@ -166,7 +174,12 @@ async fn execute_command(raft: &Raft, command: &str) -> String {
                 Role::Candidate => "candidate",
                 Role::Leader => "leader",
             };
-            format!("state {} {role} {} {}", state.term, leader(state.leader_id), state.commit_index)
+            format!(
+                "state {} {role} {} {}",
+                state.term,
+                leader(state.leader_id),
+                state.commit_index
+            )
         }
         _ => format!("unknown command `{command}`; known commands: propose TEXT, state, stop"),
     }
@@ -182,7 +195,8 @@ fn print_delivery(delivery: Delivery) {
     }
 }
 
-/// Prints a line. Errors are ignored: if the reader has closed the output, the input will soon end as well.
+/// Prints a line. Errors are ignored: if the reader has closed the output, the input will soon end
+/// as well.
 fn print_line(line: &str) {
     let _ = writeln!(io::stdout().lock(), "{line}");
 }

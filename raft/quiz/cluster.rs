@@ -1,11 +1,12 @@
 //! Runs small clusters of cores through many short, eventful runs, and collects their steps.
 //!
-//! The tests' runs are not suitable, because a question must show a server's complete state, and their logs are long.
+//! The tests' runs are not suitable, because a question must show a server's complete state, and
+//! their logs are long.
 
 use crate::hash;
 use raft::core::{
-    Call, Config, Core, Durability, Effect, Index, Input, Membership, Ms, Req, Role, Saved, Server, Timer,
-    Write,
+    Call, Config, Core, Durability, Effect, Index, Input, Membership, Ms, Req, Role, Saved, Server,
+    Timer, Write,
 };
 use raft::release::Release;
 use raft::storage::{apply, durable};
@@ -37,7 +38,9 @@ impl Step {
     /// Returns the state after the step, and its effects.
     pub(crate) fn run(&self) -> (Core, Vec<Effect>) {
         match self {
-            Step::Restart(server, config, saved) => Core::restore(*server, config.clone(), saved.clone()),
+            Step::Restart(server, config, saved) => {
+                Core::restore(*server, config.clone(), saved.clone())
+            }
             Step::Input(_, core, input) => {
                 let mut core = core.clone();
                 let mut effects = Vec::new();
@@ -47,7 +50,8 @@ impl Step {
         }
     }
 
-    /// Returns a key that is the same for steps that differ only in their numbers, such as all heartbeats.
+    /// Returns a key that is the same for steps that differ only in their numbers, such as all
+    /// heartbeats.
     fn shape(&self, after: &Core, effects: &[Effect]) -> u64 {
         let effects = Vec::from_iter(effects.iter().map(discriminant));
         let after = after.state();
@@ -60,19 +64,28 @@ impl Step {
                 hash(&(discriminant(req), req.replicates(), req.term().cmp(&before.term)))
             }
             Input::Reply { req, rep, late, .. } => {
-                let details =
-                    rep.as_ref().map(|rep| raft::observe::reply_details(req, rep).as_ref().map(discriminant));
-                hash(&(discriminant(req), req.replicates(), req.term() == before.term, details, late))
+                let details = rep
+                    .as_ref()
+                    .map(|rep| raft::observe::reply_details(req, rep).as_ref().map(discriminant));
+                hash(&(
+                    discriminant(req),
+                    req.replicates(),
+                    req.term() == before.term,
+                    details,
+                    late,
+                ))
             }
             Input::Timer(timer) => hash(timer),
             _ => 0,
         };
-        let changes = (after.term > before.term, after.last_index.cmp(&before.last_index), logs_differ);
+        let changes =
+            (after.term > before.term, after.last_index.cmp(&before.last_index), logs_differ);
         hash(&(discriminant(input), kind, before.role, after.role, changes, effects))
     }
 }
 
-/// Returns steps of each shape that occurs in this part, or one of the core's panics if it panics in most runs.
+/// Returns steps of each shape that occurs in this part, or one of the core's panics if it panics
+/// in most runs.
 pub(crate) fn collect_steps(part: &str, seed: u64) -> std::thread::Result<Vec<Step>> {
     let has_disk = !matches!(part, "lab2a" | "lab2b");
     let config = Config {
@@ -80,7 +93,10 @@ pub(crate) fn collect_steps(part: &str, seed: u64) -> std::thread::Result<Vec<St
         members: part == "lab4a",
         max_entries: 2,
         max_chunk: 4,
-        ..Config::new((1..=3).map(Server), if has_disk { Durability::Real } else { Durability::Assumed })
+        ..Config::new(
+            (1..=3).map(Server),
+            if has_disk { Durability::Real } else { Durability::Assumed },
+        )
     };
     let mut steps = BTreeMap::new();
     let mut panics = Vec::new();
@@ -105,14 +121,16 @@ pub(crate) fn collect_steps(part: &str, seed: u64) -> std::thread::Result<Vec<St
     Ok(steps.into_iter().take(MAX_STEPS).map(|(_, step)| step).collect())
 }
 
-/// Sorts the requests among a step's effects. Each process must collect the same steps, although a core may send in the
-/// order of a `HashSet`.
+/// Sorts the requests among a step's effects. Each process must collect the same steps, although a
+/// core may send in the order of a `HashSet`.
 fn sort_by_recipient(effects: &mut [Effect]) {
-    let recipient = |effect: &Effect| if let Effect::Send { to, .. } = effect { Some(*to) } else { None };
+    let recipient =
+        |effect: &Effect| if let Effect::Send { to, .. } = effect { Some(*to) } else { None };
     let mut sorted: Vec<Effect> =
         effects.iter().filter(|effect| recipient(effect).is_some()).cloned().collect();
     sorted.sort_by_key(recipient);
-    for (slot, send) in effects.iter_mut().filter(|effect| recipient(effect).is_some()).zip(sorted) {
+    for (slot, send) in effects.iter_mut().filter(|effect| recipient(effect).is_some()).zip(sorted)
+    {
         *slot = send;
     }
 }
@@ -182,8 +200,9 @@ impl Cluster<'_> {
         self.schedule(50..=600, Server(1), Event::Intervention);
         let servers = self.servers();
         let any_server = self.any_server();
-        let leaders =
-            Vec::from_iter(servers.iter().filter(|server| self.core(**server).state().role == Role::Leader));
+        let leaders = Vec::from_iter(
+            servers.iter().filter(|server| self.core(**server).state().role == Role::Leader),
+        );
         let leader = leaders
             .get(self.draw(0..=9) as usize % leaders.len().max(1))
             .map_or(any_server, |server| **server);
@@ -194,7 +213,9 @@ impl Cluster<'_> {
             5 if self.config.durability == Durability::Real => self.restart(any_server),
             6..=8 if self.config.members => {
                 let voters = Vec::from_iter(
-                    servers.into_iter().filter(|server| *server == any_server || self.draw(0..=2) > 0),
+                    servers
+                        .into_iter()
+                        .filter(|server| *server == any_server || self.draw(0..=2) > 0),
                 );
                 self.input(leader, Input::Change { id: 1, members: Membership::of(voters) });
             }
@@ -215,7 +236,9 @@ impl Cluster<'_> {
 
     fn restart(&mut self, server: Server) {
         let old = self.nodes.remove(&server).unwrap_or_default();
-        self.queue.retain(|_, (at, event)| *at != server || !matches!(event, Event::Input(_) | Event::Sync));
+        self.queue.retain(|_, (at, event)| {
+            *at != server || !matches!(event, Event::Input(_) | Event::Sync)
+        });
         for (from, req) in old.calls.into_values() {
             self.fail(from, server, req);
         }
@@ -268,7 +291,8 @@ impl Cluster<'_> {
     }
 
     fn stop_timer(&mut self, server: Server, timer: Timer) {
-        let is_timer = |event: &Event| matches!(event, Event::Input(Input::Timer(fired)) if *fired == timer);
+        let is_timer =
+            |event: &Event| matches!(event, Event::Input(Input::Timer(fired)) if *fired == timer);
         self.queue.retain(|_, (at, event)| *at != server || !is_timer(event));
     }
 
@@ -299,7 +323,11 @@ impl Cluster<'_> {
                 }
                 if !lost {
                     let delay = if late { CALL_TIMEOUT + 1..=4 * CALL_TIMEOUT } else { 1..=20 };
-                    self.schedule(delay, to, Event::Input(Input::Reply { from, req, rep: Some(rep), late }));
+                    self.schedule(
+                        delay,
+                        to,
+                        Event::Input(Input::Reply { from, req, rep: Some(rep), late }),
+                    );
                 }
             }
             _ => {}
@@ -325,7 +353,8 @@ impl Cluster<'_> {
 
     fn draw(&mut self, range: RangeInclusive<u64>) -> u64 {
         self.rng_state = hash(&self.rng_state);
-        range.start() + self.rng_state % range.end().saturating_sub(*range.start()).saturating_add(1)
+        range.start()
+            + self.rng_state % range.end().saturating_sub(*range.start()).saturating_add(1)
     }
 
     /// Returns the initial voters and, if the membership can change, one more server.

@@ -1,8 +1,9 @@
-//! The part of `cargo labs quiz` that runs a student's core. The quiz builds it with many versions of the core's
-//! functions, and reads its output; it is not meant to be run by hand.
+//! The part of `cargo labs quiz` that runs a student's core. The quiz builds it with many versions
+//! of the core's functions, and reads its output; it is not meant to be run by hand.
 //!
-//! `quiz-steps --raftlab steps PART SEED VERSIONS [STEP]` collects steps of the unchanged core, and repeats each of them,
-//! or only step number STEP, with each of the comma-separated VERSIONS. It prints tab-separated lines:
+//! `quiz-steps --raftlab steps PART SEED VERSIONS [STEP]` collects steps of the unchanged core, and
+//! repeats each of them, or only step number STEP, with each of the comma-separated VERSIONS. It
+//! prints tab-separated lines:
 //!
 //! | line | meaning |
 //! |---|---|
@@ -12,7 +13,8 @@
 //! | `version V ID ID …` | Its outcome for each step, or `-` if it panicked |
 //! | `panic MESSAGE` | The unchanged core panics in most runs |
 //!
-//! Decision: this is a separate program that does not use the test harness, so it builds in seconds.
+//! Decision: this is a separate program that does not use the test harness, so it builds in
+//! seconds.
 
 mod cluster;
 
@@ -34,20 +36,23 @@ fn main() -> ExitCode {
     };
     // Many versions panic.
     panic::set_hook(Box::new(|_| {}));
-    let mut steps: Vec<(usize, Step)> = match cluster::collect_steps(part, seed.parse().unwrap_or(0)) {
-        Ok(steps) => steps.into_iter().enumerate().collect(),
-        Err(panic) => {
-            print(&["panic", labrpc::panic_message(&*panic)]);
-            return ExitCode::SUCCESS;
-        }
-    };
+    let mut steps: Vec<(usize, Step)> =
+        match cluster::collect_steps(part, seed.parse().unwrap_or(0)) {
+            Ok(steps) => steps.into_iter().enumerate().collect(),
+            Err(panic) => {
+                print(&["panic", labrpc::panic_message(&*panic)]);
+                return ExitCode::SUCCESS;
+            }
+        };
     steps.retain(|(number, _)| rest.is_empty() || rest.contains(&number.to_string()));
     for (number, step) in &steps {
         let (server, core, input) = match step {
             Step::Input(server, core, input) => (server, describe(core), describe(input)),
-            Step::Restart(server, config, saved) => {
-                (server, format!("Core {{ config: {config:?} }}"), format!("Restart({})", describe(saved)))
-            }
+            Step::Restart(server, config, saved) => (
+                server,
+                format!("Core {{ config: {config:?} }}"),
+                format!("Restart({})", describe(saved)),
+            ),
         };
         print(&["step", &number.to_string(), &server.to_string(), &core, &input]);
     }
@@ -81,7 +86,8 @@ fn hash(value: &impl Hash) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one(value)
 }
 
-/// Returns a value's `Debug` output, with commands, snapshots and configurations as text instead of lists of bytes.
+/// Returns a value's `Debug` output, with commands, snapshots and configurations as text instead of
+/// lists of bytes.
 fn describe(value: &impl Debug) -> String {
     let text = format!("{value:?}");
     let mut pieces = text.split('[');
@@ -101,5 +107,8 @@ fn describe_bytes(list: &str) -> Option<String> {
         return Some(format!("{members:?}"));
     }
     // Indexes and terms stay far below the codes of letters.
-    bytes.iter().all(u8::is_ascii_lowercase).then(|| format!("{:?}", String::from_utf8_lossy(&bytes)))
+    bytes
+        .iter()
+        .all(u8::is_ascii_lowercase)
+        .then(|| format!("{:?}", String::from_utf8_lossy(&bytes)))
 }

@@ -1,9 +1,10 @@
-//! Lab 4B: you are the attacker. In each mode, the kit leaves out one step of a membership change. Your script shows
-//! why that step is necessary: it ends with a leader that is missing a committed entry, or with two leaders in one
-//! term.
+//! Lab 4B: you are the attacker. In each mode, the kit leaves out one step of a membership change.
+//! Your script shows why that step is necessary: it ends with a leader that is missing a committed
+//! entry, or with two leaders in one term.
 //!
-//! A script is text with one step per line. It runs against real servers with your own Raft. Nothing happens unless a
-//! line says so: no timer fires by itself, and no message is delivered. Each function returns its script:
+//! A script is text with one step per line. It runs against real servers with your own Raft.
+//! Nothing happens unless a line says so: no timer fires by itself, and no message is delivered.
+//! Each function returns its script:
 //!
 //! ```text
 //! "
@@ -18,17 +19,19 @@
 //! ".into()
 //! ```
 //!
-//! There are also single steps: `timeout s1 election` (or `heartbeat`, `quorum`) fires a timer, `deliver s1->s2 vote`
-//! (or `prevote`, `heartbeat`, `entries`) delivers one message, `repeat …` delivers it twice, and `drop s1->s2 all`
-//! drops all messages. `fail`, `transfer` and `joined` are allowed too.
+//! There are also single steps: `timeout s1 election` (or `heartbeat`, `quorum`) fires a timer,
+//! `deliver s1->s2 vote` (or `prevote`, `heartbeat`, `entries`) delivers one message, `repeat …`
+//! delivers it twice, and `drop s1->s2 all` drops all messages. `fail`, `transfer` and `joined` are
+//! allowed too.
 //!
-//! Every script also runs a second time with no safety step omitted. In that run, impossible steps are skipped, and no
-//! rule may be violated. Scripts are limited to 100 lines.
+//! Every script also runs a second time with no safety step omitted. In that run, impossible steps
+//! are skipped, and no rule may be violated. Scripts are limited to 100 lines.
 
-/// Breaks `unsafe-no-joint`, in which the cluster switches from the old voters to the new ones without a joint
-/// configuration.
+/// Breaks `unsafe-no-joint`, in which the cluster switches from the old voters to the new ones
+/// without a joint configuration.
 ///
-/// There are five servers, and all of them are voters. One change may add and remove any number of servers.
+/// There are five servers, and all of them are voters. One change may add and remove any number of
+/// servers.
 // region lab4b: return a script that ends with a leader that is missing a committed entry (§6, Figure 10)
 pub fn no_joint() -> String {
     "
@@ -43,8 +46,8 @@ pub fn no_joint() -> String {
     .into()
 }
 
-/// Breaks `unsafe-no-noop-barrier`, in which servers are added and removed one at a time, and a new leader changes the
-/// membership before it has committed an entry of its own term.
+/// Breaks `unsafe-no-noop-barrier`, in which servers are added and removed one at a time, and a new
+/// leader changes the membership before it has committed an entry of its own term.
 ///
 /// There are seven servers. The first six are voters.
 // region lab4b: return a script in which two leaders change the membership, each with its own majority (thesis §4.1)
@@ -62,8 +65,8 @@ pub fn no_noop_barrier() -> String {
     .into()
 }
 
-/// Breaks `unsafe-early-vote`, in which new servers vote in elections before they have caught up, but commits do not
-/// wait for them.
+/// Breaks `unsafe-early-vote`, in which new servers vote in elections before they have caught up,
+/// but commits do not wait for them.
 ///
 /// There are seven servers. The first five are voters.
 // region lab4b: return a script in which new servers elect a leader that is missing a committed entry (thesis §4.2.1)

@@ -24,7 +24,9 @@ pub(crate) struct Peer {
 /// Returns the last index that a reply acknowledges, or 0.
 pub(crate) fn acknowledged_index(req: &Req, rep: &Rep) -> Index {
     match (req, rep) {
-        (Req::Append(args), Rep::Append(rep)) if rep.success => args.prev_index + args.entries.len() as Index,
+        (Req::Append(args), Rep::Append(rep)) if rep.success => {
+            args.prev_index + args.entries.len() as Index
+        }
         (Req::Install(args), Rep::Install(rep)) if rep.installed => args.last_index,
         _ => 0,
     }
@@ -32,19 +34,27 @@ pub(crate) fn acknowledged_index(req: &Req, rep: &Rep) -> Index {
 
 /// Calls a peer and puts the reply, or the failure, into the inbox.
 ///
-/// A replication message that times out is reported as failed, so that the leader resends it. If the reply arrives
-/// later, it is still used.
-pub(crate) async fn call(host: Rc<dyn Host>, shared: Rc<Shared>, peer: Peer, stamp: Option<Stamp>, req: Req) {
+/// A replication message that times out is reported as failed, so that the leader resends it. If
+/// the reply arrives later, it is still used.
+pub(crate) async fn call(
+    host: Rc<dyn Host>,
+    shared: Rc<Shared>,
+    peer: Peer,
+    stamp: Option<Stamp>,
+    req: Req,
+) {
     let Peer { server: from, end, inflight } = peer;
     let is_replication = req.replicates();
     let bytes = req.bytes();
     let rpc = req.into_rpc();
-    let reply = |req, rep, cause, late| shared.push(InboxItem::Reply { from, req, rep, cause, late });
+    let reply =
+        |req, rep, cause, late| shared.push(InboxItem::Reply { from, req, rep, cause, late });
     let sent = host.now();
     let replication = is_replication.then(|| inflight.record_send(bytes));
     let (answered, late) = {
         let mut answer = pin!(end.call_borrowed(stamp, &rpc));
-        let mut timeout = replication.as_ref().map(|(_, allowed)| host.sleep_until(sent + *allowed));
+        let mut timeout =
+            replication.as_ref().map(|(_, allowed)| host.sleep_until(sent + *allowed));
         let timely_answer = poll_fn(|cx| match (answer.as_mut().poll(cx), &mut timeout) {
             (Poll::Pending, Some(timeout)) => timeout.as_mut().poll(cx).map(|()| None),
             (answered, _) => answered.map(Some),
@@ -65,7 +75,9 @@ pub(crate) async fn call(host: Rc<dyn Host>, shared: Rc<Shared>, peer: Peer, sta
         (None, None) => {}
     }
     match answered {
-        Ok((cause, response)) => reply(Req::from_rpc(rpc), Some(Rep::from_rpc(response)), cause, late),
+        Ok((cause, response)) => {
+            reply(Req::from_rpc(rpc), Some(Rep::from_rpc(response)), cause, late)
+        }
         Err(_) if late || !is_replication => {}
         Err(_) => reply(Req::from_rpc(rpc), None, None, late),
     }

@@ -1,9 +1,12 @@
 //! Detects which optional parts of Raft this program implements: labs 3A and 4A.
 //!
-//! Decision: three in-memory cores exercise each part once before a real server relies on it. Rejected: a configuration
-//! setting, because a student's server would then fail while it serves requests.
+//! Decision: three in-memory cores exercise each part once before a real server relies on it.
+//! Rejected: a configuration setting, because a student's server would then fail while it serves
+//! requests.
 
-use crate::core::{Config, Core, Durability, Effect, Input, Membership, Role, Saved, Server, Timer};
+use crate::core::{
+    Config, Core, Durability, Effect, Input, Membership, Role, Saved, Server, Timer,
+};
 use raftlab_types::sorted::SortedMap;
 use std::collections::VecDeque;
 use std::panic::{catch_unwind, set_hook, take_hook};
@@ -12,16 +15,18 @@ use std::sync::OnceLock;
 /// Upper bound on the number of inputs that a trial processes; far more than it needs.
 const MAX_INPUTS: usize = 10_000;
 
-/// Returns whether the core supports membership changes, that is, whether [`Config::members`] may be set.
+/// Returns whether the core supports membership changes, that is, whether [`Config::members`] may
+/// be set.
 ///
-/// The first call runs a trial with the panic hook disabled, so call this before the program starts other threads.
+/// The first call runs a trial with the panic hook disabled, so call this before the program starts
+/// other threads.
 pub fn can_change_members() -> bool {
     static IS_SUPPORTED: OnceLock<bool> = OnceLock::new();
     *IS_SUPPORTED.get_or_init(|| probe(TrialCluster::changes_members))
 }
 
-/// Returns whether a leader can confirm a read without appending a log entry (lab 3A). The first call runs a trial, as
-/// in [`can_change_members`].
+/// Returns whether a leader can confirm a read without appending a log entry (lab 3A). The first
+/// call runs a trial, as in [`can_change_members`].
 pub fn can_read() -> bool {
     static IS_SUPPORTED: OnceLock<bool> = OnceLock::new();
     *IS_SUPPORTED.get_or_init(|| probe(TrialCluster::confirms_read))
@@ -102,8 +107,10 @@ impl TrialCluster {
                     }
                     Effect::Reply { call, rep } => {
                         let (sender, req) = confirmed_calls[call as usize].clone();
-                        self.pending_inputs
-                            .push_back((sender, Input::Reply { from: me, req, rep: Some(rep), late: false }));
+                        self.pending_inputs.push_back((
+                            sender,
+                            Input::Reply { from: me, req, rep: Some(rep), late: false },
+                        ));
                     }
                     Effect::Settled { result, .. } => self.succeeded = result.is_ok(),
                     Effect::ReadAt { result, .. } => self.succeeded = result.is_ok(),

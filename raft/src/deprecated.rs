@@ -57,7 +57,7 @@ impl UnsafeMode {
 #[deprecated(note = "use `isolated_core`")]
 pub mod apart {
     pub use crate::isolated_core::{
-        AnyCore, CoreServer as Answerer, CoreTransport as Ask, StartedCore, start_in_process as start_here,
-        start_isolated as start_apart,
+        AnyCore, CoreServer as Answerer, CoreTransport as Ask, StartedCore,
+        start_in_process as start_here, start_isolated as start_apart,
     };
 }

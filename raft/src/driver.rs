@@ -1,14 +1,16 @@
 //! The driver: the task that runs a core on a host.
 //!
-//! Owns the timers, the disk syncs and the reply channels of pending requests. It passes inputs to the core one at a
-//! time, writes to the disk, and sends messages once [`Release`] permits it. A sync covers all writes that were issued
-//! before it started. The driver keeps processing inputs while a sync is in progress.
+//! Owns the timers, the disk syncs and the reply channels of pending requests. It passes inputs to
+//! the core one at a time, writes to the disk, and sends messages once [`Release`] permits it. A
+//! sync covers all writes that were issued before it started. The driver keeps processing inputs
+//! while a sync is in progress.
 //!
 //! Never: contains Raft logic.
 
 use crate::call::{Peer, acknowledged_index, call, without_payload};
 use crate::core::{
-    Call, Durability, Durable, Effect, Index, Input, Membership, Ms, Req, Saved, Server, Snap, Term, Timer,
+    Call, Durability, Durable, Effect, Index, Input, Membership, Ms, Req, Saved, Server, Snap,
+    Term, Timer,
 };
 use crate::group_commit::GroupCommit;
 use crate::isolated_core::{AnyCore, StartedCore};
@@ -32,8 +34,8 @@ use std::time::Duration;
 
 /// The maximum number of iterations before the driver yields to other tasks.
 const MAX_ITERATIONS: u32 = 1_000;
-/// The delay before an election, in milliseconds, after the leader has closed its connection. Random, so that the
-/// followers do not all start an election at the same time.
+/// The delay before an election, in milliseconds, after the leader has closed its connection.
+/// Random, so that the followers do not all start an election at the same time.
 const EARLY_ELECTION_DELAY: RangeInclusive<Ms> = 1..=50;
 /// The capacity that the buffer for effects keeps between steps.
 const MAX_SPARE_EFFECTS: usize = 512;
@@ -93,7 +95,8 @@ pub(crate) struct Driver {
     alarm: Option<(Duration, LocalBoxFuture<'static, ()>)>,
     store: Box<dyn Store>,
     sync: Option<Sync>,
-    /// Writes that are not known to be durable: the number of each write, and the durable state that results from it.
+    /// Writes that are not known to be durable: the number of each write, and the durable state
+    /// that results from it.
     unsynced: VecDeque<(u64, Durable)>,
     calls: BTreeMap<Call, OpenCall>,
     proposals: BTreeMap<u64, Proposer>,
@@ -171,7 +174,8 @@ impl Driver {
                 return Poll::Pending;
             }
         }
-        // There is more work, but other tasks must run first. Yielding also lets the host detect an endless loop.
+        // There is more work, but other tasks must run first. Yielding also lets the host detect an
+        // endless loop.
         cx.waker().wake_by_ref();
         Poll::Pending
     }
@@ -184,8 +188,11 @@ impl Driver {
                 InboxItem::Request { from, req, cause, caller } => {
                     self.shared.record_contact(from, self.host.now(), 0);
                     // The request payload is needed only for recording the reply in a trace.
-                    let request =
-                        if self.host.recorder().is_enabled() { req.clone() } else { without_payload(&req) };
+                    let request = if self.host.recorder().is_enabled() {
+                        req.clone()
+                    } else {
+                        without_payload(&req)
+                    };
                     self.calls.insert(id, OpenCall { from, req: request, caller });
                     self.step(Input::Request { from, call: id, req }, cause);
                 }
@@ -194,12 +201,19 @@ impl Driver {
                     if let Some(matched) = matched {
                         self.shared.record_contact(from, self.host.now(), matched);
                     }
-                    // Only the commit index is left to send to this follower, and the next group will carry it.
+                    // Only the commit index is left to send to this follower, and the next group
+                    // will carry it.
                     let defers_replication =
                         !self.group.is_empty() && matched == Some(self.core.state().last_index);
-                    self.step_in_batch(Input::Reply { from, req, rep, late }, cause, defers_replication);
+                    self.step_in_batch(
+                        Input::Reply { from, req, rep, late },
+                        cause,
+                        defers_replication,
+                    );
                 }
-                InboxItem::Propose { command, proposer, is_batched: true } if self.changes.is_empty() => {
+                InboxItem::Propose { command, proposer, is_batched: true }
+                    if self.changes.is_empty() =>
+                {
                     self.group.push(command, proposer);
                 }
                 InboxItem::Propose { command, proposer, .. } => {
@@ -212,7 +226,9 @@ impl Driver {
                 }
                 InboxItem::Joined { server } => self.step(Input::Joined { server }, None),
                 InboxItem::Lost { server } => self.on_connection_lost(server),
-                InboxItem::Snapshot { index, data } => self.step(Input::Snapshot { index, data }, None),
+                InboxItem::Snapshot { index, data } => {
+                    self.step(Input::Snapshot { index, data }, None)
+                }
                 InboxItem::Change { members, changer } => {
                     self.propose_group();
                     self.changes.insert(id, changer);
@@ -241,11 +257,11 @@ impl Driver {
         }
     }
 
-    /// Handles a closed connection. If it was the connection to the leader, the leader's process has probably exited,
-    /// so the next election starts without waiting for the full timeout.
+    /// Handles a closed connection. If it was the connection to the leader, the leader's process
+    /// has probably exited, so the next election starts without waiting for the full timeout.
     ///
-    /// This is safe even if the leader is alive: a timer may fire early at any time, and the other servers reject
-    /// candidates as long as they are hearing from a leader.
+    /// This is safe even if the leader is alive: a timer may fire early at any time, and the other
+    /// servers reject candidates as long as they are hearing from a leader.
     fn on_connection_lost(&mut self, server: Server) {
         if server != self.me && self.core.state().leader_id == Some(server) {
             let delay = Duration::from_millis(self.host.draw(EARLY_ELECTION_DELAY));
@@ -287,8 +303,15 @@ impl Driver {
         let after = self.core.state();
         let membership = self.core.membership();
         if let Some(input) = &recorded {
-            let step =
-                Step { input, cause, before, effects: &effects, after, membership, log: self.core.log() };
+            let step = Step {
+                input,
+                cause,
+                before,
+                effects: &effects,
+                after,
+                membership,
+                log: self.core.log(),
+            };
             self.observer.observe(step, self.host.recorder());
         } else {
             self.observer.skip_step(leader_commit, &after);
@@ -305,7 +328,9 @@ impl Driver {
 
     fn check(&self, effects: &[Effect]) {
         let request_of = |call: Call| self.calls.get(&call).map(|open| &open.req);
-        if let Err(problem) = sanity::check(self.me, effects, |to| self.peers.contains_key(&to), request_of) {
+        if let Err(problem) =
+            sanity::check(self.me, effects, |to| self.peers.contains_key(&to), request_of)
+        {
             panic!("the core of {} returned invalid output: {problem}", self.me);
         }
     }
@@ -322,7 +347,8 @@ impl Driver {
             }
             Effect::SetTimer(timer, range) => {
                 let ns = |ms: Ms| ms.min(MAX_TIMER).saturating_mul(1_000_000);
-                let after = Duration::from_nanos(self.host.draw(ns(*range.start())..=ns(*range.end())));
+                let after =
+                    Duration::from_nanos(self.host.draw(ns(*range.start())..=ns(*range.end())));
                 self.timers.insert(timer, self.host.now() + after);
             }
             Effect::StopTimer(timer) => {
@@ -345,7 +371,8 @@ impl Driver {
                     let _ = reader.send(result);
                 }
             }
-            // A committed command is already durable on a quorum, so its delivery does not wait for local writes.
+            // A committed command is already durable on a quorum, so its delivery does not wait for
+            // local writes.
             Effect::Apply { index, term, command } => {
                 (self.deliver)(Delivery::Command { index, term, command });
             }
@@ -386,7 +413,8 @@ impl Driver {
         sent(self.me, effect, answers).map(|event| self.host.recorder().record(event, None, None))
     }
 
-    /// Starts a sync if one is needed and none is in progress. Returns whether a sync has completed.
+    /// Starts a sync if one is needed and none is in progress. Returns whether a sync has
+    /// completed.
     fn poll_sync(&mut self, cx: &mut Context<'_>) -> bool {
         if self.sync.is_none() && self.release.needs_sync() {
             self.sync = Some((self.release.last_write(), self.store.sync()));
@@ -396,7 +424,10 @@ impl Driver {
         let Poll::Ready(result) = sync.as_mut().poll(cx) else { return false };
         self.sync = None;
         if let Err(error) = result {
-            panic!("{}: disk failure: {error}; a server that cannot persist its state must stop", self.me);
+            panic!(
+                "{}: disk failure: {error}; a server that cannot persist its state must stop",
+                self.me
+            );
         }
         self.on_synced(upto);
         true
@@ -421,8 +452,8 @@ impl Driver {
         }
     }
 
-    /// Fires the earliest timer that is due, or waits for the next one. Returns whether there may be more to do
-    /// immediately.
+    /// Fires the earliest timer that is due, or waits for the next one. Returns whether there may
+    /// be more to do immediately.
     fn fire_timers(&mut self, cx: &mut Context<'_>) -> bool {
         let now = self.host.now();
         let due = self.timers.iter().filter(|(_, at)| *at <= now).min_by_key(|(_, at)| *at);
@@ -432,8 +463,8 @@ impl Driver {
             return true;
         }
         let Some(next) = self.timers.values().min().copied() else { return false };
-        // A timer that is reset to a later time keeps its earlier alarm. One unnecessary wake-up costs less than a new
-        // alarm for every heartbeat.
+        // A timer that is reset to a later time keeps its earlier alarm. One unnecessary wake-up
+        // costs less than a new alarm for every heartbeat.
         if self.alarm.as_ref().is_none_or(|(at, _)| *at > next || *at <= now) {
             self.alarm = Some((next, self.host.sleep_until(next)));
         }

@@ -1,11 +1,13 @@
-//! Group commit: while a leader is replicating one group of proposals, the next ones wait and then share a single message
-//! and a single sync. That message also carries the commit index of the previous group.
+//! Group commit: while a leader is replicating one group of proposals, the next ones wait and then
+//! share a single message and a single sync. That message also carries the commit index of the
+//! previous group.
 //!
-//! Only [`Raft::propose_all`](crate::Raft::propose_all) uses this, so the labs' runs are not affected.
+//! Only [`Raft::propose_all`](crate::Raft::propose_all) uses this, so the labs' runs are not
+//! affected.
 //!
-//! Decision: proposals wait only while commits are fast. Messages and syncs are then most of the cost, and the wait is
-//! short. With a slow disk or network, the core's pipelining is better. Rejected: a fixed delay, which would slow down a
-//! single client.
+//! Decision: proposals wait only while commits are fast. Messages and syncs are then most of the
+//! cost, and the wait is short. With a slow disk or network, the core's pipelining is better.
+//! Rejected: a fixed delay, which would slow down a single client.
 
 use crate::core::{Index, Role, State};
 use crate::shared::Proposer;

@@ -1,8 +1,8 @@
 //! Handles a call from another server, from its arrival to the reply.
 
 use crate::core::{
-    AppendArgs, AppendReply, InstallArgs, InstallReply, Rep, Req, Server, TimeoutArgs, TimeoutReply,
-    VoteArgs, VoteReply,
+    AppendArgs, AppendReply, InstallArgs, InstallReply, Rep, Req, Server, TimeoutArgs,
+    TimeoutReply, VoteArgs, VoteReply,
 };
 use crate::rpc::RaftRpc;
 use crate::shared::{InboxItem, Shared};
@@ -13,14 +13,16 @@ use std::rc::Rc;
 use tarpc::context::Context;
 use tokio::sync::oneshot;
 
-/// Serves [`RaftRpc`] by forwarding each call to the core as a request and returning the core's reply.
+/// Serves [`RaftRpc`] by forwarding each call to the core as a request and returning the core's
+/// reply.
 #[derive(Clone)]
 pub struct RaftService {
     pub(crate) shared: Rc<Shared>,
 }
 
 impl RaftService {
-    /// Returns the handler for a simulated network. `last` returns the stamp of the server's last record.
+    /// Returns the handler for a simulated network. `last` returns the stamp of the server's last
+    /// record.
     pub fn into_handler(self, me: Server, last: Rc<dyn Fn() -> Option<Stamp>>) -> Rc<dyn Handler> {
         // Created here, its code is optimised with this crate. The tests are not optimised.
         Rc::new(ServiceHandler::new(me.into(), last, self.serve()))
@@ -44,7 +46,9 @@ impl RaftService {
                 reply_with_stamp(stamp);
                 rep
             }
-            Err(_) => refuse(ErrorKind::ConnectionAborted, "the server has stopped".to_owned()).await,
+            Err(_) => {
+                refuse(ErrorKind::ConnectionAborted, "the server has stopped".to_owned()).await
+            }
         }
     }
 }
@@ -65,11 +69,13 @@ impl RaftRpc for RaftService {
     }
 
     async fn append_entries(self, _: Context, args: AppendArgs) -> AppendReply {
-        let only_commits =
-            args.entries.is_empty() && !args.is_bare() && args.commit > self.shared.state.get().commit_index;
+        let only_commits = args.entries.is_empty()
+            && !args.is_bare()
+            && args.commit > self.shared.state.get().commit_index;
         match self.dispatch(Req::Append(args)).await {
             Rep::Append(rep) => {
-                // The leader is not waiting for this reply, because its window has room for one more message.
+                // The leader is not waiting for this reply, because its window has room for one
+                // more message.
                 if only_commits && rep.success {
                     allow_delayed_reply();
                 }

@@ -1,12 +1,13 @@
-//! Timeouts for replication messages: how long a leader waits for a reply before it considers the message lost.
+//! Timeouts for replication messages: how long a leader waits for a reply before it considers the
+//! message lost.
 //!
-//! A message queues behind the bytes that were sent before it, which on a slow connection can take longer than any
-//! fixed timeout. If the leader then sent the message again, the copy would queue behind the original, and the
-//! connection would never recover.
+//! A message queues behind the bytes that were sent before it, which on a slow connection can take
+//! longer than any fixed timeout. If the leader then sent the message again, the copy would queue
+//! behind the original, and the connection would never recover.
 //!
-//! Decision: the timeout grows with the number of bytes in flight, based on the last measured throughput. Rejected:
-//! waiting until the connection breaks, because a hung follower would receive nothing for seconds; a congestion window,
-//! because TCP already has one.
+//! Decision: the timeout grows with the number of bytes in flight, based on the last measured
+//! throughput. Rejected: waiting until the connection breaks, because a hung follower would receive
+//! nothing for seconds; a congestion window, because TCP already has one.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -55,8 +56,13 @@ impl Inflight {
         (InFlightMessage { bytes, queued_bytes }, MIN_TIMEOUT + Duration::from_micros(needed))
     }
 
-    /// Records that a call has finished. `round_trip` is its round-trip time, or `None` if the call failed.
-    pub(crate) fn record_completion(&self, message: &InFlightMessage, round_trip: Option<Duration>) {
+    /// Records that a call has finished. `round_trip` is its round-trip time, or `None` if the call
+    /// failed.
+    pub(crate) fn record_completion(
+        &self,
+        message: &InFlightMessage,
+        round_trip: Option<Duration>,
+    ) {
         self.in_flight.set(self.in_flight.get() - message.bytes);
         if let Some(time) = round_trip
             && message.queued_bytes >= NEGLIGIBLE_BYTES

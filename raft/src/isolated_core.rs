@@ -1,9 +1,9 @@
-//! Runs a core in a separate process from its driver. This module contains both sides of the protocol; the caller
-//! provides the transport.
+//! Runs a core in a separate process from its driver. This module contains both sides of the
+//! protocol; the caller provides the transport.
 //!
-//! The driver uses every core through [`AnyCore`], so it does not depend on where the core runs. Each step is one
-//! request and one response. A response contains only the log entries that the step committed, because the driver needs
-//! no others.
+//! The driver uses every core through [`AnyCore`], so it does not depend on where the core runs.
+//! Each step is one request and one response. A response contains only the log entries that the
+//! step committed, because the driver needs no others.
 //!
 //! Responses are never trusted. An invalid one makes the server panic with an explanation, as in
 //! [`sanity`](crate::sanity).
@@ -20,8 +20,8 @@ pub trait AnyCore {
     fn step_with(&mut self, input: Input, out: &mut Vec<Effect>) {
         self.step(&input, out);
     }
-    /// Like [`step_with`](AnyCore::step_with), when a proposal is waiting. The core may leave its replication
-    /// messages to that proposal's step.
+    /// Like [`step_with`](AnyCore::step_with), when a proposal is waiting. The core may leave its
+    /// replication messages to that proposal's step.
     fn step_before_proposal(&mut self, input: Input, out: &mut Vec<Effect>) {
         self.step_with(input, out);
     }
@@ -29,10 +29,11 @@ pub trait AnyCore {
     fn state(&self) -> State;
     /// Returns the configuration that the server uses.
     fn membership(&self) -> &Membership;
-    /// Returns the log. For a core in another process, it contains only the entries that the last step committed,
-    /// unless the core was started with `whole_log`.
+    /// Returns the log. For a core in another process, it contains only the entries that the last
+    /// step committed, unless the core was started with `whole_log`.
     fn log(&self) -> &Log;
-    /// Returns the core's fields for inspection of a student's design, or `None` for a core in another process.
+    /// Returns the core's fields for inspection of a student's design, or `None` for a core in
+    /// another process.
     fn fields(&self) -> Option<&dyn Debug> {
         None
     }
@@ -71,7 +72,8 @@ impl AnyCore for Core {
     }
 }
 
-/// A core of a student's own design has no `step_before_proposal`. A method of the type takes precedence over this one.
+/// A core of a student's own design has no `step_before_proposal`. A method of the type takes
+/// precedence over this one.
 mod batching {
     use crate::core::{Core, Effect, Input};
 
@@ -100,8 +102,8 @@ pub fn start_in_process(me: Server, config: Config, saved: Saved) -> StartedCore
 /// Sends a request to the process that runs the core and returns the response.
 pub type CoreTransport = Box<dyn FnMut(&[u8]) -> Vec<u8>>;
 
-/// A response: the effects of a step, the state after it, the configuration if it changed, and the requested part of
-/// the log.
+/// A response: the effects of a step, the state after it, the configuration if it changed, and the
+/// requested part of the log.
 type Answer = (Vec<Effect>, State, Option<Membership>, Option<Log>);
 
 /// The driver's proxy for a core in another process.
@@ -113,8 +115,8 @@ struct RemoteCore {
     log: Log,
 }
 
-/// Starts a core in the process behind `transport`. With `whole_log`, every response contains the complete log, for
-/// callers that inspect more of it than the driver does.
+/// Starts a core in the process behind `transport`. With `whole_log`, every response contains the
+/// complete log, for callers that inspect more of it than the driver does.
 pub fn start_isolated(
     me: Server,
     config: &Config,
@@ -160,7 +162,8 @@ impl AnyCore for RemoteCore {
     }
 }
 
-/// The remote side: runs a core and answers the driver's requests. The first request starts the core.
+/// The remote side: runs a core and answers the driver's requests. The first request starts the
+/// core.
 #[derive(Default)]
 pub struct CoreServer {
     core: Option<Core>,
@@ -187,13 +190,15 @@ impl CoreServer {
                 };
                 core.step(input, &mut effects);
                 let has_committed = core.state().commit_index > committed;
-                (&*core, from.or(has_committed.then_some(committed)).map(|from| committed_since(core, from)))
+                (
+                    &*core,
+                    from.or(has_committed.then_some(committed))
+                        .map(|from| committed_since(core, from)),
+                )
             }
             empty_slot => {
-                let (me, config, saved, whole_log) = decode(request).expect(
-                    "the driver's first request \
-                    starts the core",
-                );
+                let (me, config, saved, whole_log) =
+                    decode(request).expect("the driver's first request starts the core");
                 self.whole_log = whole_log;
                 let (core, first) = Core::restore(me, config, saved);
                 effects = first;
@@ -210,10 +215,12 @@ impl CoreServer {
     }
 }
 
-/// Returns the committed entries after `from`, as a log that starts there or at the end of the snapshot.
+/// Returns the committed entries after `from`, as a log that starts there or at the end of the
+/// snapshot.
 fn committed_since(core: &Core, from: Index) -> Log {
     let log = core.log();
     let from = from.max(log.base().0);
-    let entries = (from + 1..=core.state().commit_index).map_while(|index| log.entry(index).cloned());
+    let entries =
+        (from + 1..=core.state().commit_index).map_while(|index| log.entry(index).cloned());
     Log::after((from, log.term_at(from).unwrap_or(0)), entries.collect())
 }

@@ -1,18 +1,20 @@
 //! Raft: a pure core that follows the paper, and a driver that runs it in a simulation or over TCP.
 //!
-//! [`core`] contains the algorithm, a state machine without I/O. Students write most of it. [`Raft`] is a running
-//! server: its driver passes inputs to the core, writes to the disk, sends messages and records trace events.
+//! [`core`] contains the algorithm, a state machine without I/O. Students write most of it.
+//! [`Raft`] is a running server: its driver passes inputs to the core, writes to the disk, sends
+//! messages and records trace events.
 //!
 //! Invariants
-//! - A message is sent only after all writes that its server emitted before it are durable ([`release`]).
+//! - A message is sent only after all writes that its server emitted before it are durable
+//!   ([`release`]).
 //! - Every trace event is derived from a step of the core, in one place ([`observe`]).
 //!
-//! Never: reads a clock or generates random numbers except through its host; depends on the service above it, on the
-//! rules that judge it, or on whether it is simulated.
+//! Never: reads a clock or generates random numbers except through its host; depends on the service
+//! above it, on the rules that judge it, or on whether it is simulated.
 //!
-//! Decision: this library has no test harness; its tests are in `tests/labs`. `cargo test -p raft lab2a` builds the
-//! library as a test regardless of its manifest, and with a harness it would first report "0 tests". Rejected: showing
-//! that line to every student.
+//! Decision: this library has no test harness; its tests are in `tests/labs`.
+//! `cargo test -p raft lab2a` builds the library as a test regardless of its manifest, and with a
+//! harness it would first report "0 tests". Rejected: showing that line to every student.
 
 #[allow(unused_imports, reason = "anything that students print is recorded in the trace")]
 #[macro_use(print, println, eprint, eprintln, dbg, note)]
@@ -50,9 +52,11 @@ pub use shared::PeerInfo;
 #[allow(deprecated, reason = "former names")]
 pub use deprecated::{Heard, MOST_COMMAND_BYTES, apart};
 
-/// The version of the student's functions that runs. Only the code that the quiz generates reads it.
+/// The version of the student's functions that runs. Only the code that the quiz generates reads
+/// it.
 #[cfg(feature = "quiz-steps")]
-pub static SELECTED_VERSION: std::sync::atomic::AtomicUsize = std::sync::atomic::AtomicUsize::new(0);
+pub static SELECTED_VERSION: std::sync::atomic::AtomicUsize =
+    std::sync::atomic::AtomicUsize::new(0);
 
 /// The library's own test program, which contains no tests.
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! A running server and its handle: the public interface of this crate.
 
 use crate::core::{
-    ChangeError, Config, ConfigError, Index, Log, Membership, NotLeader, Role, Saved, Server, State, Term,
-    reserved,
+    ChangeError, Config, ConfigError, Index, Log, Membership, NotLeader, Role, Saved, Server,
+    State, Term, reserved,
 };
 use crate::driver::{Deliver, Driver, InitialState};
 use crate::handlers::RaftService;
@@ -47,7 +47,8 @@ pub enum ProposeError {
     Gone,
 }
 
-/// Opens a server's storage on the host's disk. The initial state is `saved` if given, and is otherwise read from disk.
+/// Opens a server's storage on the host's disk. The initial state is `saved` if given, and is
+/// otherwise read from disk.
 fn open(
     host: &dyn Host,
     config: &Config,
@@ -59,7 +60,8 @@ fn open(
 }
 
 impl Raft {
-    /// Starts server `me` on `host` from the data on its disk. `peers` contains connections to all other servers.
+    /// Starts server `me` on `host` from the data on its disk. `peers` contains connections to all
+    /// other servers.
     ///
     /// # Errors
     /// Returns an error if the configuration is invalid or the disk cannot be read.
@@ -74,7 +76,8 @@ impl Raft {
         Ok(Raft::start_with_core(host, me, peers, config, disk, deliver, start_in_process))
     }
 
-    /// Starts a server as if its disk contained `saved`. Intended for servers that assume durability.
+    /// Starts a server as if its disk contained `saved`. Intended for servers that assume
+    /// durability.
     ///
     /// # Errors
     /// Returns an error if the configuration is invalid or the disk cannot be read.
@@ -90,8 +93,8 @@ impl Raft {
         Ok(Raft::start_with_core(host, me, peers, config, disk, deliver, start_in_process))
     }
 
-    /// Starts a server whose core runs in a separate process, reached through `transport`. The initial state is `saved`
-    /// if given, and is otherwise read from disk.
+    /// Starts a server whose core runs in a separate process, reached through `transport`. The
+    /// initial state is `saved` if given, and is otherwise read from disk.
     ///
     /// # Errors
     /// Returns an error if the configuration is invalid or the disk cannot be read.
@@ -168,24 +171,26 @@ impl Raft {
         self.shared.state_changed.notified()
     }
 
-    /// Returns whether this server has caught up: since it started, it has either reached the commit index that a
-    /// leader reported or become the leader.
+    /// Returns whether this server has caught up: since it started, it has either reached the
+    /// commit index that a leader reported or become the leader.
     pub fn has_joined(&self) -> bool {
         self.shared.joined.get()
     }
 
-    /// Returns what this server has learned about other servers from the messages received since it started.
+    /// Returns what this server has learned about other servers from the messages received since it
+    /// started.
     pub fn heard(&self) -> BTreeMap<Server, PeerInfo> {
         self.shared.peer_info.borrow().clone()
     }
 
-    /// Returns the on-disk size in bytes of the log, term and vote, which a restart reads in addition to the snapshot.
+    /// Returns the on-disk size in bytes of the log, term and vote, which a restart reads in
+    /// addition to the snapshot.
     pub fn live_bytes(&self) -> u64 {
         self.shared.live_bytes.get()
     }
 
-    /// Returns the last index that the durable snapshot covers, or 0 if there is no snapshot. The on-disk log starts
-    /// after it.
+    /// Returns the last index that the durable snapshot covers, or 0 if there is no snapshot. The
+    /// on-disk log starts after it.
     pub fn snapshot_index(&self) -> Index {
         self.shared.snapshot_index.get()
     }
@@ -197,23 +202,24 @@ impl Raft {
 
     /// Proposes a command and immediately returns the index and term of its log entry.
     ///
-    /// The command is known to be committed only once it is delivered at that index. A different command may be
-    /// delivered there instead.
+    /// The command is known to be committed only once it is delivered at that index. A different
+    /// command may be delivered there instead.
     ///
     /// # Errors
     /// Returns an error if this server is not the leader or has stopped.
     ///
     /// # Panics
-    /// Panics if the command is longer than [`MAX_COMMAND_BYTES`]. The service must reject such a command, because no
-    /// message could carry it and no later entry would ever be committed. Also panics if the command starts with the
-    /// prefix reserved for Raft's internal entries, which cannot happen with text or `labrpc` messages.
+    /// Panics if the command is longer than [`MAX_COMMAND_BYTES`]. The service must reject such a
+    /// command, because no message could carry it and no later entry would ever be committed. Also
+    /// panics if the command starts with the prefix reserved for Raft's internal entries, which
+    /// cannot happen with text or `labrpc` messages.
     pub async fn propose(&self, command: Vec<u8>) -> Result<(Index, Term), ProposeError> {
         Ok(self.submit(command, false).await.map_err(|_| ProposeError::Gone)??)
     }
 
     /// Proposes several commands, which the leader replicates together. Returns the result of
-    /// [`propose`](Raft::propose) for each one. Unlike `propose`, this may wait until the leader's earlier entries are
-    /// committed (group commit).
+    /// [`propose`](Raft::propose) for each one. Unlike `propose`, this may wait until the leader's
+    /// earlier entries are committed (group commit).
     ///
     /// # Panics
     /// Panics in the same cases as `propose`.
@@ -221,7 +227,8 @@ impl Raft {
         &self,
         commands: impl IntoIterator<Item = Vec<u8>>,
     ) -> Vec<Result<(Index, Term), ProposeError>> {
-        let answers: Vec<_> = commands.into_iter().map(|command| self.submit(command, true)).collect();
+        let answers: Vec<_> =
+            commands.into_iter().map(|command| self.submit(command, true)).collect();
         let mut results = Vec::with_capacity(answers.len());
         for answer in answers {
             results.push(answer.await.map_or(Err(ProposeError::Gone), |result| Ok(result?)));
@@ -248,12 +255,12 @@ impl Raft {
         answer
     }
 
-    /// Confirms that this server is still the leader, without appending a log entry (thesis §6.4), and returns a read
-    /// index.
+    /// Confirms that this server is still the leader, without appending a log entry (thesis §6.4),
+    /// and returns a read index.
     ///
-    /// A service that has applied all entries up to this index can serve a linearizable read. The local service has
-    /// already received them, because deliveries precede the answer. Waits until a quorum replies or this server steps
-    /// down.
+    /// A service that has applied all entries up to this index can serve a linearizable read. The
+    /// local service has already received them, because deliveries precede the answer. Waits until
+    /// a quorum replies or this server steps down.
     ///
     /// # Errors
     /// Returns an error if this server is not the leader, loses its leadership, or has stopped.
@@ -268,8 +275,8 @@ impl Raft {
         self.shared.members.borrow().clone()
     }
 
-    /// Changes the cluster's membership. New servers catch up first; then they become voters through a joint
-    /// configuration (§6). Completes when the new configuration is committed.
+    /// Changes the cluster's membership. New servers catch up first; then they become voters
+    /// through a joint configuration (§6). Completes when the new configuration is committed.
     ///
     /// All servers must be able to reach the new ones beforehand; see [`set_peer`](Raft::set_peer).
     ///
@@ -282,9 +289,9 @@ impl Raft {
         outcome.await.unwrap_or(Err(ChangeError::NotLeader(NotLeader { leader: None })))
     }
 
-    /// Transfers leadership to another voter, by default to the one with the most complete log (thesis §3.10).
-    /// Completes when this server is no longer the leader. Proposals wait during the transfer, for at most one election
-    /// timeout.
+    /// Transfers leadership to another voter, by default to the one with the most complete log
+    /// (thesis §3.10). Completes when this server is no longer the leader. Proposals wait during
+    /// the transfer, for at most one election timeout.
     ///
     /// # Errors
     /// Returns an error if this server is not the leader, or if it remains the leader.
@@ -299,18 +306,20 @@ impl Raft {
         self.shared.push(InboxItem::AddPeer { server, end });
     }
 
-    /// Reports that another server has just started. If this server is the leader, it immediately sends that server any
-    /// missing entries.
+    /// Reports that another server has just started. If this server is the leader, it immediately
+    /// sends that server any missing entries.
     pub fn joined(&self, server: Server) {
         self.shared.push(InboxItem::Joined { server });
     }
 
-    /// Reports that another server has closed its connection, probably because its process has exited.
+    /// Reports that another server has closed its connection, probably because its process has
+    /// exited.
     pub fn lost(&self, server: Server) {
         self.shared.push(InboxItem::Lost { server });
     }
 
-    /// Provides a snapshot of the service's state as of `index`. The log up to that index is then discarded.
+    /// Provides a snapshot of the service's state as of `index`. The log up to that index is then
+    /// discarded.
     pub fn snapshot(&self, index: Index, data: Vec<u8>) {
         self.shared.push(InboxItem::Snapshot { index, data });
     }

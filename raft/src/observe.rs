@@ -1,21 +1,23 @@
-//! Derives trace events from the steps of a core. No other code in this crate determines the content of a trace.
+//! Derives trace events from the steps of a core. No other code in this crate determines the
+//! content of a trace.
 //!
-//! A step's events are derived from its input, its effects, and the state before and after it. The core itself records
-//! nothing, so a student can neither omit nor forge an event. The driver records a message as `Send` when it is sent,
-//! which may be several steps later.
+//! A step's events are derived from its input, its effects, and the state before and after it. The
+//! core itself records nothing, so a student can neither omit nor forge an event. The driver
+//! records a message as `Send` when it is sent, which may be several steps later.
 //!
 //! Never: clones or compares a log.
 //!
-//! Decision: `Recv` contains the state after the step and the timers that it set, so the rules E8 and E9 need only that
-//! record. Rejected: an event for every timer that is set, because every heartbeat would add one.
+//! Decision: `Recv` contains the state after the step and the timers that it set, so the rules E8
+//! and E9 need only that record. Rejected: an event for every timer that is set, because every
+//! heartbeat would add one.
 
 mod effects;
 mod entries;
 mod messages;
 
 use crate::core::{
-    Effect, Index, Input, Log, Membership, Rep, Req, Role, Saved, Server, State, Term, Timer, VoteArgs,
-    Write, reserved,
+    Effect, Index, Input, Log, Membership, Rep, Req, Role, Saved, Server, State, Term, Timer,
+    VoteArgs, Write, reserved,
 };
 use effects::{append_entry, change_event, delivery_event, snapshot_taken, write_event};
 use entries::{configuration, configurations, ids, member_lists};
@@ -63,12 +65,20 @@ pub struct Step<'a> {
     pub log: &'a Log,
 }
 
-/// Converts the state to its representation in traces, so fields can be added to the core's state without changing the
-/// trace format.
+/// Converts the state to its representation in traces, so fields can be added to the core's state
+/// without changing the trace format.
 impl From<State> for labrpc::schema::State {
     fn from(state: State) -> Self {
         let State { term, role, voted_for, leader_id, commit_index, last_index, last_term } = state;
-        labrpc::schema::State { term, role, voted_for, leader_id, commit_index, last_index, last_term }
+        labrpc::schema::State {
+            term,
+            role,
+            voted_for,
+            leader_id,
+            commit_index,
+            last_index,
+            last_term,
+        }
     }
 }
 
@@ -101,12 +111,15 @@ impl Observer {
         if *saved != Saved::default() {
             let base = saved.log.base().0;
             let log = &saved.log;
-            let (snap_index, snap_term) = saved.snap.as_ref().map_or((0, 0), |snap| (snap.index, snap.term));
+            let (snap_index, snap_term) =
+                saved.snap.as_ref().map_or((0, 0), |snap| (snap.index, snap.term));
             let snapshot_members =
                 saved.snap.as_ref().and_then(|snap| reserved::split_snapshot(&snap.data).0);
             let snapshot_configuration =
                 snapshot_members.map(|members| configuration(snap_index, snap_term, &members));
-            for event in snapshot_configuration.into_iter().chain(configurations(log.entries(), base + 1)) {
+            for event in
+                snapshot_configuration.into_iter().chain(configurations(log.entries(), base + 1))
+            {
                 recorder.record(event, Some(state.into()), None);
             }
             let entries = ids(log.entries(), base + 1).filter(|id| id.0 > snap_index);
@@ -133,7 +146,12 @@ impl Observer {
         };
         match step.input {
             Input::Request { from, req, .. } => {
-                self.record_received(&step, (req.kind(), req.term(), request_details(req)), *from, recorder);
+                self.record_received(
+                    &step,
+                    (req.kind(), req.term(), request_details(req)),
+                    *from,
+                    recorder,
+                );
             }
             Input::Reply { from, req, rep: Some(rep), .. } => {
                 self.record_received(
@@ -152,7 +170,10 @@ impl Observer {
             }
             Input::Timer(_) | Input::Reply { rep: None, .. } | Input::Propose { .. } => {}
             Input::Change { .. } | Input::Transfer { .. } => {}
-            Input::Snapshot { .. } | Input::Written(_) | Input::Read { .. } | Input::Joined { .. } => {}
+            Input::Snapshot { .. }
+            | Input::Written(_)
+            | Input::Read { .. }
+            | Input::Joined { .. } => {}
         }
         self.record_candidacy(&step, &mut record);
         if let Some(event) = snapshot_taken(&step) {
@@ -178,8 +199,8 @@ impl Observer {
         self.timer_fired(&step, last, recorder);
     }
 
-    /// Processes a step that is not recorded. `leader_commit` is the term and commit index if the input was an
-    /// AppendEntries message.
+    /// Processes a step that is not recorded. `leader_commit` is the term and commit index if the
+    /// input was an AppendEntries message.
     pub(crate) fn skip_step(&mut self, leader_commit: Option<(Term, Index)>, after: &State) {
         self.joined |= match leader_commit {
             Some((term, commit)) => term == after.term && after.commit_index >= commit,
@@ -187,8 +208,8 @@ impl Observer {
         };
     }
 
-    /// Records a timer that changed the state, unless another event in the step already shows the change. Every state
-    /// change needs a record.
+    /// Records a timer that changed the state, unless another event in the step already shows the
+    /// change. Every state change needs a record.
     fn timer_fired(&self, step: &Step<'_>, last: Option<Stamp>, recorder: &Recorder) {
         if let Input::Timer(timer) = step.input
             && step.before != step.after
@@ -250,20 +271,26 @@ impl Observer {
             Effect::Write(write) => record(write_event(&step.after, write)),
             Effect::Changed(change) => record(change_event(&step.after, change)),
             Effect::Reply { rep, .. } => {
-                // An InstallSnapshot is visible in its writes and deliveries, and a TimeoutNow in the election that
-                // follows.
+                // An InstallSnapshot is visible in its writes and deliveries, and a TimeoutNow in
+                // the election that follows.
                 if let Input::Request { from, req, .. } = step.input
                     && !matches!(req, Req::Install(_) | Req::TimeoutNow(_))
                 {
                     record(self.reply_event(step, *from, req, rep));
                 }
             }
-            Effect::ReadAt { id, result: Ok(index) } => record(Event::ReadPoint { id: *id, index: *index }),
+            Effect::ReadAt { id, result: Ok(index) } => {
+                record(Event::ReadPoint { id: *id, index: *index })
+            }
             Effect::ReadAt { result: Err(_), .. } => {}
-            // `Send` is recorded when a message is sent, `Recv` lists the timers, and answers are visible in the log.
-            Effect::Send { .. } | Effect::SetTimer(..) | Effect::StopTimer(_) | Effect::Answer { .. } => {}
-            // The recorded configurations show the outcome of a change, and an election shows that a transfer
-            // succeeded.
+            // `Send` is recorded when a message is sent, `Recv` lists the timers, and answers are
+            // visible in the log.
+            Effect::Send { .. }
+            | Effect::SetTimer(..)
+            | Effect::StopTimer(_)
+            | Effect::Answer { .. } => {}
+            // The recorded configurations show the outcome of a change, and an election shows that
+            // a transfer succeeded.
             Effect::Settled { .. } => {}
             // Recorded last, after the commits.
             Effect::Apply { .. } | Effect::Restore(_) => {}
@@ -305,8 +332,8 @@ impl Observer {
         }
     }
 
-    /// Infers from the state why this server rejected a vote request. Returns `None` if there was no reason to reject
-    /// it. Rule E10 checks the reason.
+    /// Infers from the state why this server rejected a vote request. Returns `None` if there was
+    /// no reason to reject it. Rule E10 checks the reason.
     fn reject_reason(&self, step: &Step<'_>, args: &VoteArgs) -> Option<RejectReason> {
         let Step { before, after, membership, .. } = step;
         let is_behind = (args.last_term, args.last_index) < (before.last_term, before.last_index);
@@ -320,8 +347,8 @@ impl Observer {
         } else if is_behind && args.term <= after.term {
             Some(RejectReason::LogBehind)
         } else if before.leader_id.is_some() && after.term == before.term {
-            // The server ignored the request because its leader is alive. If it had adopted the term, it would have no
-            // leader.
+            // The server ignored the request because its leader is alive. If it had adopted the
+            // term, it would have no leader.
             Some(RejectReason::LiveLeader)
         } else if is_behind {
             Some(RejectReason::LogBehind)
@@ -354,14 +381,16 @@ impl Observer {
         }
     }
 
-    /// Records an event for each index that this step committed, in order, except those that a snapshot covers.
+    /// Records an event for each index that this step committed, in order, except those that a
+    /// snapshot covers.
     fn record_commits(&self, step: &Step<'_>, record: &mut impl FnMut(Event)) {
         // A faulty core may report any commit index, so clamp it to the end of the log.
         let last = step.after.commit_index.min(step.log.last_index());
         // A leader that has been removed commits its own removal and steps down in the same step.
         let Step { before, after, .. } = step;
-        let was_leader =
-            [before, after].iter().any(|state| (state.role, state.term) == (Role::Leader, after.term));
+        let was_leader = [before, after]
+            .iter()
+            .any(|state| (state.role, state.term) == (Role::Leader, after.term));
         for index in step.before.commit_index.saturating_add(1)..=last {
             let Some(entry) = step.log.entry(index) else { continue };
             let term = step.after.term;
@@ -375,8 +404,8 @@ impl Observer {
         }
     }
 
-    /// Records a failure for each server that did not reply to this leader between two quorum checks. The leader keeps
-    /// sending to them.
+    /// Records a failure for each server that did not reply to this leader between two quorum
+    /// checks. The leader keeps sending to them.
     fn record_failures(&mut self, step: &Step<'_>, record: &mut impl FnMut(Event)) {
         if step.after.role != Role::Leader {
             self.responsive_servers.clear();
@@ -400,8 +429,8 @@ impl Observer {
         }
     }
 
-    /// Records that the server has caught up, once it reaches the commit index that a leader reported or becomes the
-    /// leader.
+    /// Records that the server has caught up, once it reaches the commit index that a leader
+    /// reported or becomes the leader.
     fn record_join(&mut self, step: &Step<'_>, record: &mut impl FnMut(Event)) {
         let leader_commit = match step.input {
             Input::Request { req: Req::Append(args), .. } => {

@@ -1,16 +1,18 @@
 //! Holds messages back until the writes before them are durable.
 //!
-//! Used by the driver, both in the simulation and over TCP, and by the labs' state-space exploration.
+//! Used by the driver, both in the simulation and over TCP, and by the labs' state-space
+//! exploration.
 //!
 //! Invariants
 //! - An effect is released only when every write that was issued before it is durable.
-//! - Effects are released in the order in which they were offered. The only exception is a `Send` marked `now`, which
-//!   does not wait.
+//! - Effects are released in the order in which they were offered. The only exception is a `Send`
+//!   marked `now`, which does not wait.
 
 use crate::core::Effect;
 use std::collections::VecDeque;
 
-/// The effects that are waiting for writes. Writes are numbered 1, 2, 3 … in the order in which they are issued.
+/// The effects that are waiting for writes. Writes are numbered 1, 2, 3 … in the order in which
+/// they are issued.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Release {
     /// The number of the last write.
@@ -52,14 +54,15 @@ impl Release {
         self.held.pop_front().map(|(_, effect)| effect)
     }
 
-    /// Renumbers the writes, starting after the last durable one. This does not change the behaviour, but makes two
-    /// servers that are waiting for the same writes compare equal, however many writes they issued before.
+    /// Renumbers the writes, starting after the last durable one. This does not change the
+    /// behaviour, but makes two servers that are waiting for the same writes compare equal, however
+    /// many writes they issued before.
     pub fn rebase(&mut self) {
         let durable = std::mem::take(&mut self.durable);
         self.written -= durable;
-        self.held
-            .iter_mut()
-            .for_each(|(required_write, _)| *required_write = required_write.saturating_sub(durable));
+        self.held.iter_mut().for_each(|(required_write, _)| {
+            *required_write = required_write.saturating_sub(durable)
+        });
     }
 
     /// Returns whether there are writes that are not known to be durable.

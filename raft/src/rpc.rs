@@ -1,8 +1,9 @@
-//! The RPC interface between servers, as a tarpc service, and conversions to and from the core's messages.
+//! The RPC interface between servers, as a tarpc service, and conversions to and from the core's
+//! messages.
 
 use crate::core::{
-    AppendArgs, AppendReply, InstallArgs, InstallReply, Rep, Req, TimeoutArgs, TimeoutReply, VoteArgs,
-    VoteReply,
+    AppendArgs, AppendReply, InstallArgs, InstallReply, Rep, Req, TimeoutArgs, TimeoutReply,
+    VoteArgs, VoteReply,
 };
 use labrpc::schema::Kind;
 use labrpc::{End, decode};
@@ -10,7 +11,8 @@ use labrpc::{End, decode};
 /// The RPCs between Raft servers (Figure 2).
 #[tarpc::service]
 pub trait RaftRpc {
-    /// Invoked by servers that are about to start an election, to find out whether they could win it (thesis §9.6).
+    /// Invoked by servers that are about to start an election, to find out whether they could win
+    /// it (thesis §9.6).
     async fn pre_vote(args: VoteArgs) -> VoteReply;
     /// Invoked by candidates to gather votes (§5.2).
     async fn request_vote(args: VoteArgs) -> VoteReply;
@@ -20,7 +22,8 @@ pub trait RaftRpc {
     async fn install_snapshot(args: InstallArgs) -> InstallReply;
     /// Invoked by a leader to transfer its leadership (thesis §3.10).
     async fn timeout_now(args: TimeoutArgs) -> TimeoutReply;
-    /// Invoked by the target of a leadership transfer: a RequestVote that voters handle even if the leader is alive.
+    /// Invoked by the target of a leadership transfer: a RequestVote that voters handle even if the
+    /// leader is alive.
     async fn request_vote_now(args: VoteArgs) -> VoteReply;
 }
 

@@ -1,21 +1,22 @@
-//! Rejects effects that are invalid for any algorithm, for example a timer of 0 ms, ten thousand messages in one step,
-//! or a reply to an unknown request.
+//! Rejects effects that are invalid for any algorithm, for example a timer of 0 ms, ten thousand
+//! messages in one step, or a reply to an unknown request.
 //!
-//! Decision: the server panics with an explanation for the student before such effects are recorded. Otherwise they
-//! would hang or flood the kit without violating a rule. Rejected: relying on memory limits or on an unreachable branch
-//! in the kit.
+//! Decision: the server panics with an explanation for the student before such effects are
+//! recorded. Otherwise they would hang or flood the kit without violating a rule. Rejected: relying
+//! on memory limits or on an unreachable branch in the kit.
 
 use crate::core::{Call, Effect, Rep, Req, Server};
 
-/// A step with more effects than this is treated as an infinite loop. Deliveries do not count, because a restarted
-/// server may deliver its entire log in one step.
+/// A step with more effects than this is treated as an infinite loop. Deliveries do not count,
+/// because a restarted server may deliver its entire log in one step.
 const MAX_EFFECTS: usize = 10_000;
 
-/// Checks the effects of one step of server `me`. `peers` returns whether a server is known, and `request_of` returns
-/// the pending request for a call.
+/// Checks the effects of one step of server `me`. `peers` returns whether a server is known, and
+/// `request_of` returns the pending request for a call.
 ///
 /// # Errors
-/// Returns a description of the first invalid effect, which completes the sentence "the core of s1 returned invalid output: …".
+/// Returns a description of the first invalid effect, which completes the sentence "the core of s1
+/// returned invalid output: …".
 pub fn check<'a>(
     me: Server,
     effects: &[Effect],
@@ -48,14 +49,24 @@ pub fn check<'a>(
                 return Err(format!("it sends {} to itself", req.kind().phrase()));
             }
             Effect::Send { to, req, .. } if !peers(*to) => {
-                return Err(format!("it sends {} to {to}, which is not a peer", req.kind().phrase()));
+                return Err(format!(
+                    "it sends {} to {to}, which is not a peer",
+                    req.kind().phrase()
+                ));
             }
             Effect::Reply { call, rep } => {
                 let Some(req) = request_of(*call).filter(|_| !answered.contains(call)) else {
-                    return Err(format!("it sends {} that no server is waiting for", rep.kind().phrase()));
+                    return Err(format!(
+                        "it sends {} that no server is waiting for",
+                        rep.kind().phrase()
+                    ));
                 };
                 if !is_reply_to(req, rep) {
-                    return Err(format!("it answers {} with {}", req.kind().phrase(), rep.kind().phrase()));
+                    return Err(format!(
+                        "it answers {} with {}",
+                        req.kind().phrase(),
+                        rep.kind().phrase()
+                    ));
                 }
                 answered.push(*call);
             }

@@ -1,4 +1,5 @@
-//! The state that a running server's handles share with its driver: the inbox and the server's last reported state.
+//! The state that a running server's handles share with its driver: the inbox and the server's last
+//! reported state.
 //!
 //! Handles write to the inbox and read the rest. The driver empties the inbox and writes the rest.
 
@@ -17,10 +18,12 @@ pub(crate) type Proposer = oneshot::Sender<Result<(Index, Term), NotLeader>>;
 pub(crate) type Reader = oneshot::Sender<Result<Index, NotLeader>>;
 /// Reply channel for a membership change or leadership transfer.
 pub(crate) type Changer = oneshot::Sender<Result<(), ChangeError>>;
-/// Reply channel for another server's request. It carries the reply and the stamp of its trace record.
+/// Reply channel for another server's request. It carries the reply and the stamp of its trace
+/// record.
 pub(crate) type Caller = oneshot::Sender<(Rep, Stamp)>;
 
-/// An item in the inbox. Each variant except `Lost` and `AddPeer` becomes the core's input of the same name.
+/// An item in the inbox. Each variant except `Lost` and `AddPeer` becomes the core's input of the
+/// same name.
 pub(crate) enum InboxItem {
     Request { from: Server, req: Req, cause: Option<Stamp>, caller: Caller },
     Reply { from: Server, req: Req, rep: Option<Rep>, cause: Option<Stamp>, late: bool },
@@ -92,7 +95,8 @@ impl Shared {
         }
     }
 
-    /// Records a message from another server. `confirmed` is the last log index that it acknowledges, or 0.
+    /// Records a message from another server. `confirmed` is the last log index that it
+    /// acknowledges, or 0.
     pub(crate) fn record_contact(&self, from: Server, at: Duration, confirmed: Index) {
         let mut peers = self.peer_info.borrow_mut();
         let peer = peers.entry(from).or_default();

@@ -1,8 +1,8 @@
-//! A server's persistent storage. [`Store`] is the interface that the driver uses; [`Storage`] implements it with a
-//! journal.
+//! A server's persistent storage. [`Store`] is the interface that the driver uses; [`Storage`]
+//! implements it with a journal.
 //!
-//! Each write is one record in the journal. When the log is compacted, a new record contains the complete state, and
-//! the disk may delete all earlier records.
+//! Each write is one record in the journal. When the log is compacted, a new record contains the
+//! complete state, and the disk may delete all earlier records.
 //!
 //! Never: decides when to write, or blocks on a sync.
 
@@ -20,8 +20,8 @@ pub enum StorageError {
     Unreadable(String),
     /// A record is not valid.
     #[error(
-        "record {number} on the disk is not valid for this server: {why}; use a different data directory, or \
-         restore this one from a backup"
+        "record {number} on the disk is not valid for this server: {why}; use a different data \
+         directory, or restore this one from a backup"
     )]
     Foreign {
         /// The record number.
@@ -36,11 +36,12 @@ pub trait Store {
     /// Returns the saved state. Called once, before the first write.
     fn load(&mut self) -> Saved;
 
-    /// Queues a write behind all earlier ones. Returns the state that will be durable once a subsequent sync completes.
+    /// Queues a write behind all earlier ones. Returns the state that will be durable once a
+    /// subsequent sync completes.
     fn write(&mut self, write: Write) -> Durable;
 
-    /// Completes when all previous writes are durable. After an error the server stops, because it is unknown which
-    /// writes reached the disk.
+    /// Completes when all previous writes are durable. After an error the server stops, because it
+    /// is unknown which writes reached the disk.
     fn sync(&mut self) -> LocalBoxFuture<'static, io::Result<()>>;
 
     /// Returns the number of bytes that a restart reads in addition to the snapshot.
@@ -159,8 +160,9 @@ pub fn apply(saved: &mut Saved, write: &Write) {
     match write {
         Write::Hard(hard) => saved.hard = *hard,
         Write::Log(change) => {
-            // The server may have crashed between writing a snapshot and compacting the log. In that case it restarted
-            // from the snapshot, so this change follows the snapshot rather than the old log.
+            // The server may have crashed between writing a snapshot and compacting the log. In
+            // that case it restarted from the snapshot, so this change follows the snapshot rather
+            // than the old log.
             if let Some(snap) = saved.snap.as_ref().filter(|snap| change.from > snap.index) {
                 saved.log.compact((snap.index, snap.term));
             }
@@ -168,8 +170,10 @@ pub fn apply(saved: &mut Saved, write: &Write) {
         }
         Write::Snapshot(snap) => saved.snap = Some(snap.clone()),
         Write::Compact { upto } => {
-            let term = saved.snap.as_ref().filter(|snap| snap.index == *upto).map(|snap: &Snap| snap.term);
-            // If no snapshot covers the entries, they are lost. That is a bug in the server, and a rule will report it.
+            let term =
+                saved.snap.as_ref().filter(|snap| snap.index == *upto).map(|snap: &Snap| snap.term);
+            // If no snapshot covers the entries, they are lost. That is a bug in the server, and a
+            // rule will report it.
             let term = term.or_else(|| saved.log.term_at(*upto)).unwrap_or(0);
             saved.log.compact((*upto, term));
         }

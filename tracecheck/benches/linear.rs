@@ -1,7 +1,8 @@
-//! Benchmarks the linearizability checker: `cargo bench -p tracecheck --bench linear [-- zones searches open]`.
+//! Benchmarks the linearizability checker: `cargo bench -p tracecheck --bench linear [-- zones
+//! searches open]`.
 //!
-//! Each timing is the CPU time of the check alone, best of three runs. Memory is the peak usage of the process during
-//! the check, including the history.
+//! Each timing is the CPU time of the check alone, best of three runs. Memory is the peak usage of
+//! the process during the check, including the history.
 
 #[path = "../tests/linear/maker.rs"]
 mod maker;
@@ -60,7 +61,8 @@ fn reset_peak_memory() {
     let _ = std::fs::write("/proc/self/clear_refs", "5");
 }
 
-/// Returns this process's peak memory usage since the last reset, in MB, or 0 if the system does not report it.
+/// Returns this process's peak memory usage since the last reset, in MB, or 0 if the system does
+/// not report it.
 fn peak_memory_mb() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
@@ -88,7 +90,11 @@ fn report(name: &str, operations: usize, (elapsed, verdict): &(Duration, Verdict
 fn bench_zones() {
     for operations in [10_000, 100_000, 1_000_000] {
         let history = history(&generate(Plan { operations, ..GET_PUT }, 1));
-        report(&format!("get/put, unique values, 100 keys, {operations}"), operations, &time(&history));
+        report(
+            &format!("get/put, unique values, 100 keys, {operations}"),
+            operations,
+            &time(&history),
+        );
     }
 }
 
@@ -102,8 +108,10 @@ fn bench_searches() {
         ] {
             let operations = 10_000;
             for keys in [1, 10] {
-                let history =
-                    history(&generate(Plan { clients, operations, keys, mix, values, ..GET_PUT }, 1));
+                let history = history(&generate(
+                    Plan { clients, operations, keys, mix, values, ..GET_PUT },
+                    1,
+                ));
                 let name = format!("{name}, {clients} clients, {operations} on {keys} keys");
                 report(&name, operations, &time(&history));
             }
@@ -141,12 +149,13 @@ fn bench_open_operations() {
                     max_elapsed = max_elapsed.max(elapsed);
                     invalid += u64::from(matches!(verdict, Verdict::Violation(_)));
                     decided_count += u64::from(
-                        elapsed < Duration::from_millis(20) && !matches!(verdict, Verdict::Unknown(_)),
+                        elapsed < Duration::from_millis(20)
+                            && !matches!(verdict, Verdict::Unknown(_)),
                     );
                 }
                 println!(
-                    "100 operations, 20 open, {kind}, {name}, {}: {:.1} % decided within 20 ms, {invalid} \
-                     violations, longest {:.1} ms",
+                    "100 operations, 20 open, {kind}, {name}, {}: {:.1} % decided within 20 ms, \
+                     {invalid} violations, longest {:.1} ms",
                     if error_rate > 0 { "with wrong results" } else { "correct" },
                     100.0 * decided_count as f64 / COUNT as f64,
                     max_elapsed.as_secs_f64() * 1e3
@@ -159,9 +168,11 @@ fn bench_open_operations() {
 fn main() {
     let filters: Vec<String> =
         std::env::args().skip(1).filter(|argument| !argument.starts_with('-')).collect();
-    for (name, bench) in
-        [("zones", bench_zones as fn()), ("searches", bench_searches), ("open", bench_open_operations)]
-    {
+    for (name, bench) in [
+        ("zones", bench_zones as fn()),
+        ("searches", bench_searches),
+        ("open", bench_open_operations),
+    ] {
         if filters.is_empty() || filters.iter().any(|other| other == name) {
             bench();
         }

@@ -1,5 +1,6 @@
-//! Compares the linearizability checker with a brute-force search over all permutations, on small random histories:
-//! `cargo run --release -p tracecheck --example linear [HISTORIES]`. The default is a million histories.
+//! Compares the linearizability checker with a brute-force search over all permutations, on small
+//! random histories: `cargo run --release -p tracecheck --example linear
+//! [HISTORIES]`. The default is a million histories.
 
 #[path = "../tests/linear/compare.rs"]
 mod compare;
@@ -15,7 +16,8 @@ fn main() {
     let first = 1_000_000_000;
     let (valid, invalid) = compare::compare(first..first + count);
     println!(
-        "{count} histories in {:.1} s: {valid} linearizable, {invalid} not linearizable; the results agree",
+        "{count} histories in {:.1} s: {valid} linearizable, {invalid} not linearizable; the \
+         results agree",
         start.elapsed().as_secs_f64()
     );
 }

@@ -1,8 +1,10 @@
-//! Measures the speed of the judge: `cargo run --release -p tracecheck --example speed [RECORDS [FILE]]`.
+//! Measures the speed of the judge: `cargo run --release -p tracecheck --example speed [RECORDS
+//! [FILE]]`.
 //!
-//! Generates a five-server run with real disks and the given number of records (one million by default), in which
-//! leaders are elected repeatedly and commit one command per round. Judges the run in memory, writes it to a file, and
-//! parses and judges that file as `tracecheck check` does. The file is temporary unless FILE is given.
+//! Generates a five-server run with real disks and the given number of records (one million by
+//! default), in which leaders are elected repeatedly and commit one command per round. Judges the
+//! run in memory, writes it to a file, and parses and judges that file as `tracecheck check` does.
+//! The file is temporary unless FILE is given.
 
 #[allow(dead_code, unused_imports, reason = "the rest is used only by the tests")]
 #[path = "../tests/script/mod.rs"]
@@ -56,7 +58,8 @@ fn report(name: &str, records: usize, elapsed: Duration) {
 }
 
 fn parse(path: &std::path::Path, mut on_event: impl FnMut(u64, Record)) {
-    let file = BufReader::with_capacity(1 << 16, File::open(path).expect("the file was just written"));
+    let file =
+        BufReader::with_capacity(1 << 16, File::open(path).expect("the file was just written"));
     let (_, mut reader) = Reader::open(file).expect("the file starts with a header");
     while let Some(next) = reader.next_record() {
         let (line, record) = next.expect("the file is a valid trace");
@@ -70,7 +73,8 @@ fn generate_run(count: usize) -> Script {
     while script.records.len() < count {
         let last = entries.last().map_or((0, 0), |(index, term, _)| (*index, *term));
         let term = last.0 / COMMANDS_PER_TERM + 1;
-        let leader = u8::try_from(term % u64::from(SERVERS)).expect("there are fewer than 256 servers") + 1;
+        let leader =
+            u8::try_from(term % u64::from(SERVERS)).expect("there are fewer than 256 servers") + 1;
         let others = (1..=SERVERS).filter(|other| *other != leader);
         if last.0.is_multiple_of(COMMANDS_PER_TERM) {
             script.campaign(leader, term);
@@ -89,7 +93,9 @@ fn generate_run(count: usize) -> Script {
             let commit_index = script.state(follower).commit_index as usize;
             let new = &entries[commit_index.min(committed)..committed];
             script.learn_commit(follower, term, new);
-            script.each(new, |script, (index, _, operation)| script.apply(follower, *index, *operation));
+            script.each(new, |script, (index, _, operation)| {
+                script.apply(follower, *index, *operation)
+            });
         }
         let new = &entries[committed..];
         script.commit(leader, term, new);
@@ -105,7 +111,8 @@ fn main() {
     let Script { header, records, .. } = generate_run(count);
     report("judging in memory", records.len(), best_time(|| judge(&header, &records)));
     let output_path = std::env::args().nth(2).map(std::path::PathBuf::from);
-    let temporary = || std::env::temp_dir().join(format!("raftlab-speed-{}.jsonl", std::process::id()));
+    let temporary =
+        || std::env::temp_dir().join(format!("raftlab-speed-{}.jsonl", std::process::id()));
     let path = output_path.clone().unwrap_or_else(temporary);
     let mut file = BufWriter::new(File::create(&path).expect("the file should be writable"));
     let mut lines = Vec::new();

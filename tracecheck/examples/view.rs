@@ -1,14 +1,17 @@
-//! Measures how fast a browser renders trace pages: `cargo run -p tracecheck --example view -- PAGE.html…`
+//! Measures how fast a browser renders trace pages: `cargo run -p tracecheck --example view --
+//! PAGE.html…`
 //!
-//! Each page is scrolled from top to bottom and then zoomed out until all of it is visible, with one row per record. A
-//! browser renders at most 60 frames per second, or one every 16.7 ms. To generate input, run the `speed` example:
-//! `speed 100000 run.jsonl` writes a run with 100,000 records.
+//! Each page is scrolled from top to bottom and then zoomed out until all of it is visible, with
+//! one row per record. A browser renders at most 60 frames per second, or one every 16.7 ms. To
+//! generate input, run the `speed` example: `speed 100000 run.jsonl` writes a run with 100,000
+//! records.
 
 use std::fs;
 use testkit::browser::Browser;
 
-/// Scrolls and zooms the page. Returns the number of records, the load time in milliseconds, and the frame times in
-/// tenths of a millisecond: the median, the 95th percentile and the maximum, first for scrolling, then for zooming.
+/// Scrolls and zooms the page. Returns the number of records, the load time in milliseconds, and
+/// the frame times in tenths of a millisecond: the median, the 95th percentile and the maximum,
+/// first for scrolling, then for zooming.
 const MEASURE_SCRIPT: &str = "(async () => {
     const frame = () => new Promise(requestAnimationFrame), steps = 200;
     const time = async (change) => {
@@ -36,8 +39,8 @@ const MEASURE_SCRIPT: &str = "(async () => {
 fn main() {
     let mut browser = Browser::start();
     println!(
-        "                                      ms until   ms between frames: median, 95th percentile, \
-        maximum"
+        "                                      ms until   ms between frames: median, 95th \
+         percentile, maximum"
     );
     println!("page                    events     MB   loaded        scrolling             zooming");
     for page in std::env::args().skip(1) {

@@ -1,7 +1,7 @@
 //! Formats a run as text: the time, followed by a column for each server.
 //!
-//! Lines have the requested width, except that each column is at least eight characters wide. Colour is never the only
-//! cue: annotated rows start with `>`.
+//! Lines have the requested width, except that each column is at least eight characters wide.
+//! Colour is never the only cue: annotated rows start with `>`.
 
 use crate::phrase::phrase_within;
 use owo_colors::{AnsiColors, OwoColorize};
@@ -17,8 +17,8 @@ pub struct ColumnOptions {
     pub color: bool,
     /// The line width in characters.
     pub width: usize,
-    /// The nodes that get a column, in order, or `None` for every node in the records. Records from other nodes are
-    /// omitted unless they concern the whole run.
+    /// The nodes that get a column, in order, or `None` for every node in the records. Records from
+    /// other nodes are omitted unless they concern the whole run.
     pub nodes: Option<Vec<Node>>,
     /// Notes to attach to records. The rows of these records are marked.
     pub notes: BTreeMap<Stamp, String>,
@@ -83,8 +83,8 @@ impl<'a> Table<'a> {
         }
     }
 
-    /// Shows events from clients without a column as full-width rows, because there may be too many clients to give
-    /// each one a column.
+    /// Shows events from clients without a column as full-width rows, because there may be too many
+    /// clients to give each one a column.
     pub fn with_clients_across(mut self) -> Table<'a> {
         self.clients = true;
         self

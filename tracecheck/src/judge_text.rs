@@ -8,7 +8,8 @@ use tracecheck_schema::Header;
 ///
 /// # Errors
 ///
-/// Returns an error if the text is not a trace. A trace with an incomplete last line is judged as truncated.
+/// Returns an error if the text is not a trace. A trace with an incomplete last line is judged as
+/// truncated.
 pub fn judge_text(text: &str) -> Result<(Header, Verdicts), ReadError> {
     let (header, mut reader) = Reader::open(text.as_bytes())?;
     let mut offline_judge = Offline::new(&header);

@@ -1,12 +1,15 @@
 //! Judges, reads and displays traces.
 //!
-//! [`Judge`] checks which Raft rules held in a run, and receives records one at a time inside a test; [`Offline`] reads
-//! them from a file. Both are in the crate [`tracecheck_judge`], together with the rules.
+//! [`Judge`] checks which Raft rules held in a run, and receives records one at a time inside a
+//! test; [`Offline`] reads them from a file. Both are in the crate [`tracecheck_judge`], together
+//! with the rules.
 //!
 //! - The same records always produce the same verdicts and the same messages.
-//! - Anything that cannot be judged is [`Verdict::Unknown`], never a pass. No input makes the judge panic.
+//! - Anything that cannot be judged is [`Verdict::Unknown`], never a pass. No input makes the judge
+//!   panic.
 //! - Events are ordered by their causes, never by time.
-//! - The judge shares no code with the Raft implementation, the network or the service that it judges.
+//! - The judge shares no code with the Raft implementation, the network or the service that it
+//!   judges.
 
 mod deprecated;
 mod explain;
@@ -28,8 +31,8 @@ pub use judge_text::judge_text;
 pub use phrase::phrase;
 pub use tracecheck_judge::wording::escape_control;
 pub use tracecheck_judge::{
-    End, Judge, LocatedViolation, Offline, Overall, RuleInfo, UnknownRule, Verdict, Verdicts, Violation,
-    Witness, is_from_real_cluster, order, rule, rules, sequence,
+    End, Judge, LocatedViolation, Offline, Overall, RuleInfo, UnknownRule, Verdict, Verdicts,
+    Violation, Witness, is_from_real_cluster, order, rule, rules, sequence,
 };
 pub use tracecheck_schema as schema;
 pub use tracecheck_schema::text;

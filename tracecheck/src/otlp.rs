@@ -1,10 +1,12 @@
-//! Exports a trace for OpenTelemetry: each operation becomes a tree of spans, from the client through the servers that
-//! forwarded it to every disk that stored it.
+//! Exports a trace for OpenTelemetry: each operation becomes a tree of spans, from the client
+//! through the servers that forwarded it to every disk that stored it.
 //!
-//! The output is one OTLP/JSON message for the whole run, so any tool that accepts OTLP over HTTP can show it.
+//! The output is one OTLP/JSON message for the whole run, so any tool that accepts OTLP over HTTP
+//! can show it.
 //!
-//! The spans are derived from events that the servers already record. Instrumenting every server separately would yield
-//! less information and slow down every request. A user's own protocol is exported with its `tracing` spans and events.
+//! The spans are derived from events that the servers already record. Instrumenting every server
+//! separately would yield less information and slow down every request. A user's own protocol is
+//! exported with its `tracing` spans and events.
 
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -53,7 +55,9 @@ impl Spans {
         let now = record.t_ns;
         self.last_ns = self.last_ns.max(now);
         match &record.event {
-            Event::Invoke { op, call } => self.begin(node, *op, None, call.to_string(), CLIENT, now),
+            Event::Invoke { op, call } => {
+                self.begin(node, *op, None, call.to_string(), CLIENT, now)
+            }
             Event::Return { op, outcome } => self.end(node, *op, outcome, now),
             Event::PutRecvd { op } | Event::GetRecvd { op } => {
                 let client = self.latest_spans.get(&(*op, Node::Client(op.client_id))).copied();
@@ -76,11 +80,16 @@ impl Spans {
             }
             Event::Durable { last_index, .. } => {
                 let Some(server) = node.server() else { return };
-                let pending =
-                    self.pending_writes.range((server, 0)..=(server, *last_index)).map(|(at, _)| *at);
+                let pending = self
+                    .pending_writes
+                    .range((server, 0)..=(server, *last_index))
+                    .map(|(at, _)| *at);
                 for at in pending.collect::<Vec<_>>() {
                     if let Some((operation, since)) = self.pending_writes.remove(&at) {
-                        self.stored_entries.entry(operation).or_default().push((server, since, now));
+                        self.stored_entries
+                            .entry(operation)
+                            .or_default()
+                            .push((server, since, now));
                     }
                 }
             }
@@ -92,10 +101,13 @@ impl Spans {
             Event::Executed { operation, op, .. } => {
                 self.operations_by_digest.insert(*operation, *op);
             }
-            Event::SpanStart { name, fields, parent } => self.begin_traced(record, name, fields, *parent),
+            Event::SpanStart { name, fields, parent } => {
+                self.begin_traced(record, name, fields, *parent)
+            }
             Event::SpanEnd { span, .. } => {
                 if let Some(span) = self.traced_spans.get_mut(span) {
-                    (span.end_time_unix_nano, span.status) = (now.to_string(), message::Status::default());
+                    (span.end_time_unix_nano, span.status) =
+                        (now.to_string(), message::Status::default());
                 }
             }
             Event::Logged { name, fields, span: Some(span) } => {
@@ -103,7 +115,8 @@ impl Spans {
                     let mut attributes = message::Attribute::all(fields);
                     // A handler without a span of its own records its events in the caller's.
                     attributes.extend(
-                        (span.node != node).then(|| message::Attribute::new("node", node.to_string())),
+                        (span.node != node)
+                            .then(|| message::Attribute::new("node", node.to_string())),
                     );
                     traced.events.push(message::Event {
                         time_unix_nano: now.to_string(),
@@ -117,7 +130,13 @@ impl Spans {
         }
     }
 
-    fn begin_traced(&mut self, record: &Record, name: &str, fields: &Fields, parent: Option<Stamp>) {
+    fn begin_traced(
+        &mut self,
+        record: &Record,
+        name: &str,
+        fields: &Fields,
+        parent: Option<Stamp>,
+    ) {
         // The high bit keeps these IDs apart from those of derived spans.
         let id = (1 << 63) + self.traced_spans.len() as u64;
         let parent = parent.and_then(|parent| self.traced_spans.get(&parent));
@@ -148,7 +167,15 @@ impl Spans {
         }
     }
 
-    fn begin(&mut self, node: Node, op: Op, parent: Option<usize>, name: String, kind: u8, from: u64) {
+    fn begin(
+        &mut self,
+        node: Node,
+        op: Op,
+        parent: Option<usize>,
+        name: String,
+        kind: u8,
+        from: u64,
+    ) {
         self.latest_spans.insert((op, node), self.spans.len());
         self.spans.push(Span { node, op, parent, name, kind, from, to: None, outcome: None });
     }
@@ -166,12 +193,22 @@ impl Spans {
             // If no server executed an entry, its operation is unknown.
             let Some(op) = self.operations_by_digest.get(&operation).copied() else { continue };
             let leader = self.committed.get(&operation);
-            let parent = leader.and_then(|leader| self.latest_spans.get(&(op, (*leader).into()))).copied();
+            let parent =
+                leader.and_then(|leader| self.latest_spans.get(&(op, (*leader).into()))).copied();
             for (server, from, to) in disks {
                 let name = "write to disk".to_owned();
                 let node = server.into();
                 let kind = INTERNAL;
-                self.spans.push(Span { node, op, parent, name, kind, from, to: Some(to), outcome: None });
+                self.spans.push(Span {
+                    node,
+                    op,
+                    parent,
+                    name,
+                    kind,
+                    from,
+                    to: Some(to),
+                    outcome: None,
+                });
             }
         }
         let mut nodes: BTreeMap<Node, Vec<message::Span>> = BTreeMap::new();
@@ -183,7 +220,8 @@ impl Spans {
         self.traced_spans
             .into_iter()
             .for_each(|(start, span)| nodes.entry(start.node).or_default().push(span));
-        let resource_spans = nodes.into_iter().map(|(node, spans)| message::ResourceSpans::new(node, spans));
+        let resource_spans =
+            nodes.into_iter().map(|(node, spans)| message::ResourceSpans::new(node, spans));
         let message = message::Message { resource_spans: resource_spans.collect() };
         (serde_json::to_string(&message).expect("spans can always be serialized"), count)
     }
@@ -192,7 +230,8 @@ impl Spans {
         let id_of = |index: usize| format!("{:016x}", index + 1);
         let mut attributes = vec![message::Attribute::new("operation", span.op.to_string())];
         let outcome = span.outcome.as_ref();
-        attributes.extend(outcome.map(|outcome| message::Attribute::new("outcome", outcome.to_string())));
+        attributes
+            .extend(outcome.map(|outcome| message::Attribute::new("outcome", outcome.to_string())));
         let error = match (span.to, outcome) {
             (None, _) => Some("the trace ends before this operation completes"),
             (_, Some(KvOutcome::Failed {})) => Some("failed without effect"),
@@ -200,7 +239,8 @@ impl Spans {
             _ => None,
         };
         message::Span {
-            // The trace ID is derived from the operation, so it is the same on all nodes. It must not be 0.
+            // The trace ID is derived from the operation, so it is the same on all nodes. It must
+            // not be 0.
             trace_id: format!("{:016x}{:016x}", u64::from(span.op.client_id) + 1, span.op.op_id),
             span_id: id_of(index),
             parent_span_id: span.parent.map(id_of).unwrap_or_default(),
@@ -316,7 +356,10 @@ mod message {
                     .filter(|_| value.is_f64())
                     .map_or_else(|| Value::Text(value.to_string()), Value::Float),
             };
-            fields.iter().map(|(key, value)| Attribute { key: key.clone(), value: convert(value) }).collect()
+            fields
+                .iter()
+                .map(|(key, value)| Attribute { key: key.clone(), value: convert(value) })
+                .collect()
         }
     }
 }

@@ -2,7 +2,8 @@
 
 use tracecheck_judge::wording::{ellipsize, escape_control, server_or_none, timer_name};
 use tracecheck_schema::{
-    EntryId, Event, Holding, Index, Record, RejectReason, Says, Server, Shard, ShardStatus, format_fields,
+    EntryId, Event, Holding, Index, Record, RejectReason, Says, Server, Shard, ShardStatus,
+    format_fields,
 };
 
 /// The default width of a phrase, in characters. Phrases wrap in narrower columns.
@@ -13,8 +14,8 @@ pub fn phrase(record: &Record) -> String {
     phrase_within(record, DEFAULT_WIDTH)
 }
 
-/// Like [`phrase`], but shortens keys and values only if the phrase is longer than both `max_width` and the default
-/// width.
+/// Like [`phrase`], but shortens keys and values only if the phrase is longer than both `max_width`
+/// and the default width.
 pub(crate) fn phrase_within(record: &Record, max_width: usize) -> String {
     match &record.event {
         Event::ServerStart { .. } => match record.state {
@@ -48,7 +49,10 @@ pub(crate) fn phrase_within(record: &Record, max_width: usize) -> String {
             .or_else(|| service_phrase(other, max_width.max(DEFAULT_WIDTH)))
             .or_else(|| shard_phrase(other).map(|text| escape_control(&text)))
             .or_else(|| {
-                Some(ellipsize(&escape_control(&protocol_phrase(other)?), max_width.max(DEFAULT_WIDTH)))
+                Some(ellipsize(
+                    &escape_control(&protocol_phrase(other)?),
+                    max_width.max(DEFAULT_WIDTH),
+                ))
             })
             .unwrap_or_else(|| network_phrase(other)),
     }
@@ -67,7 +71,9 @@ fn service_phrase(event: &Event, max_width: usize) -> Option<String> {
         Event::KvslibStart { .. } => "client starts".to_owned(),
         Event::KvslibStop { .. } => "client stops".to_owned(),
         Event::Invoke { op, call } => fit_to_width(format!("invokes {op}: "), call.to_string()),
-        Event::Return { op, outcome } => fit_to_width(format!("returns {op}: "), outcome.to_string()),
+        Event::Return { op, outcome } => {
+            fit_to_width(format!("returns {op}: "), outcome.to_string())
+        }
         Event::Unavailable { server_id } => format!("{server_id} is unavailable"),
         Event::Available { server_id } => format!("{server_id} is available again"),
         Event::PutRecvd { op } => format!("received put {op}"),
@@ -84,13 +90,17 @@ fn service_phrase(event: &Event, max_width: usize) -> Option<String> {
         }
         Event::Executed { index, op, call, outcome, .. } => {
             let head = format!("executes {index}, {op}: ");
-            let (call, outcome) = (escape_control(&call.to_string()), escape_control(&outcome.to_string()));
+            let (call, outcome) =
+                (escape_control(&call.to_string()), escape_control(&outcome.to_string()));
             let [call_width, outcome_width] = [&call, &outcome].map(|text| text.chars().count());
             // Each part gets half of the space, plus whatever the other part does not use.
             let max_width = max_width.saturating_sub(head.chars().count() + 2);
-            let call = ellipsize(&call, (max_width / 2).max(max_width.saturating_sub(outcome_width)));
-            let outcome =
-                ellipsize(&outcome, (max_width - max_width / 2).max(max_width.saturating_sub(call_width)));
+            let call =
+                ellipsize(&call, (max_width / 2).max(max_width.saturating_sub(outcome_width)));
+            let outcome = ellipsize(
+                &outcome,
+                (max_width - max_width / 2).max(max_width.saturating_sub(call_width)),
+            );
             format!("{head}{call}: {outcome}")
         }
         Event::StateSaved { index, .. } => format!("saves its state up to {index}"),
@@ -118,7 +128,9 @@ fn protocol_phrase(event: &Event) -> Option<String> {
     };
     Some(match event {
         Event::NodeStart {} => "starts".to_owned(),
-        Event::Logged { name, fields, .. } => format!("{name} {}", format_fields(fields)).trim().to_owned(),
+        Event::Logged { name, fields, .. } => {
+            format!("{name} {}", format_fields(fields)).trim().to_owned()
+        }
         Event::SpanStart { name, fields, .. } => {
             format!("begins {name} {}", format_fields(fields)).trim().to_owned()
         }
@@ -164,8 +176,12 @@ fn shard_phrase(event: &Event) -> Option<String> {
             format!("executes {index}: {step} shard {shard} for configuration {config}: {reply}")
         }
         Event::ShardState { shard, holding, .. } => format!("shard {shard} is {holding}"),
-        Event::ShardsSaved { index, shards } => format!("saves up to {index}: {}", format_shards(shards)),
-        Event::ShardsRestored { index: 0, shards } => format!("initially {}", format_shards(shards)),
+        Event::ShardsSaved { index, shards } => {
+            format!("saves up to {index}: {}", format_shards(shards))
+        }
+        Event::ShardsRestored { index: 0, shards } => {
+            format!("initially {}", format_shards(shards))
+        }
         Event::ShardsRestored { index, shards } => {
             format!("restores up to {index}: {}", format_shards(shards))
         }
@@ -198,7 +214,9 @@ fn log_phrase(event: &Event) -> Option<String> {
         Event::AppendEntry { to, term, entries, prev_index, leader_commit, .. } => {
             match (entries.is_empty(), prev_index) {
                 (true, 0) => format!("heartbeat to {to} t{term}"),
-                (true, prev) => format!("sends {to} commit index {leader_commit}, after {prev} t{term}"),
+                (true, prev) => {
+                    format!("sends {to} commit index {leader_commit}, after {prev} t{term}")
+                }
                 (false, _) => format!("sends {} to {to} t{term}", format_indexes(entries)),
             }
         }
@@ -207,24 +225,32 @@ fn log_phrase(event: &Event) -> Option<String> {
         }
         Event::AppendReject { to, term } => format!("rejects append from {to} t{term}"),
         Event::Restored { term, voted_for, snap_index, entries, .. } => {
-            let snapshot = if *snap_index == 0 { String::new() } else { format!(" snapshot {snap_index}") };
+            let snapshot =
+                if *snap_index == 0 { String::new() } else { format!(" snapshot {snap_index}") };
             let last = entries.last().map_or(*snap_index, |EntryId(index, _, _)| *index);
             format!("restores t{term} vote {}{snapshot} log {last}", format_vote(voted_for))
         }
         Event::LogWrite { term, voted_for, from: 0, .. } => {
             format!("writes t{term} vote {}", server_or_none(*voted_for))
         }
-        Event::LogWrite { entries, from, .. } if entries.is_empty() => format!("truncates from {from}"),
+        Event::LogWrite { entries, from, .. } if entries.is_empty() => {
+            format!("truncates from {from}")
+        }
         Event::LogWrite { entries, .. } => format!("appends {}", format_entries(entries)),
         Event::CoordCommit { index, entry_term, .. } => format!("commits {index} (t{entry_term})"),
-        Event::ServerCommit { index, entry_term, .. } => format!("learns commit {index} (t{entry_term})"),
+        Event::ServerCommit { index, entry_term, .. } => {
+            format!("learns commit {index} (t{entry_term})")
+        }
         Event::Apply { index, .. } => format!("applies {index}"),
         Event::SnapshotTaken { index, term, .. } => format!("snapshot up to {index} (t{term})"),
-        Event::SnapshotInstalled { index, term, .. } => format!("installs snapshot {index} (t{term})"),
+        Event::SnapshotInstalled { index, term, .. } => {
+            format!("installs snapshot {index} (t{term})")
+        }
         Event::SnapshotWrite { index, term, .. } => format!("writes snapshot {index} (t{term})"),
         Event::LogCompact { upto } => format!("compacts log up to {upto}"),
         Event::Durable { term, voted_for, last_index, snap_index, .. } => {
-            let snapshot = if *snap_index == 0 { String::new() } else { format!(" snapshot {snap_index}") };
+            let snapshot =
+                if *snap_index == 0 { String::new() } else { format!(" snapshot {snap_index}") };
             format!("disk: t{term} vote {} log {last_index}{snapshot}", format_vote(voted_for))
         }
         Event::ConfigEntry { index, voters, voters_outgoing, learners, .. } => {
@@ -251,11 +277,16 @@ fn format_members(voters: &[Server], outgoing: &[Server], learners: &[Server]) -
 /// Describes messages and faults.
 fn network_phrase(event: &Event) -> String {
     match event {
-        Event::Send { kind, to, term, says, .. } => format!("→ {to} {kind} t{term}{}", format_payload(*says)),
+        Event::Send { kind, to, term, says, .. } => {
+            format!("→ {to} {kind} t{term}{}", format_payload(*says))
+        }
         Event::Recv { kind, from, term, armed, says } => {
             let timers: Vec<&str> = armed.iter().map(|timer| timer_name(*timer)).collect();
-            let armed =
-                if timers.is_empty() { String::new() } else { format!(", arms {}", timers.join(", ")) };
+            let armed = if timers.is_empty() {
+                String::new()
+            } else {
+                format!(", arms {}", timers.join(", "))
+            };
             format!("← {from} {kind} t{term}{}{armed}", format_payload(*says))
         }
         Event::Lost { kind, from, to, why } => {
@@ -270,7 +301,9 @@ fn network_phrase(event: &Event) -> String {
         Event::Printed { line, .. } => format!("prints: {}", escape_control(line)),
         Event::RunFailed { why } => format!("✗ run failed: {}", escape_control(&why.sentence)),
         Event::RunEnd { records, completed: true } => format!("run ends after {records} records"),
-        Event::RunEnd { records, completed: false } => format!("run stopped after {records} records"),
+        Event::RunEnd { records, completed: false } => {
+            format!("run stopped after {records} records")
+        }
         other => other.action().name().to_owned(),
     }
 }
@@ -311,7 +344,8 @@ fn format_reason(reason: Option<RejectReason>) -> &'static str {
 
 /// Formats the indexes of entries: `3` or `3–5`.
 fn format_indexes(entries: &[EntryId]) -> String {
-    let index = |entry: Option<&EntryId>| -> Index { entry.map_or(0, |EntryId(index, _, _)| *index) };
+    let index =
+        |entry: Option<&EntryId>| -> Index { entry.map_or(0, |EntryId(index, _, _)| *index) };
     match (index(entries.first()), index(entries.last())) {
         (first, last) if first == last => first.to_string(),
         (first, last) => format!("{first}–{last}"),

@@ -1,6 +1,7 @@
 //! Reads a trace line by line, keeping only one line in memory.
 //!
-//! Any input yields either a record or an error message that gives the line number and says what to do.
+//! Any input yields either a record or an error message that gives the line number and says what to
+//! do.
 
 use crate::text::{NOT_TEXT, Text};
 use std::io::{BufRead, Read};
@@ -35,11 +36,15 @@ impl ReadError {
 pub enum Problem {
     /// The input is empty.
     #[error(
-        "the file is empty; expected a trace header. The run may have stopped before it recorded anything"
+        "the file is empty; expected a trace header. The run may have stopped before it recorded \
+         anything"
     )]
     Empty,
     /// The last line is incomplete.
-    #[error("is cut off, so the trace is truncated. Record the run again, or judge only the complete lines")]
+    #[error(
+        "is cut off, so the trace is truncated. Record the run again, or judge only the complete \
+         lines"
+    )]
     Cut,
     /// The line is neither UTF-8 nor UTF-16.
     #[error("{NOT_TEXT}")]
@@ -49,12 +54,14 @@ pub enum Problem {
     TooLong,
     /// The line is not JSON.
     #[error(
-        "is not valid JSON ({0}); traces use the JSON Lines format, so check that this is the right file"
+        "is not valid JSON ({0}); traces use the JSON Lines format, so check that this is the \
+         right file"
     )]
     NotJson(String),
     /// The line is JSON, but not a header.
     #[error(
-        "is not a trace header ({0}), but every trace must start with one; check whether lines were removed"
+        "is not a trace header ({0}), but every trace must start with one; check whether lines \
+         were removed"
     )]
     NotAHeader(String),
     /// The line is JSON, but not a record.
@@ -62,17 +69,20 @@ pub enum Problem {
     NotARecord(String),
     /// This version does not support the action.
     #[error(
-        "has an unknown action `{0}`; use the version of tracecheck from the kit that recorded the trace"
+        "has an unknown action `{0}`; use the version of tracecheck from the kit that recorded the \
+         trace"
     )]
     UnknownAction(String),
     /// The schema version is not supported.
     #[error(
-        "has schema version {0}, but this tool reads version {SCHEMA}; use the version of tracecheck from the kit \
-         that recorded the trace"
+        "has schema version {0}, but this tool reads version {SCHEMA}; use the version of \
+         tracecheck from the kit that recorded the trace"
     )]
     OtherVersion(u32),
     /// The file contains two runs.
-    #[error("is a second header, but a file must contain only one run; split the file at this line")]
+    #[error(
+        "is a second header, but a file must contain only one run; split the file at this line"
+    )]
     SecondHeader,
     /// An I/O error occurred.
     #[error("cannot be read: {0}")]
@@ -103,7 +113,8 @@ impl<R: BufRead> Reader<R> {
         }
     }
 
-    /// Returns the next record with its line, or `None` at the end. Nothing more can be read after an error.
+    /// Returns the next record with its line, or `None` at the end. Nothing more can be read after
+    /// an error.
     pub fn next_record(&mut self) -> Option<Result<(u64, Record), ReadError>> {
         match self.fill() {
             Ok(false) => None,
@@ -145,7 +156,9 @@ impl<R: BufRead> Reader<R> {
         let is_complete = self.buffer.last() == Some(&b'\n');
         let text = match std::str::from_utf8(&self.buffer) {
             Ok(text) => text,
-            Err(error) if !is_complete && error.error_len().is_none() => return Err(self.error(Problem::Cut)),
+            Err(error) if !is_complete && error.error_len().is_none() => {
+                return Err(self.error(Problem::Cut));
+            }
             Err(_) => return Err(self.error(Problem::NotText)),
         };
         read_line(text, first).map_err(|error| self.error(problem(text, is_complete, first, error)))

@@ -1,8 +1,8 @@
-//! Exports a trace for ShiViz: each record becomes a line with its node and vector clock, and a line with its
-//! description.
+//! Exports a trace for ShiViz: each record becomes a line with its node and vector clock, and a
+//! line with its description.
 //!
-//! The first line is the regular expression that parses the rest. ShiViz requires a node's own counter to increase by
-//! one with each of its records, so records are renumbered.
+//! The first line is the regular expression that parses the rest. ShiViz requires a node's own
+//! counter to increase by one with each of its records, so records are renumbered.
 
 use crate::order::Order;
 use crate::phrase::phrase;
@@ -24,7 +24,8 @@ pub struct Shiviz {
 }
 
 impl Shiviz {
-    /// Returns the log's preamble: the regular expression, followed by an empty line to indicate a single run.
+    /// Returns the log's preamble: the regular expression, followed by an empty line to indicate a
+    /// single run.
     pub fn head() -> String {
         format!("{PARSER}\n\n")
     }

@@ -3,7 +3,9 @@
 //! Memory use grows with the number of elections, not with the number of records.
 
 use std::collections::BTreeMap;
-use tracecheck_schema::{Action, Event, Header, Index, Kind, KvKind, KvOutcome, Node, Record, Server, Term};
+use tracecheck_schema::{
+    Action, Event, Header, Index, Kind, KvKind, KvOutcome, Node, Record, Server, Term,
+};
 
 /// Statistics for one run.
 #[derive(Clone, Debug)]
@@ -30,7 +32,8 @@ pub struct Stats {
     pub commits: u64,
     /// The highest committed index.
     pub committed: Index,
-    /// Each server's last applied index, including its own snapshots, and the number of operations that it applied.
+    /// Each server's last applied index, including its own snapshots, and the number of operations
+    /// that it applied.
     pub applied: BTreeMap<Server, (Index, u64)>,
     /// Messages by kind.
     pub messages: BTreeMap<Kind, Traffic>,
@@ -81,7 +84,8 @@ pub struct Traffic {
     pub lost: u64,
 }
 
-/// The start and end of a period in which some event did not occur, in nanoseconds since the start of the run.
+/// The start and end of a period in which some event did not occur, in nanoseconds since the start
+/// of the run.
 pub type Gap = (u64, u64);
 
 impl Stats {
@@ -156,7 +160,9 @@ impl Stats {
             Event::Return { outcome: KvOutcome::Failed {}, .. } => self.operations.failed += 1,
             Event::Return { outcome: KvOutcome::Unknown {}, .. } => self.operations.unknown += 1,
             Event::Return { .. } => self.operations.answered += 1,
-            Event::Lost { kind: Some(kind), .. } => self.messages.entry(kind).or_default().lost += 1,
+            Event::Lost { kind: Some(kind), .. } => {
+                self.messages.entry(kind).or_default().lost += 1
+            }
             Event::Lost { kind: None, .. } => self.lost_unknown += 1,
             Event::RunEnd { .. } => self.ended = true,
             _ => {}
@@ -170,8 +176,8 @@ impl Stats {
         }
     }
 
-    /// Counts a commit only if its index is higher than all previous ones, because a new coordinator may commit old
-    /// indexes again.
+    /// Counts a commit only if its index is higher than all previous ones, because a new
+    /// coordinator may commit old indexes again.
     fn commit(&mut self, index: Index, t_ns: u64) {
         if index <= self.committed {
             return;
@@ -188,8 +194,11 @@ impl Stats {
 
     /// Returns the longest period without a leader.
     pub fn leaderless(&self) -> Gap {
-        let mut reigns: Vec<(u64, u64)> =
-            self.leaders.iter().map(|reign| (reign.from_ns, reign.until_ns.unwrap_or(self.end_ns))).collect();
+        let mut reigns: Vec<(u64, u64)> = self
+            .leaders
+            .iter()
+            .map(|reign| (reign.from_ns, reign.until_ns.unwrap_or(self.end_ns)))
+            .collect();
         reigns.sort_unstable();
         let mut longest = (0, 0);
         let mut leadership_end = 0;

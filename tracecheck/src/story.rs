@@ -1,8 +1,8 @@
-//! The history of one shard across all groups: who owned it, when it was frozen, copied and deleted, and which requests
-//! reached the wrong group.
+//! The history of one shard across all groups: who owned it, when it was frozen, copied and
+//! deleted, and which requests reached the wrong group.
 //!
-//! Each log entry appears once, when its group first executes it. A table with a column for each server would repeat it
-//! for every replica, and would not fit on a screen.
+//! Each log entry appears once, when its group first executes it. A table with a column for each
+//! server would repeat it for every replica, and would not fit on a screen.
 
 use crate::Witness;
 use crate::columns::{format_seconds, wrap};
@@ -62,7 +62,9 @@ impl Story {
     /// Starts the story of a shard. The witnesses always appear in it, with their notes.
     pub fn new(shard: Shard, witnesses: &[Witness]) -> Story {
         let mut notes: BTreeMap<Stamp, Vec<String>> = BTreeMap::new();
-        witnesses.iter().for_each(|witness| notes.entry(witness.at).or_default().push(witness.note.clone()));
+        witnesses
+            .iter()
+            .for_each(|witness| notes.entry(witness.at).or_default().push(witness.note.clone()));
         Story {
             shard: shard % SHARDS,
             shards: Shards::default(),
@@ -84,7 +86,10 @@ impl Story {
         self.shards.observe(record);
         self.pending.extend(self.notes.remove(&record.at).unwrap_or_default());
         let is_entry = matches!(record.event, Event::Executed { .. } | Event::ShardCommand { .. });
-        if is_entry && self.shards.member(record).is_some() && shard_in(&record.event) == Some(self.shard) {
+        if is_entry
+            && self.shards.member(record).is_some()
+            && shard_in(&record.event) == Some(self.shard)
+        {
             return;
         }
         let notes = std::mem::take(&mut self.pending);
@@ -92,17 +97,27 @@ impl Story {
             Some(line) => line,
             None if notes.is_empty() && !self.extra_records.contains(&record.at) => return,
             None => {
-                let node = if let Event::Printed { by, .. } = record.event { by } else { record.at.node };
+                let node =
+                    if let Event::Printed { by, .. } = record.event { by } else { record.at.node };
                 (node.to_string(), phrase(record), Weight::Witness)
             }
         };
         let text = escape_control(&text);
         let weight = if notes.is_empty() { weight } else { Weight::Witness };
         match self.lines.last_mut() {
-            Some(last) if notes.is_empty() && (&last.node_name, &last.text) == (&node_name, &text) => {
+            Some(last)
+                if notes.is_empty() && (&last.node_name, &last.text) == (&node_name, &text) =>
+            {
                 last.repeat_count += 1
             }
-            _ => self.lines.push(Line { t_ns: record.t_ns, node_name, text, weight, notes, repeat_count: 1 }),
+            _ => self.lines.push(Line {
+                t_ns: record.t_ns,
+                node_name,
+                text,
+                weight,
+                notes,
+                repeat_count: 1,
+            }),
         }
     }
 
@@ -114,8 +129,9 @@ impl Story {
             let (before, after) = change.statuses();
             let weight = if before == after { Weight::Detail } else { Weight::Move };
             let is_notable = change.before.is_some() || after != ShardStatus::Absent || is_witness;
-            return is_notable
-                .then(|| (change.group.to_string(), describe_entry(&self.shards, record, change), weight));
+            return is_notable.then(|| {
+                (change.group.to_string(), describe_entry(&self.shards, record, change), weight)
+            });
         }
         match &record.event {
             Event::LayoutStored { by, layout } => {
@@ -123,18 +139,25 @@ impl Story {
                 let from = layout.current.owners[shard];
                 let number = latest.number;
                 let to = latest.owners[shard];
-                let before = self.shards.previous.as_ref().map(|old| old.layout.current.owners[shard]);
+                let before =
+                    self.shards.previous.as_ref().map(|old| old.layout.current.owners[shard]);
                 let (text, moves) = match (&layout.next, before) {
-                    (Some(_), _) if from != to => {
-                        (format!("begins configuration {number}: the shard moves from {from} to {to}"), true)
-                    }
+                    (Some(_), _) if from != to => (
+                        format!(
+                            "begins configuration {number}: the shard moves from {from} to {to}"
+                        ),
+                        true,
+                    ),
                     (Some(_), _) => {
                         (format!("begins configuration {number}: the shard stays with {to}"), false)
                     }
-                    (None, None) => (format!("stores configuration {number}: {to} owns the shard"), true),
-                    (None, Some(old)) => {
-                        (format!("completes configuration {number}: {to} owns the shard"), old != to)
+                    (None, None) => {
+                        (format!("stores configuration {number}: {to} owns the shard"), true)
                     }
+                    (None, Some(old)) => (
+                        format!("completes configuration {number}: {to} owns the shard"),
+                        old != to,
+                    ),
                 };
                 (moves || is_witness).then(|| (by.to_string(), text, Weight::Move))
             }
@@ -149,9 +172,14 @@ impl Story {
                 let change = Transition { group, shard, before: None, after: *holding };
                 Some((node, describe_entry(&self.shards, record, &change), Weight::Witness))
             }
-            Event::ShardsSaved { index, shards } | Event::ShardsRestored { index, shards } if is_witness => {
-                let verb =
-                    if matches!(record.event, Event::ShardsSaved { .. }) { "creates" } else { "restores" };
+            Event::ShardsSaved { index, shards } | Event::ShardsRestored { index, shards }
+                if is_witness =>
+            {
+                let verb = if matches!(record.event, Event::ShardsSaved { .. }) {
+                    "creates"
+                } else {
+                    "restores"
+                };
                 Some((
                     node,
                     format!("{verb} a snapshot up to {index}: {}", find(shards, shard)),
@@ -197,10 +225,13 @@ impl Story {
             for part in wrap(&text, available_width) {
                 out += &format!("{:<MARGIN$}{part}\n", std::mem::take(&mut prefix));
             }
-            for (number, part) in
-                wrap(&notes.join("; "), available_width - 2).iter().enumerate().filter(|_| marker == '>')
+            for (number, part) in wrap(&notes.join("; "), available_width - 2)
+                .iter()
+                .enumerate()
+                .filter(|_| marker == '>')
             {
-                out += &format!("{marker:<MARGIN$}{}{part}\n", if number == 0 { "^ " } else { "  " });
+                out +=
+                    &format!("{marker:<MARGIN$}{}{part}\n", if number == 0 { "^ " } else { "  " });
             }
         }
         out
@@ -226,27 +257,36 @@ fn describe_entry(shards: &Shards, record: &Record, change: &Transition) -> Stri
         }
         Some(EntryKind::Command { from, config, step, reply }) => {
             let is_same = change.before.is_some_and(|before| before.holding == after);
-            let effect = if is_same { format!("no change, replies {reply}") } else { after.to_string() };
+            let effect =
+                if is_same { format!("no change, replies {reply}") } else { after.to_string() };
             format!("`{step}` from {from} for configuration {config}: {effect}")
         }
     }
 }
 
-/// Describes what the records from position `from` on did to the layout, the shards and the clients' operations.
+/// Describes what the records from position `from` on did to the layout, the shards and the
+/// clients' operations.
 pub fn describe_step(records: &[Record], from: usize) -> Vec<String> {
     let mut shards = Shards::default();
     let mut controllers = Vec::new();
     let mut lines = Vec::new();
     for (index, record) in records.iter().enumerate() {
         shards.observe(record);
-        let is_command =
-            shards.entry(record).is_some_and(|entry| matches!(entry.kind, EntryKind::Command { .. }));
-        controllers.extend(matches!(record.event, Event::ControllerStart { .. }).then_some(record.at.node));
+        let is_command = shards
+            .entry(record)
+            .is_some_and(|entry| matches!(entry.kind, EntryKind::Command { .. }));
+        controllers.extend(
+            matches!(record.event, Event::ControllerStart { .. }).then_some(record.at.node),
+        );
         let is_controllers_result =
             matches!(record.event, Event::Return { .. }) && controllers.contains(&record.at.node);
         let line = match (&record.event, shards.transitions.first()) {
             (Event::ShardState { shard, .. }, Some(change)) if is_command => {
-                format!("{}  shard {shard}: {}", change.group, describe_entry(&shards, record, change))
+                format!(
+                    "{}  shard {shard}: {}",
+                    change.group,
+                    describe_entry(&shards, record, change)
+                )
             }
             (Event::Printed { by: Node::Run, .. }, _) => continue,
             (Event::Printed { by, .. }, _) => format!("{by}  {}", phrase(record)),
@@ -275,8 +315,8 @@ pub fn describe_step(records: &[Record], from: usize) -> Vec<String> {
     lines
 }
 
-/// Describes each group after these records: its shards, and which of its servers are down. Returns nothing for a run
-/// without groups.
+/// Describes each group after these records: its shards, and which of its servers are down. Returns
+/// nothing for a run without groups.
 pub fn group_states(records: &[Record]) -> Vec<(GroupId, String)> {
     let mut shards = Shards::default();
     let mut is_up = BTreeMap::new();
@@ -293,23 +333,26 @@ pub fn group_states(records: &[Record]) -> Vec<(GroupId, String)> {
         let description = format_shards(&holdings.collect::<Option<Vec<_>>>()?);
         let stopped = servers.iter().filter(|server| is_up.get(*server) == Some(&false));
         let stopped: String = stopped.map(|server| format!(" {}", Node::from(*server))).collect();
-        Some((group, if stopped.is_empty() { description } else { format!("{description}; down:{stopped}") }))
+        Some((
+            group,
+            if stopped.is_empty() { description } else { format!("{description}; down:{stopped}") },
+        ))
     };
     shards.groups().filter_map(describe).collect()
 }
 
 /// Returns the shard that a failure is about. `message` describes the failure.
 pub fn shard_of_failure(records: &[Record], witnesses: &[Witness], message: &str) -> Option<Shard> {
-    records
-        .iter()
-        .find(|record| matches!(record.event, Event::GroupFormed { .. } | Event::ShardState { .. }))?;
+    records.iter().find(|record| {
+        matches!(record.event, Event::GroupFormed { .. } | Event::ShardState { .. })
+    })?;
     // Records such as a snapshot or a layout cover all shards, so the sentence is asked first.
-    let mentioned_shard = message.split("shard ").skip(1).find_map(|rest| rest.chars().next()?.to_digit(10));
+    let mentioned_shard =
+        message.split("shard ").skip(1).find_map(|rest| rest.chars().next()?.to_digit(10));
     let is_shown = |record: &Record| match &record.event {
         _ if witnesses.iter().all(|witness| witness.at != record.at) => None,
-        Event::LayoutStored { layout, .. } => {
-            (0..SHARDS).find(|shard| layout.current.owners[*shard] != layout.latest().owners[*shard])
-        }
+        Event::LayoutStored { layout, .. } => (0..SHARDS)
+            .find(|shard| layout.current.owners[*shard] != layout.latest().owners[*shard]),
         // The configuration server's key belongs to no shard.
         Event::Invoke { call, .. } | Event::Executed { call, .. } if call.key() == "layout" => None,
         event => shard_in(event),

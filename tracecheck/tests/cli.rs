@@ -53,11 +53,17 @@ fn check_lists_every_rule_and_explains_failures() {
             info.id
         );
     }
-    assert!(out.contains("FAIL            -  s2 voted twice in term 4: first for s1, then for s3."), "{out}");
+    assert!(
+        out.contains("FAIL            -  s2 voted twice in term 4: first for s1, then for s3."),
+        "{out}"
+    );
     assert!(out.contains("fail.jsonl, line 19:\nE3 s2 voted twice in term 4"), "{out}");
     assert!(out.contains(">  0.0180 votes for s3 t4\n>         ^ second vote, for s3"), "{out}");
     let quiet = cli.run(&["check", "--quiet", &fail]).out;
-    assert_eq!(quiet, format!("{fail}: fail: E3: s2 voted twice in term 4: first for s1, then for s3.\n"));
+    assert_eq!(
+        quiet,
+        format!("{fail}: fail: E3: s2 voted twice in term 4: first for s1, then for s3.\n")
+    );
     let piped = cli.run_with_input(&["check", "-"], &failing_trace().text());
     assert_eq!(piped.code, 1);
     assert!(piped.out.contains("standard input, line 19:"), "{}", piped.out);
@@ -74,7 +80,8 @@ fn check_prints_json() {
     let values = output.json();
     assert_eq!(values[0]["overall"], "fail");
     let rules = values[0]["rules"].as_array().expect("a list");
-    let violated_rule = rules.iter().find(|rule| rule["rule"] == "E3").expect("there is a verdict for E3");
+    let violated_rule =
+        rules.iter().find(|rule| rule["rule"] == "E3").expect("there is a verdict for E3");
     assert_eq!(violated_rule["line"], 19);
     assert_eq!(violated_rule["witnesses"][0]["line"], 15);
     assert_eq!(violated_rule["witnesses"][0]["note"], "first vote, for s1");
@@ -94,14 +101,34 @@ fn unreadable_files_produce_a_one_line_error() {
     let files: Vec<(&str, Vec<u8>, &str)> = vec![
         ("empty", vec![], "the file is empty; expected a trace header"),
         ("words", b"hello\nworld\n".to_vec(), "line 1 is not valid JSON"),
-        ("binary", vec![0x1f, 0x8b, 8, 0xff, 0xfe, b'\n', 1], "line 1 is not valid UTF-8 or UTF-16"),
-        ("old", text.replacen("\"schema\":1", "\"schema\":7", 1).into(), "line 1 has schema version 7, but"),
+        (
+            "binary",
+            vec![0x1f, 0x8b, 8, 0xff, 0xfe, b'\n', 1],
+            "line 1 is not valid UTF-8 or UTF-16",
+        ),
+        (
+            "old",
+            text.replacen("\"schema\":1", "\"schema\":7", 1).into(),
+            "line 1 has schema version 7, but",
+        ),
         ("headless", format!("{second}\n").into(), "line 1 is not a trace header"),
         ("other", b"{\"a\":1}\n".to_vec(), "line 1 is not a trace header"),
-        ("action", text.replace("CoordFail", "CoordNap").into(), "line 5 has an unknown action `CoordNap`"),
-        ("field", text.replacen("\"seq\":1,", "\"seq\":1,\"sec\":1,", 1).into(), "line 2 is not a record"),
+        (
+            "action",
+            text.replace("CoordFail", "CoordNap").into(),
+            "line 5 has an unknown action `CoordNap`",
+        ),
+        (
+            "field",
+            text.replacen("\"seq\":1,", "\"seq\":1,\"sec\":1,", 1).into(),
+            "line 2 is not a record",
+        ),
         ("broken", text.replacen("\"seq\":1,", "\"seq\":,", 1).into(), "line 2 is not valid JSON"),
-        ("twice", format!("{text}{text}").into(), "is a second header, but a file must contain only one run"),
+        (
+            "twice",
+            format!("{text}{text}").into(),
+            "is a second header, but a file must contain only one run",
+        ),
         ("long", long_line.into(), "line 2 is longer than 16 MiB"),
         ("deep", format!("{header}\n{}\n", "[".repeat(100_000)).into(), "line 2 is not"),
     ];
@@ -134,7 +161,8 @@ fn truncated_traces_are_unknown_unless_a_rule_is_violated() {
     let cut_in_middle = cli.file("middle.jsonl", truncate(&text, 20));
     let no_newline = cli.file("no_newline.jsonl", truncate(&text, 1));
     let header = cli.file("header.jsonl", &text[..30]);
-    let no_events = cli.file("no_events.jsonl", text.split_inclusive('\n').next().expect("a header"));
+    let no_events =
+        cli.file("no_events.jsonl", text.split_inclusive('\n').next().expect("a header"));
     let failing = cli.file("fails.jsonl", truncate(&broken, 20));
     let mut bytes = text.clone().into_bytes();
     bytes.extend_from_slice(b"{\"node\":\"\xc3");
@@ -159,7 +187,11 @@ fn truncated_traces_are_unknown_unless_a_rule_is_violated() {
     assert_eq!(cli.run(&["log", &cut_in_middle]).code, 3);
     let broken_at_end = broken.replacen("RunEnd", "RunEmd", 1);
     let later = cli.file("later.jsonl", broken_at_end);
-    assert_eq!(cli.run(&["check", &later]).code, 1, "a violation before the unreadable line counts");
+    assert_eq!(
+        cli.run(&["check", &later]).code,
+        1,
+        "a violation before the unreadable line counts"
+    );
 }
 
 #[test]
@@ -205,7 +237,9 @@ fn log_does_not_hide_rejections() {
         let mut script = Script::started(2);
         script.send(2, Kind::AppendReply, 1, 1).recv(1, 2);
         for record in &mut script.records {
-            if let Event::Send { says: details, .. } | Event::Recv { says: details, .. } = &mut record.event {
+            if let Event::Send { says: details, .. } | Event::Recv { says: details, .. } =
+                &mut record.event
+            {
                 *details = Some(payload);
             }
         }
@@ -218,7 +252,8 @@ fn log_does_not_hide_rejections() {
 #[test]
 fn log_shows_clients_as_rows() {
     let cli = Cli::new();
-    let path = cli.file("clients.jsonl", Script::clerk().arrives(op(1, 1), &get("x"), 2).closed().text());
+    let path =
+        cli.file("clients.jsonl", Script::clerk().arrives(op(1, 1), &get("x"), 2).closed().text());
     let full_log = cli.run(&["log", &path]).out;
     assert!(full_log.contains("   0.0050 c1: invokes c1/1: get x\n"), "{full_log}");
     let filtered = cli.run(&["log", "--node", "s2", &path]).out;
@@ -253,8 +288,11 @@ fn closed_pipes_are_not_errors() {
     let examples = ["explain", "E3"];
     for args in [&["log", &path][..], &["check", &path, &path], &["rules"], &examples] {
         let mut command = cli.command(args);
-        let mut child =
-            command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the program starts");
+        let mut child = command
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .expect("the program starts");
         drop(child.stdout.take());
         let mut err = String::new();
         child.stderr.take().expect("piped").read_to_string(&mut err).expect("text");

@@ -5,7 +5,9 @@ use crate::script::{Script, c, done, get, op, put, s, value};
 use std::collections::BTreeMap;
 use tracecheck::columns::Table;
 use tracecheck::schema::{Event, Node, Record, Stamp};
-use tracecheck::{ColumnOptions, Verdict, columns, explain_violation, explain_violation_with, judge_text};
+use tracecheck::{
+    ColumnOptions, Verdict, columns, explain_violation, explain_violation_with, judge_text,
+};
 
 fn refs(script: &Script) -> Vec<&Record> {
     script.records.iter().collect()
@@ -14,7 +16,10 @@ fn refs(script: &Script) -> Vec<&Record> {
 #[test]
 fn elections_are_printed_in_columns() {
     let script = Script::started(3).election(1, 2, 1).crash(3).end();
-    let vote = script.records.iter().find(|record| record.at == Stamp { node: s(2).into(), inc: 1, seq: 3 });
+    let vote = script
+        .records
+        .iter()
+        .find(|record| record.at == Stamp { node: s(2).into(), inc: 1, seq: 3 });
     let notes = BTreeMap::from([(
         vote.expect("s2 votes").at,
         "the deciding vote, which makes a majority".to_owned(),
@@ -162,7 +167,8 @@ fn service_events_have_phrases() {
     assert_eq!(phrases, expected);
 }
 
-/// Clients get columns when all nodes are shown. In a servers-only table, they can be shown as rows instead.
+/// Clients get columns when all nodes are shown. In a servers-only table, they can be shown as rows
+/// instead.
 #[test]
 fn clients_appear_as_columns_or_rows() {
     let mut script = Script::clerk();
@@ -196,17 +202,25 @@ fn columns_fit_the_width() {
         for voter in 1..=servers {
             script.refuse(voter, 1, 123_456, Some(tracecheck::schema::RejectReason::LiveLeader));
         }
-        let notes =
-            script.records.iter().map(|record| (record.at, "a note of several words ".repeat(6))).collect();
+        let notes = script
+            .records
+            .iter()
+            .map(|record| (record.at, "a note of several words ".repeat(6)))
+            .collect();
         for width in [80, 100, 200] {
-            let options = ColumnOptions { width, notes: BTreeMap::clone(&notes), ..ColumnOptions::default() };
+            let options =
+                ColumnOptions { width, notes: BTreeMap::clone(&notes), ..ColumnOptions::default() };
             let text = columns(&refs(&script), &options);
             let max_width = text.lines().map(|line| line.chars().count()).max().unwrap_or(0);
             assert!(max_width <= width, "{servers} servers, {max_width} > {width}:\n{text}");
         }
         for width in 0..30 {
-            let options = ColumnOptions { width, notes: BTreeMap::clone(&notes), ..ColumnOptions::default() };
-            assert!(!columns(&refs(&script), &options).is_empty(), "the table is empty at width {width}");
+            let options =
+                ColumnOptions { width, notes: BTreeMap::clone(&notes), ..ColumnOptions::default() };
+            assert!(
+                !columns(&refs(&script), &options).is_empty(),
+                "the table is empty at width {width}"
+            );
         }
     }
 }
@@ -228,7 +242,8 @@ fn colour_does_not_change_the_text() {
     let mut script = Script::started(5);
     script.election(1, 2, 1);
     let plain = columns(&refs(&script), &ColumnOptions::default());
-    let coloured = columns(&refs(&script), &ColumnOptions { color: true, ..ColumnOptions::default() });
+    let coloured =
+        columns(&refs(&script), &ColumnOptions { color: true, ..ColumnOptions::default() });
     let mut stripped = String::new();
     let mut rest = coloured.as_str();
     while let Some((before, after)) = rest.split_once('\u{1b}') {
@@ -246,7 +261,8 @@ fn violations_are_explained() {
     let script = violating_trace("E3");
     let (_, verdicts) = judge_text(&script.text()).expect("the script is a valid trace");
     let Some(Verdict::Fail(violation)) = verdicts.get("E3") else { panic!("E3 does not fail") };
-    let text = explain_violation(violation, |at| script.records.iter().find(|record| record.at == at));
+    let text =
+        explain_violation(violation, |at| script.records.iter().find(|record| record.at == at));
     assert_eq!(
         text,
         "

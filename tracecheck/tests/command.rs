@@ -21,7 +21,10 @@ pub(crate) struct CliOutput {
 impl CliOutput {
     /// Parses each line as JSON.
     pub(crate) fn json(&self) -> Vec<serde_json::Value> {
-        self.out.lines().map(|line| serde_json::from_str(line).expect("each line is valid JSON")).collect()
+        self.out
+            .lines()
+            .map(|line| serde_json::from_str(line).expect("each line is valid JSON"))
+            .collect()
     }
 }
 
@@ -38,7 +41,11 @@ impl Cli {
 
     pub(crate) fn command(&self, args: &[&str]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_tracecheck"));
-        command.args(args).current_dir(self.dir.path()).env("COLUMNS", "80").env_remove("CLICOLOR_FORCE");
+        command
+            .args(args)
+            .current_dir(self.dir.path())
+            .env("COLUMNS", "80")
+            .env_remove("CLICOLOR_FORCE");
         command
     }
 
@@ -54,7 +61,12 @@ impl Cli {
             .stderr(Stdio::piped())
             .spawn()
             .expect("the program runs");
-        child.stdin.take().expect("piped").write_all(input.as_bytes()).expect("the program reads its input");
+        child
+            .stdin
+            .take()
+            .expect("piped")
+            .write_all(input.as_bytes())
+            .expect("the program reads its input");
         Cli::parse_output(&child.wait_with_output().expect("the program exits"))
     }
 

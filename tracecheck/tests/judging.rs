@@ -15,10 +15,15 @@ fn rules_can_be_selected() {
         ["T1", "E3"],
         "the rules are not in catalogue order"
     );
-    let error = Judge::with_rules(&script.header, &["E3", "E33"]).err().expect("E33 does not exist");
+    let error =
+        Judge::with_rules(&script.header, &["E3", "E33"]).err().expect("E33 does not exist");
     assert_eq!(error.to_string(), "unknown rule `E33`; did you mean E3?");
-    let error = Judge::with_rules(&script.header, &["nonsense"]).err().expect("the rule does not exist");
-    assert_eq!(error.to_string(), "unknown rule `nonsense`; run `tracecheck rules` to list all rules");
+    let error =
+        Judge::with_rules(&script.header, &["nonsense"]).err().expect("the rule does not exist");
+    assert_eq!(
+        error.to_string(),
+        "unknown rule `nonsense`; run `tracecheck rules` to list all rules"
+    );
     let verdicts_without_e3 =
         Judge::new(&script.header).without("E3").without("no such rule").finish(End::Complete);
     assert_eq!(verdicts_without_e3.iter().count(), rules().len() - 1);
@@ -28,8 +33,9 @@ fn rules_can_be_selected() {
 fn fail_takes_precedence_over_unknown_and_pass() {
     let mut script = Script::started(3);
     script.election(1, 2, 1);
-    let overall_of =
-        |script: &Script| judge_text(&script.text()).expect("the script is a valid trace").1.overall();
+    let overall_of = |script: &Script| {
+        judge_text(&script.text()).expect("the script is a valid trace").1.overall()
+    };
     assert_eq!(overall_of(&script), Overall::Unknown, "no RunEnd");
     assert_eq!(overall_of(&script.clone().end()), Overall::Pass);
     assert_eq!(overall_of(&script.clone().stopped()), Overall::Pass);
@@ -42,8 +48,11 @@ fn fail_takes_precedence_over_unknown_and_pass() {
 fn recorded_failures_are_reported_unless_a_rule_is_violated() {
     let mut script = Script::started(3);
     script.election(1, 2, 1);
-    let failure =
-        Failed { sentence: "There is no leader.".to_owned(), expected: None, witnesses: Vec::new() };
+    let failure = Failed {
+        sentence: "There is no leader.".to_owned(),
+        expected: None,
+        witnesses: Vec::new(),
+    };
     let violations_of = |script: &Script| {
         let mut script = script.clone();
         script.push(Node::Run, Event::RunFailed { why: Box::new(failure.clone()) }, None, None);
@@ -74,7 +83,10 @@ fn each_rule_keeps_its_first_violation() {
         .collect();
     assert_eq!(violations, ["E6", "S3"]);
     let verdicts = judge.finish(End::Stopped);
-    assert_eq!(verdicts.failed().map(|violation| violation.rule.id).collect::<Vec<_>>(), ["S3", "E6"]);
+    assert_eq!(
+        verdicts.failed().map(|violation| violation.rule.id).collect::<Vec<_>>(),
+        ["S3", "E6"]
+    );
 }
 
 /// An online judge sees every cause before its effect, so a missing cause is an immediate failure.
@@ -84,7 +96,8 @@ fn missing_causes_fail_immediately_online() {
     let recv = script.send(1, Kind::AppendReply, 2, 0).recv(2, 1).last().at;
     script.lose(Action::Send);
     let mut judge = Judge::new(&script.header);
-    let violations: Vec<_> = script.records.iter().filter_map(|record| judge.observe(record)).collect();
+    let violations: Vec<_> =
+        script.records.iter().filter_map(|record| judge.observe(record)).collect();
     assert_eq!(violations.len(), 1);
     assert_eq!((violations[0].rule.id, violations[0].witnesses[0].at), ("T2", recv));
 }
@@ -107,11 +120,23 @@ fn gaps_make_every_rule_unknown() {
 fn arbitrary_input_does_not_panic() {
     let mut state = 7_u64;
     let mut random = move |bound: usize| {
-        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        state =
+            state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (state >> 33) as usize % bound.max(1)
     };
-    let pieces =
-        ["18446744073709551615", "0", "4294967295", "\"s255\"", "null", "-1", "{", "}", "\n", "é", "[]"];
+    let pieces = [
+        "18446744073709551615",
+        "0",
+        "4294967295",
+        "\"s255\"",
+        "null",
+        "-1",
+        "{",
+        "}",
+        "\n",
+        "é",
+        "[]",
+    ];
     for case in all() {
         let text = case.script.text();
         for _ in 0..60 {
@@ -122,9 +147,11 @@ fn arbitrary_input_does_not_panic() {
                     0 if corrupted.is_empty() => {}
                     0 => drop(corrupted.remove(at)),
                     1 => corrupted.truncate(at + 1),
-                    // This usually changes a number, so the trace can still be read but is no longer consistent.
+                    // This usually changes a number, so the trace can still be read but is no
+                    // longer consistent.
                     2 => {
-                        let digit = (at..corrupted.len()).find(|index| corrupted[*index].is_ascii_digit());
+                        let digit =
+                            (at..corrupted.len()).find(|index| corrupted[*index].is_ascii_digit());
                         let Some(digit) = digit else { continue };
                         corrupted.splice(digit..=digit, pieces[random(3)].chars());
                     }
@@ -147,9 +174,14 @@ fn arbitrary_stamps_do_not_panic() {
     let mut judge = Judge::new(&script.header);
     for inc in [0, 1, 2, u32::MAX] {
         for seq in numbers {
-            for node in
-                [Node::Run, Node::Net, s(1).into(), s(0).into(), s(255).into(), Node::Client(u32::MAX)]
-            {
+            for node in [
+                Node::Run,
+                Node::Net,
+                s(1).into(),
+                s(0).into(),
+                s(255).into(),
+                Node::Client(u32::MAX),
+            ] {
                 let mut record = script.records[0].clone();
                 (record.at.node, record.at.inc, record.at.seq) = (node, inc, seq);
                 judge.observe(&record);

@@ -12,7 +12,8 @@ fn text<'a>(header: &Header, records: impl IntoIterator<Item = &'a Record>) -> S
     String::from_utf8(out).expect("a trace is valid UTF-8")
 }
 
-/// Writes one file per process: one for each incarnation of a server, and one for the controller and the network.
+/// Writes one file per process: one for each incarnation of a server, and one for the controller
+/// and the network.
 fn split(cli: &Cli, script: &Script) -> Vec<String> {
     let mut processes: BTreeMap<(Node, u32), Vec<&Record>> = BTreeMap::new();
     for record in &script.records {
@@ -32,8 +33,8 @@ fn merge(cli: &Cli, files: &[String], extra_args: &[&str]) -> CliOutput {
     cli.run(&args)
 }
 
-/// s1 replicates an entry to s2 and commits it, is killed before writing a final record, and restarts. Then s2 becomes
-/// the leader.
+/// s1 replicates an entry to s2 and commits it, is killed before writing a final record, and
+/// restarts. Then s2 becomes the leader.
 fn killed() -> Script {
     let entries = [(1, 1, 0), (2, 1, 12)];
     let mut script = Script::committed(&entries);
@@ -50,7 +51,10 @@ fn files_of_one_run_are_judged_together() {
         files.rotate_left(1);
         let CliOutput { code, out, err } = merge(&cli, &files, &[]);
         assert_eq!((code, err.as_str()), (0, ""), "{out}");
-        assert!(out.contains("L3  pass            2") && out.contains("L4  pass            1"), "{out}");
+        assert!(
+            out.contains("L3  pass            2") && out.contains("L4  pass            1"),
+            "{out}"
+        );
     }
     assert_ne!(cli.run(&["check", &files[0]]).code, 0, "a single file is not a complete run");
 }
@@ -58,13 +62,15 @@ fn files_of_one_run_are_judged_together() {
 #[test]
 fn violations_are_reported_with_their_file() {
     let cli = Cli::new();
-    let files = split(&cli, &Script::with_leader().write(1, &[(1, 1, 0)]).commit(1, 1, &[(1, 1, 0)]).end());
+    let files =
+        split(&cli, &Script::with_leader().write(1, &[(1, 1, 0)]).commit(1, 1, &[(1, 1, 0)]).end());
     let CliOutput { code, out, .. } = merge(&cli, &files, &[]);
     assert_eq!(code, 1);
     assert!(out.contains("s1-1.jsonl, line 12:\nL3 s1 committed entry 1"), "{out}");
     let values = merge(&cli, &files, &["--format", "json"]).json();
     let rules = values[0]["rules"].as_array().expect("a list");
-    let violated_rule = rules.iter().find(|rule| rule["rule"] == "L3").expect("there is a verdict for L3");
+    let violated_rule =
+        rules.iter().find(|rule| rule["rule"] == "L3").expect("there is a verdict for L3");
     assert!(
         violated_rule["file"].as_str().is_some_and(|file| file.ends_with("s1-1.jsonl")),
         "{violated_rule}"
@@ -101,7 +107,8 @@ fn headers_must_agree() {
 fn files_of_killed_processes_may_be_incomplete() {
     let cli = Cli::new();
     let files = split(&cli, &killed());
-    let first = files.iter().position(|path| path.ends_with("s1-1.jsonl")).expect("s1 has a first file");
+    let first =
+        files.iter().position(|path| path.ends_with("s1-1.jsonl")).expect("s1 has a first file");
     let CliOutput { code, out, .. } = merge(&cli, &files, &[]);
     assert_eq!(code, 0, "{out}");
     // The file ends with a truncated line, but no complete record is missing.
@@ -110,8 +117,8 @@ fn files_of_killed_processes_may_be_incomplete() {
     let CliOutput { code, out, err } = merge(&cli, &files, &[]);
     assert_eq!(code, 0, "{out}");
     assert!(err.contains("is incomplete: its process was killed while writing it"), "{err}");
-    // Now the records of messages that s2 received are missing. Rules that depend on those records report unknown, and
-    // no rule fails.
+    // Now the records of messages that s2 received are missing. Rules that depend on those records
+    // report unknown, and no rule fails.
     let lines: Vec<&str> = content.lines().collect();
     cli.file(
         "s1-1.jsonl",
@@ -119,7 +126,10 @@ fn files_of_killed_processes_may_be_incomplete() {
     );
     let CliOutput { code, out, .. } = merge(&cli, &files, &[]);
     assert_eq!(code, 3, "{out}");
-    assert!(out.contains("T2  unknown") && out.contains("L4  unknown") && out.contains("E4  pass"), "{out}");
+    assert!(
+        out.contains("T2  unknown") && out.contains("L4  unknown") && out.contains("E4  pass"),
+        "{out}"
+    );
     assert!(!out.contains("FAIL"), "{out}");
     // A process that was killed immediately wrote nothing.
     cli.file("s1-1.jsonl", "");
@@ -140,7 +150,10 @@ fn several_files_produce_one_page() {
         let CliOutput { code, out, err } = cli.run(&args);
         assert_eq!(code, 0, "{out}{err}");
         let record_count = killed().records.len();
-        assert!(out.contains(&format!(" {record_count} events")), "expected {record_count} events: {out}");
+        assert!(
+            out.contains(&format!(" {record_count} events")),
+            "expected {record_count} events: {out}"
+        );
     }
 }
 

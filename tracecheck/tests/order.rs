@@ -34,7 +34,10 @@ fn messages_and_restarts_preserve_happened_before() {
         assert!(order.happens_before(a, b), "{a} before {b}");
         assert!(!order.happens_before(b, a), "{b} not before {a}");
     }
-    assert!(!order.happens_before(unrelated, last) && !order.happens_before(last, unrelated), "concurrent");
+    assert!(
+        !order.happens_before(unrelated, last) && !order.happens_before(last, unrelated),
+        "concurrent"
+    );
     assert!(!order.happens_before(first, first), "{first} happened before itself");
     let node = |number| Node::from(s(number));
     assert_eq!(order.clock(last), Some(vec![(node(1), 2), (node(2), 4), (node(3), 2)]));
@@ -72,7 +75,13 @@ fn clocks_agree_with_reachability() {
             }
             for other in records {
                 let expected = reached.contains(&other.at);
-                assert_eq!(order.happens_before(other.at, record.at), expected, "{} {}", other.at, record.at);
+                assert_eq!(
+                    order.happens_before(other.at, record.at),
+                    expected,
+                    "{} {}",
+                    other.at,
+                    record.at
+                );
             }
         }
         for record in records {
@@ -82,7 +91,8 @@ fn clocks_agree_with_reachability() {
                     other.at.node == node
                         && (other.at == record.at || order.happens_before(record.at, other.at))
                 };
-                let first = records.iter().find(is_after).and_then(|other| order.position(other.at));
+                let first =
+                    records.iter().find(is_after).and_then(|other| order.position(other.at));
                 assert_eq!(order.first_after(record.at, node), first, "{} {node}", record.at);
             }
         }
@@ -113,9 +123,13 @@ fn stamps_out_of_sequence_are_classified() {
 #[test]
 fn the_order_of_lines_does_not_matter() {
     for case in all() {
-        // A repeated line is wrong only because of its position. Concurrent client operations are ordered by when they
-        // were recorded, not by messages. So are the steps of different groups, because "at a time" means real time.
-        if case.name == "a repeated line" || ["C1", "K6"].contains(&case.rule) || case.rule.starts_with('G') {
+        // A repeated line is wrong only because of its position. Concurrent client operations are
+        // ordered by when they were recorded, not by messages. So are the steps of different
+        // groups, because "at a time" means real time.
+        if case.name == "a repeated line"
+            || ["C1", "K6"].contains(&case.rule)
+            || case.rule.starts_with('G')
+        {
             continue;
         }
         let expected = judge_text(&case.script.text()).expect("the script is a valid trace").1;
@@ -124,10 +138,17 @@ fn the_order_of_lines_does_not_matter() {
             shuffled.records = interleave(&case.script.records, seed);
             let actual = judge_text(&shuffled.text()).expect("the script is a valid trace").1;
             let (expected, actual) = (expected.get(case.rule), actual.get(case.rule));
-            // The interleaving can affect which of two concurrent violations is found first, but not whether one is
-            // found.
-            let label_of = |verdict: Option<&tracecheck::Verdict>| verdict.map(tracecheck::Verdict::word);
-            assert_eq!(label_of(expected), label_of(actual), "{}, {}: {actual:?}", case.rule, case.name);
+            // The interleaving can affect which of two concurrent violations is found first, but
+            // not whether one is found.
+            let label_of =
+                |verdict: Option<&tracecheck::Verdict>| verdict.map(tracecheck::Verdict::word);
+            assert_eq!(
+                label_of(expected),
+                label_of(actual),
+                "{}, {}: {actual:?}",
+                case.rule,
+                case.name
+            );
         }
     }
 }
@@ -139,12 +160,15 @@ fn interleave(records: &[Record], seed: u64) -> Vec<Record> {
     nodes.dedup();
     let mut streams: Vec<Vec<Record>> = nodes
         .iter()
-        .map(|node| records.iter().rev().filter(|record| record.at.node == *node).cloned().collect())
+        .map(|node| {
+            records.iter().rev().filter(|record| record.at.node == *node).cloned().collect()
+        })
         .collect();
     let mut state = seed;
     let mut out = Vec::new();
     while !streams.is_empty() {
-        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        state =
+            state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         let index = (state >> 33) as usize % streams.len();
         match streams[index].pop() {
             Some(record) => out.push(record),
@@ -157,8 +181,9 @@ fn interleave(records: &[Record], seed: u64) -> Vec<Record> {
 #[test]
 fn sequencer_waits_for_causes_and_skips_lost_ones() {
     let (script, [first, received, ..]) = relay();
-    let find =
-        |at: Stamp| script.records.iter().find(|record| record.at == at).expect("the record exists").clone();
+    let find = |at: Stamp| {
+        script.records.iter().find(|record| record.at == at).expect("the record exists").clone()
+    };
     let start_of = |number: u8| find(Stamp { node: s(number).into(), inc: 1, seq: 1 });
     let mut sequencer = Sequencer::new();
     let mut out = Vec::new();
@@ -178,6 +203,10 @@ fn sequencer_waits_for_causes_and_skips_lost_ones() {
     let mut restarted = start_of(1);
     restarted.at.inc = 2;
     sequencer.push((), restarted, |(), record| out.push(record.at));
-    assert_eq!(sequencer.held(), 0, "the sequencer still waits for a cause that a restart has ruled out");
+    assert_eq!(
+        sequencer.held(),
+        0,
+        "the sequencer still waits for a cause that a restart has ruled out"
+    );
     assert!(out.contains(&received));
 }

@@ -12,8 +12,10 @@ fn events() -> Vec<(Node, Event)> {
     let s2 = Server(2);
     let call = Box::new(KvCall::Put { key: "a".to_owned(), value: "b".to_owned() });
     let done = KvOutcome::Done {};
-    let write = Event::LogWrite { term: 1, voted_for: None, from: 5, entries: vec![EntryId(5, 1, 99)] };
-    let durable = Event::Durable { term: 1, voted_for: None, last_index: 5, last_term: 1, snap_index: 0 };
+    let write =
+        Event::LogWrite { term: 1, voted_for: None, from: 5, entries: vec![EntryId(5, 1, 99)] };
+    let durable =
+        Event::Durable { term: 1, voted_for: None, last_index: 5, last_term: 1, snap_index: 0 };
     vec![
         (client, Event::Invoke { op, call: call.clone() }),
         (s1.into(), Event::PutRecvd { op }),
@@ -46,8 +48,9 @@ fn tree(message: &str) -> Vec<(String, String, String, u64)> {
         let parent = spans.iter().find(|(_, span)| span["spanId"] == *id);
         parent.map(|(_, span)| text_of(&span["name"])).unwrap_or_default()
     };
-    let millis_of =
-        |span: &Value, field: &str| text_of(&span[field]).parse::<u64>().expect("a number") / 1_000_000;
+    let millis_of = |span: &Value, field: &str| {
+        text_of(&span[field]).parse::<u64>().expect("a number") / 1_000_000
+    };
     let to_row = |(node, span): &(String, Value)| {
         let elapsed = millis_of(span, "endTimeUnixNano") - millis_of(span, "startTimeUnixNano");
         (text_of(&span["name"]), node.clone(), name_of(&span["parentSpanId"]), elapsed)
@@ -60,7 +63,14 @@ fn the_spans_of_a_put_form_one_tree() {
     let mut spans = Spans::default();
     for (number, (node, event)) in (1..).zip(events()) {
         let at = Stamp { node, inc: 1, seq: number };
-        spans.record(&Record { at, t_ns: number * 1_000_000, event, state: None, cause: None, clock: None });
+        spans.record(&Record {
+            at,
+            t_ns: number * 1_000_000,
+            event,
+            state: None,
+            cause: None,
+            clock: None,
+        });
     }
     let (message, count) = spans.finish();
     assert_eq!(count, 5);

@@ -26,8 +26,10 @@ fn judge_file(script: &Script) -> Verdicts {
 fn describe(verdict: Option<&Verdict>) -> String {
     match verdict {
         Some(Verdict::Fail(violation)) => {
-            let witnesses =
-                violation.witnesses.iter().map(|witness| format!("\n    {} {}", witness.at, witness.note));
+            let witnesses = violation
+                .witnesses
+                .iter()
+                .map(|witness| format!("\n    {} {}", witness.at, witness.note));
             format!("Fail {}{}", violation.sentence, witnesses.collect::<String>())
         }
         other => format!("{other:?}"),
@@ -57,8 +59,10 @@ fn every_case_has_the_expected_verdict() {
     for Case { rule, name, script, expect } in all() {
         let verdicts = judge_file(&script);
         if !is_expected(&expect, verdicts.get(rule)) {
-            problems
-                .push(format!("{rule}, {name}:\n  want {expect:?}\n  got  {}", describe(verdicts.get(rule))));
+            problems.push(format!(
+                "{rule}, {name}:\n  want {expect:?}\n  got  {}",
+                describe(verdicts.get(rule))
+            ));
         }
     }
     assert!(problems.is_empty(), "{} cases:\n{}", problems.len(), problems.join("\n"));
@@ -69,14 +73,20 @@ fn every_case_has_the_expected_verdict() {
 fn online_and_offline_verdicts_agree() {
     for Case { rule, name, script, .. } in all() {
         if rule != "T2" {
-            assert_eq!(judge(&script, None).get(rule), judge_file(&script).get(rule), "{rule}, {name}");
+            assert_eq!(
+                judge(&script, None).get(rule),
+                judge_file(&script).get(rule),
+                "{rule}, {name}"
+            );
         }
     }
 }
 
-/// Pairs of rules that a single case may violate together. A server whose disk loses its term or vote also violates the
-/// term and vote rules, and a server whose entry changed has also replaced that entry.
-const OVERLAPPING_RULES: [(&str, &str); 4] = [("E1", "L9"), ("E3", "L9"), ("L9", "E1"), ("L5", "L11")];
+/// Pairs of rules that a single case may violate together. A server whose disk loses its term or
+/// vote also violates the term and vote rules, and a server whose entry changed has also replaced
+/// that entry.
+const OVERLAPPING_RULES: [(&str, &str); 4] =
+    [("E1", "L9"), ("E3", "L9"), ("L9", "E1"), ("L5", "L11")];
 
 /// A failing trace violates only its own rule.
 #[test]
@@ -84,9 +94,11 @@ fn failing_traces_violate_only_their_own_rule() {
     for Case { rule, name, script, .. } in all().into_iter().filter(Case::fails) {
         let verdicts = judge(&script, Some(rule));
         assert!(verdicts.get(rule).is_none(), "{rule} was judged although it is disabled");
-        let is_unexpected =
-            |violation: &&tracecheck::Violation| !OVERLAPPING_RULES.contains(&(rule, violation.rule.id));
-        let others: Vec<String> = verdicts.failed().filter(is_unexpected).map(ToString::to_string).collect();
+        let is_unexpected = |violation: &&tracecheck::Violation| {
+            !OVERLAPPING_RULES.contains(&(rule, violation.rule.id))
+        };
+        let others: Vec<String> =
+            verdicts.failed().filter(is_unexpected).map(ToString::to_string).collect();
         assert!(others.is_empty(), "{rule}, {name}: also {others:?}");
     }
 }
@@ -104,8 +116,8 @@ fn passing_traces_violate_no_rule() {
 /// A violation is returned with the record that completes it.
 #[test]
 fn violations_are_returned_as_soon_as_they_are_complete() {
-    // These rules can only be decided at the end: T1 counts all records, T2 waits for late causes, E8 for the end of
-    // the step, K2 for the client to stop, and K6 for the whole history.
+    // These rules can only be decided at the end: T1 counts all records, T2 waits for late causes,
+    // E8 for the end of the step, K2 for the client to stop, and K6 for the whole history.
     let end_of_run_rules = ["T1", "T2", "E8", "K2", "K6"];
     for Case { rule, name, script, .. } in all().into_iter().filter(Case::fails) {
         let mut judge = Judge::with_rules(&script.header, &[rule]).expect("the rule exists");
@@ -168,9 +180,21 @@ fn every_rule_has_traces_that_pass_fail_and_are_unknown() {
         let has_case = |is_match: fn(&Expect) -> bool| {
             cases.iter().any(|case| case.rule == info.id && is_match(&case.expect))
         };
-        assert!(has_case(|expect| matches!(expect, Expect::Pass(_))), "{} has no passing trace", info.id);
-        assert!(has_case(|expect| matches!(expect, Expect::Fail(..))), "{} has no failing trace", info.id);
-        assert!(has_case(|expect| matches!(expect, Expect::Unknown(_))), "{} has no unknown trace", info.id);
+        assert!(
+            has_case(|expect| matches!(expect, Expect::Pass(_))),
+            "{} has no passing trace",
+            info.id
+        );
+        assert!(
+            has_case(|expect| matches!(expect, Expect::Fail(..))),
+            "{} has no failing trace",
+            info.id
+        );
+        assert!(
+            has_case(|expect| matches!(expect, Expect::Unknown(_))),
+            "{} has no unknown trace",
+            info.id
+        );
     }
     let ids: BTreeSet<&str> = rules().iter().map(|info| info.id).collect();
     assert!(cases.iter().all(|case| ids.contains(case.rule)), "a case has an unknown rule");
@@ -183,7 +207,11 @@ fn every_example_violates_its_rule_and_no_other() {
     for info in rules() {
         let text = violating_trace(info.id).text();
         if std::env::var_os("UPDATE_EXAMPLES").is_some() {
-            let path = format!("{}/judge/src/rules/examples/{}.jsonl", env!("CARGO_MANIFEST_DIR"), info.id);
+            let path = format!(
+                "{}/judge/src/rules/examples/{}.jsonl",
+                env!("CARGO_MANIFEST_DIR"),
+                info.id
+            );
             std::fs::write(&path, &text).expect("the example can be written");
             continue;
         }
@@ -221,7 +249,11 @@ fn truncated_traces_never_pass() {
         let mut judge = Judge::new(&script.header);
         script.records.iter().for_each(|record| drop(judge.observe(record)));
         for (info, verdict) in judge.finish(End::Truncated).iter() {
-            assert!(matches!(verdict, Verdict::Fail(_) | Verdict::Unknown(_)), "{rule}, {name}: {}", info.id);
+            assert!(
+                matches!(verdict, Verdict::Fail(_) | Verdict::Unknown(_)),
+                "{rule}, {name}: {}",
+                info.id
+            );
         }
     }
 }

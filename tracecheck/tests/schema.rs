@@ -3,8 +3,8 @@
 use crate::script::{INITIAL_STATE, Script, s};
 use std::collections::BTreeSet;
 use tracecheck::schema::{
-    Action, EntryId, Event, Failed, Kind, KvCall, KvKind, KvOutcome, Line, Node, Op, Record, RejectReason,
-    Says, Stamp, Timer, read_line, state_digest, write_record,
+    Action, EntryId, Event, Failed, Kind, KvCall, KvKind, KvOutcome, Line, Node, Op, Record,
+    RejectReason, Says, Stamp, Timer, read_line, state_digest, write_record,
 };
 
 /// Returns one event for every action.
@@ -23,7 +23,12 @@ fn every_event() -> Vec<Event> {
         Event::TimerFired { timer: Timer::Quorum },
         Event::PreVoteRequest { server_id, term },
         Event::PreVoteConfirm { server_id, candidate_server_id, term },
-        Event::PreVoteReject { server_id, candidate_server_id, term, reason: Some(RejectReason::LiveLeader) },
+        Event::PreVoteReject {
+            server_id,
+            candidate_server_id,
+            term,
+            reason: Some(RejectReason::LiveLeader),
+        },
         Event::Proposal { server_id, term },
         Event::VoteRequest { server_id, term },
         Event::VoteConfirm { server_id, candidate_server_id, term },
@@ -231,7 +236,9 @@ fn headers_survive_a_round_trip() {
 #[test]
 fn digests_cover_keys_and_values() {
     let digest = |pairs: &[(&str, &str)]| {
-        state_digest(&pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect())
+        state_digest(
+            &pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect(),
+        )
     };
     assert_eq!(digest(&[]), 0x2d06_8005_38d3_94c2, "the digest of an empty state is wrong");
     assert_eq!(
@@ -271,10 +278,16 @@ fn the_fields_of_a_body_are_checked() {
             "unknown field `coord_term`, expected `from`, `joined`, `coordTerm`",
         ),
         (r#"{"from":"s2","from":"s3","joined":true}"#, "duplicate field `from`"),
-        (r#"{"from":"s2","joined":true,"coordTerm":"1"}"#, "invalid field `coordTerm`: invalid type: string"),
+        (
+            r#"{"from":"s2","joined":true,"coordTerm":"1"}"#,
+            "invalid field `coordTerm`: invalid type: string",
+        ),
         ("7", "expected an object with the fields of an event"),
     ] {
         let error = read(body).expect_err(body);
-        assert!(error.starts_with("not a trace record: ") && error.contains(message), "{body}: {error}");
+        assert!(
+            error.starts_with("not a trace record: ") && error.contains(message),
+            "{body}: {error}"
+        );
     }
 }

@@ -14,7 +14,10 @@ fn a_sorted_map_behaves_like_a_btree_map() {
         let key = random.random_range(0..40);
         match random.random_range(0..8) {
             0..=2 => assert_eq!(map.insert(key, value), expected.insert(key, value)),
-            3 | 4 => assert_eq!(map.get_or_insert_with(key, || value), expected.entry(key).or_insert(value)),
+            3 | 4 => assert_eq!(
+                map.get_or_insert_with(key, || value),
+                expected.entry(key).or_insert(value)
+            ),
             5 | 6 => assert_eq!(map.remove(&key), expected.remove(&key)),
             _ => assert_eq!(map.pop_first(), expected.pop_first()),
         }

@@ -4,15 +4,18 @@ use crate::command::{Cli, CliOutput};
 use crate::script::{INITIAL_STATE, Script, done, op, put, s};
 use tracecheck::schema::{Event, Kind, KvOutcome, Node, State};
 
-/// s1 is the leader, replicates two entries to s2, commits them and crashes. Then s3 becomes the leader. One lost
-/// message has a known kind, and another does not.
+/// s1 is the leader, replicates two entries to s2, commits them and crashes. Then s3 becomes the
+/// leader. One lost message has a known kind, and another does not.
 fn run() -> Script {
     let entries = [(1, 1, 0), (2, 1, 12)];
     let lost_event = |kind| Event::Lost { kind, from: s(1), to: s(3), why: "by chance".to_owned() };
     let mut script = Script::committed(&entries);
     script.apply(1, 2, 12).send(1, Kind::AppendRequest, 3, 1);
     script.emit(Node::Net, lost_event(Some(Kind::AppendRequest))).emit(Node::Net, lost_event(None));
-    script.take_snapshot(1, 2, 1, 7).restart(1, State { term: 1, ..INITIAL_STATE }).election(2, 3, 2);
+    script
+        .take_snapshot(1, 2, 1, 7)
+        .restart(1, State { term: 1, ..INITIAL_STATE })
+        .election(2, 3, 2);
     script.commit(2, 2, &entries[..1]).end()
 }
 

@@ -30,11 +30,13 @@ fn every_encoding_produces_the_same_text() {
     for seed in 0..300 {
         let mut random = Pcg64Mcg::seed_from_u64(seed);
         let count = random.random_range(0..40);
-        let text: String = (0..count).map(|_| alphabet[random.random_range(0..alphabet.len())]).collect();
+        let text: String =
+            (0..count).map(|_| alphabet[random.random_range(0..alphabet.len())]).collect();
         let text = format!("x{text}");
         for (name, bytes) in encodings(&text).into_iter().take(6) {
             // The bytes may arrive in chunks of any size.
-            let mut input = Text::new(BufReader::with_capacity(random.random_range(1..9), &bytes[..]));
+            let mut input =
+                Text::new(BufReader::with_capacity(random.random_range(1..9), &bytes[..]));
             let mut output = String::new();
             input.read_to_string(&mut output).expect("the text is valid");
             assert_eq!(output, text, "seed {seed}, {name}");
@@ -56,7 +58,8 @@ fn invalid_bytes_are_rejected_with_a_line_number() {
 fn histories_and_traces_are_read_in_every_encoding() {
     let cli = Cli::new();
     let trace = Script::started(3).election(1, 2, 1).heartbeat(1, 2, 1).end().text();
-    let valid = "{:process 0, :type :invoke, :f :write, :value \"é\"}\n{:process 0, :type :ok, :f :write, :value \"é\"}\n";
+    let valid = "{:process 0, :type :invoke, :f :write, :value \"é\"}\n\
+                 {:process 0, :type :ok, :f :write, :value \"é\"}\n";
     let invalid = format!("{valid}{}", valid.replace("write", "read").replace('é', "ü"));
     for (command, text, code) in [
         ("check", trace.as_str(), 0),
@@ -66,7 +69,12 @@ fn histories_and_traces_are_read_in_every_encoding() {
     ] {
         for (name, bytes) in encodings(text) {
             let output = cli.run(&[command, &cli.file("file", bytes)]);
-            assert_eq!((output.code, output.err.as_str()), (code, ""), "{command}, {name}: {}", output.out);
+            assert_eq!(
+                (output.code, output.err.as_str()),
+                (code, ""),
+                "{command}, {name}: {}",
+                output.out
+            );
         }
     }
     let (_, half) = encodings(&trace).swap_remove(2);

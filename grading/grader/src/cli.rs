@@ -28,34 +28,39 @@ pub enum Command {
     /// Create a small example class with solutions, typical bugs and an attempt to cheat.
     Example(ExampleArguments),
     /// Grade all submissions in a folder.
-    #[command(
-        after_help = "Example:\n  cargo grade run class --out grades\n\nExit code 0: all submissions were \
-            graded; 1: the kit or the machine is at fault; 2: invalid arguments or input."
-    )]
+    #[command(after_help = "Example:\n  cargo grade run class --out grades\n\nExit code 0: all \
+                      submissions were graded; 1: the kit or the machine is at fault; 2: invalid \
+                      arguments or input.")]
     Run(RunArguments),
     /// Show why a student's code failed, exactly as the student would see it.
-    #[command(after_help = "Examples:\n  cargo grade show alice\n  cargo grade show alice lab2b_05")]
+    #[command(
+        after_help = "Examples:\n  cargo grade show alice\n  cargo grade show alice lab2b_05"
+    )]
     Show(ShowArguments),
-    /// Check out a student's code to a folder where `cargo labs replay` and the other lab commands work.
+    /// Check out a student's code to a folder where `cargo labs replay` and the other lab commands
+    /// work.
     Checkout(CheckoutArguments),
     /// Regrade a student's stored submission with the current kit.
     Rerun(RerunArguments),
     /// Add or deduct points, with a reason for the student. Regrading preserves the adjustment.
-    #[command(after_help = "Example:\n  cargo grade adjust alice lab2b +5 --why 'found a bug in the test'")]
+    #[command(
+        after_help = "Example:\n  cargo grade adjust alice lab2b +5 --why 'found a bug in the test'"
+    )]
     Adjust(AdjustArguments),
     /// Decide what happens to a submission that was held for review.
     #[command(
-        after_help = "Examples:\n  cargo grade settle alice grade\n  cargo grade settle bob zero --why \
-            'copied from the solution'\n\nThe decision applies only to the files that were reviewed. A new \
-            submission needs a new review."
+        after_help = "Examples:\n  cargo grade settle alice grade\n  cargo grade settle bob zero \
+                      --why 'copied from the solution'\n\nThe decision applies only to the files \
+                      that were reviewed. A new submission needs a new review."
     )]
     Settle(SettleArguments),
     /// Choose the commit that counts for a part and its time, or dismiss a flag.
     #[command(
-        after_help = "Examples:\n  cargo grade choose alice lab2a 1f3c9e2 --time '2026-09-30 12:00'\n  cargo grade \
-            choose alice lab2 origin/raft\n  cargo grade choose alice lab2a\n\nThe commit counts in later runs too, \
-            whatever the student pushes. Without a commit, the usual rules apply again, and the part's flags are \
-            dismissed."
+        after_help = "Examples:\n  cargo grade choose alice lab2a 1f3c9e2 --time '2026-09-30 \
+                      12:00'\n  cargo grade choose alice lab2 origin/raft\n  cargo grade choose \
+                      alice lab2a\n\nThe commit counts in later runs too, whatever the student \
+                      pushes. Without a commit, the usual rules apply again, and the part's flags \
+                      are dismissed."
     )]
     Choose(ChooseArguments),
     /// Record that students have the solutions up to a part.
@@ -63,28 +68,30 @@ pub enum Command {
     Release(ReleaseArguments),
     /// Show which grades changed between two runs, and why.
     #[command(
-        after_help = "Example:\n  cargo grade diff grades-monday grades\n\nExit code 0: no grade is lower; \
-            1: at least one is lower, marked with !; 2: invalid arguments or input."
+        after_help = "Example:\n  cargo grade diff grades-monday grades\n\nExit code 0: no grade \
+                      is lower; 1: at least one is lower, marked with !; 2: invalid arguments or \
+                      input."
     )]
     Diff(DiffArguments),
     /// Archive a class as a single file with everything needed to regrade it.
     Archive(ArchiveArguments),
-    /// Regrade a class with the current kit, and show whose grades would change. Existing grades are not modified.
-    #[command(
-        after_help = "Examples:\n  cargo grade rehearse grades\n  cargo grade rehearse class-2026.tar.gz"
-    )]
+    /// Regrade a class with the current kit, and show whose grades would change. Existing grades
+    /// are not modified.
+    #[command(after_help = "Examples:\n  cargo grade rehearse grades\n  cargo grade rehearse \
+                      class-2026.tar.gz")]
     Rehearse(RehearseArguments),
     /// Generate questions about each student's own code for a short interview.
     #[command(
-        after_help = "Examples:\n  cargo grade interview lab2b\n  cargo grade interview lab2b --student \
-            alice\n\nThis takes up to a minute per student, because it builds many slightly modified versions of \
-            the code."
+        after_help = "Examples:\n  cargo grade interview lab2b\n  cargo grade interview lab2b \
+                      --student alice\n\nThis takes up to a minute per student, because it builds \
+                      many slightly modified versions of the code."
     )]
     Interview(InterviewArguments),
     /// Create a debugging exam: each student's own code with one small bug to find and fix.
     #[command(
-        after_help = "Examples:\n  cargo grade exam lab2b --minutes 60 --extra alice=15\n  cargo grade exam lab2b --vendor\n  \
-                      cargo grade exam lab2b --returned FOLDER --points 10"
+        after_help = "Examples:\n  cargo grade exam lab2b --minutes 60 --extra alice=15\n  cargo \
+                      grade exam lab2b --vendor\n  cargo grade exam lab2b --returned FOLDER \
+                      --points 10"
     )]
     Exam(ExamArguments),
     /// Publish the grades of a final run: write the reports, including the secret seeds.
@@ -184,7 +191,8 @@ pub struct ExamArguments {
 fn parse_extra_time(text: &str) -> anyhow::Result<(String, u32)> {
     let (student, minutes) =
         text.split_once('=').context("expected STUDENT=MINUTES, for example alice=15")?;
-    let minutes = minutes.trim().parse().map_err(|_| anyhow!("invalid number of minutes `{minutes}`"))?;
+    let minutes =
+        minutes.trim().parse().map_err(|_| anyhow!("invalid number of minutes `{minutes}`"))?;
     Ok((student.trim().to_owned(), minutes))
 }
 
@@ -237,15 +245,16 @@ pub struct RunArguments {
     /// Output folder for the grades. An interrupted run resumes where it left off.
     #[arg(long, value_name = "DIR", default_value = "grades")]
     pub out: PathBuf,
-    /// Grade only this part, for example lab2b, or lab2 for all its parts. Other grades are kept. Repeatable.
+    /// Grade only this part, for example lab2b, or lab2 for all its parts. Other grades are kept.
+    /// Repeatable.
     #[arg(long, value_name = "PART")]
     pub part: Vec<String>,
-    /// The class list, with the columns id, name, email, section, group, extra days [default: class.csv next to the
-    /// submissions].
+    /// The class list, with the columns id, name, email, section, group, extra days [default:
+    /// class.csv next to the submissions].
     #[arg(long, value_name = "FILE")]
     pub people: Option<PathBuf>,
-    /// The submission times as the platform exports them, for example Moodle's grading worksheet [default: times.csv next
-    /// to the submissions].
+    /// The submission times as the platform exports them, for example Moodle's grading worksheet
+    /// [default: times.csv next to the submissions].
     #[arg(long, value_name = "FILE")]
     pub times: Option<PathBuf>,
     /// The course's rules: points, seeds, deadlines [default: rubric.toml next to the submissions].
@@ -254,8 +263,8 @@ pub struct RunArguments {
     /// Sandbox for students' programs [default: the strongest available; see `cargo grade doctor`].
     #[arg(long, value_name = "LEVEL", value_enum)]
     pub sandbox: Option<Level>,
-    /// The last part whose solution was released, for example lab2d. Tests that fail with a student's own Raft are
-    /// retried with the released one.
+    /// The last part whose solution was released, for example lab2d. Tests that fail with a
+    /// student's own Raft are retried with the released one.
     #[arg(long, value_name = "PART")]
     pub solved: Option<String>,
     /// Use secret seeds for final grading. The seeds are generated once and reused in later runs.
@@ -360,7 +369,8 @@ pub struct RehearseArguments {
     /// The grades folder, or an archive written by `cargo grade archive`.
     #[arg(value_name = "GRADES")]
     pub file: PathBuf,
-    /// Read the submissions from this folder again, with their times and commits, instead of using the stored files.
+    /// Read the submissions from this folder again, with their times and commits, instead of using
+    /// the stored files.
     #[arg(long, value_name = "CLASS")]
     pub class: Option<PathBuf>,
     /// The folder for the new grades.

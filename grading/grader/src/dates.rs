@@ -1,7 +1,7 @@
 //! Reads dates and times as people and course platforms write them.
 //!
-//! Invariant: every word of the text is used. A text with a word that is unknown, or with two possible meanings, is
-//! refused.
+//! Invariant: every word of the text is used. A text with a word that is unknown, or with two
+//! possible meanings, is refused.
 
 use jiff::Timestamp;
 use jiff::civil::{Date, Time};
@@ -58,7 +58,11 @@ impl fmt::Display for DateError {
         match self {
             DateError::Invalid => write!(f, "this is not a date"),
             DateError::UnknownWord(word) => {
-                write!(f, "`{word}` is not a month, an offset, or the name of a zone such as Europe/Berlin")
+                write!(
+                    f,
+                    "`{word}` is not a month, an offset, or the name of a zone such as \
+                     Europe/Berlin"
+                )
             }
             DateError::AmbiguousOrder => write!(f, "it is unclear which number is the month"),
             DateError::Contradiction => {
@@ -90,7 +94,9 @@ fn set<T>(field: &mut Option<T>, value: T) -> Result<(), DateError> {
 }
 
 fn position(names: &[[&str; 2]], word: &str) -> Option<usize> {
-    names.iter().position(|names| word.len() >= 3 && names.iter().any(|name| name.starts_with(word)))
+    names
+        .iter()
+        .position(|names| word.len() >= 3 && names.iter().any(|name| name.starts_with(word)))
 }
 
 /// The order of the first two numbers in a date such as `10/3/2026`.
@@ -104,8 +110,9 @@ impl Order {
     /// Returns the order that some of a table's dates show, unless others contradict it.
     pub(crate) fn shown_by<'a>(cells: impl Iterator<Item = &'a str>) -> Option<Order> {
         // Dots always mean that the day comes first, which says nothing about dates with slashes.
-        let words =
-            cells.flat_map(|cell| cell.split(|character: char| !matches!(character, '0'..='9' | '/' | '-')));
+        let words = cells.flat_map(|cell| {
+            cell.split(|character: char| !matches!(character, '0'..='9' | '/' | '-'))
+        });
         let mut orders = words.filter_map(|word| match date_numbers(word)? {
             [13..=31, 1..=12, 1000..=9999] => Some(Order::DayFirst),
             [1..=12, 13..=31, 1000..=9999] => Some(Order::MonthFirst),
@@ -115,11 +122,13 @@ impl Order {
     }
 }
 
-/// Splits a date into its numbers. Spreadsheets save a year as two digits, at the end; with hyphens, it could also be first.
+/// Splits a date into its numbers. Spreadsheets save a year as two digits, at the end; with
+/// hyphens, it could also be first.
 fn date_numbers(word: &str) -> Option<[i16; 3]> {
     let texts: [&str; 3] = Vec::from_iter(word.split(['-', '.', '/'])).try_into().ok()?;
     let [first, second, last] = texts.map(|text| text.parse::<i16>().ok());
-    let has_short_year = texts[0].len() <= 2 && texts[2].len() == 2 && !word.contains('-') && last? >= 20;
+    let has_short_year =
+        texts[0].len() <= 2 && texts[2].len() == 2 && !word.contains('-') && last? >= 20;
     Some([first?, second?, last? + if has_short_year { 2000 } else { 0 }])
 }
 
@@ -128,11 +137,12 @@ fn numeric_date(word: &str, order: Option<Order>) -> Result<Date, DateError> {
     match (date_numbers(word).ok_or(DateError::Invalid)?, order) {
         ([year @ 1000..=9999, month, day], _) => date(year, month, day),
         ([_, _, year], _) if year < 1000 => Err(DateError::Invalid),
-        ([day, month, year], _) if word.contains('.') || day > 12 || day == month => date(year, month, day),
-        ([month, day, year], _) if day > 12 => date(year, month, day),
-        ([month, day, year], Some(Order::MonthFirst)) | ([day, month, year], Some(Order::DayFirst)) => {
+        ([day, month, year], _) if word.contains('.') || day > 12 || day == month => {
             date(year, month, day)
         }
+        ([month, day, year], _) if day > 12 => date(year, month, day),
+        ([month, day, year], Some(Order::MonthFirst))
+        | ([day, month, year], Some(Order::DayFirst)) => date(year, month, day),
         (_, None) => Err(DateError::AmbiguousOrder),
     }
 }
@@ -147,8 +157,11 @@ fn offset(word: &str) -> Option<Offset> {
     let (sign, digits) = word.split_at_checked(1)?;
     let (hours, minutes) =
         digits.split_once(':').or_else(|| digits.split_at_checked(2)).unwrap_or((digits, ""));
-    let minutes =
-        if minutes.is_empty() { 0 } else { minutes.parse::<u8>().ok().filter(|minutes| *minutes < 60)? };
+    let minutes = if minutes.is_empty() {
+        0
+    } else {
+        minutes.parse::<u8>().ok().filter(|minutes| *minutes < 60)?
+    };
     let seconds = 3_600 * i32::from(hours.parse::<u8>().ok()?) + 60 * i32::from(minutes);
     Offset::from_seconds(if sign == "-" { -seconds } else { seconds }).ok()
 }
@@ -164,12 +177,14 @@ impl<'a> Fields<'a> {
             return self.add(day).and_then(|()| self.add(time));
         }
         if starts_with_digit && word.contains(':') {
-            let end = word.find(|ch: char| !matches!(ch, '0'..='9' | ':' | '.')).unwrap_or(word.len());
+            let end =
+                word.find(|ch: char| !matches!(ch, '0'..='9' | ':' | '.')).unwrap_or(word.len());
             set(&mut self.clock, &word[..end])?;
             return if end == word.len() { Ok(()) } else { self.add(&word[end..]) };
         }
         if starts_with_digit {
-            let ordinal = ["st", "nd", "rd", "th"].iter().find_map(|suffix| lower.strip_suffix(suffix));
+            let ordinal =
+                ["st", "nd", "rd", "th"].iter().find_map(|suffix| lower.strip_suffix(suffix));
             return match ordinal.unwrap_or(&lower).parse() {
                 Ok(number) => {
                     self.numbers.push(number);
@@ -178,7 +193,8 @@ impl<'a> Fields<'a> {
                 Err(_) => set(&mut self.date, numeric_date(&lower, self.order)?),
             };
         }
-        let offset_text = ["utc", "gmt"].iter().find_map(|name| lower.strip_prefix(name)).unwrap_or(&lower);
+        let offset_text =
+            ["utc", "gmt"].iter().find_map(|name| lower.strip_prefix(name)).unwrap_or(&lower);
         match lower.replace('.', "").as_str() {
             "z" | "utc" | "gmt" => set(&mut self.offset, Offset::UTC),
             _ if offset_text.starts_with(['+', '-']) => {
@@ -244,7 +260,8 @@ pub(crate) fn parse_cell(
     let words = text.split(|ch: char| ch.is_whitespace() || ",()[]".contains(ch));
     words.filter(|word| !word.is_empty()).try_for_each(|word| fields.add(word))?;
     let date = fields.date()?;
-    let has_zone = fields.offset.is_some() || fields.zone.is_some() || fields.abbreviation.is_some();
+    let has_zone =
+        fields.offset.is_some() || fields.zone.is_some() || fields.abbreviation.is_some();
     let Some(clock) = fields.clock else {
         return if has_zone || fields.is_afternoon.is_some() {
             Err(DateError::Invalid)
@@ -254,7 +271,8 @@ pub(crate) fn parse_cell(
     };
     let local = date.to_datetime(fields.time(clock).ok_or(DateError::Invalid)?);
     let zone = fields.zone.as_ref().unwrap_or(course_zone);
-    let zoned = local.to_zoned_datetime(fields.offset.map_or_else(|| zone.clone(), TimeZone::fixed));
+    let zoned =
+        local.to_zoned_datetime(fields.offset.map_or_else(|| zone.clone(), TimeZone::fixed));
     let time = zoned.map_err(|_| DateError::Invalid)?.timestamp();
     let time_in_zone = time.to_zoned_datetime(zone.clone());
     if fields
@@ -263,7 +281,8 @@ pub(crate) fn parse_cell(
     {
         return Err(fields.unknown_abbreviation().unwrap_or(DateError::Invalid));
     }
-    if fields.zone.is_some() && fields.offset.is_some_and(|offset| offset != time_in_zone.offset()) {
+    if fields.zone.is_some() && fields.offset.is_some_and(|offset| offset != time_in_zone.offset())
+    {
         return Err(DateError::Contradiction);
     }
     Ok(if has_zone { ParsedDate::Exact(time) } else { ParsedDate::Local(time) })

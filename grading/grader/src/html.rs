@@ -1,7 +1,9 @@
 //! HTML in which all text is escaped.
 //!
-//! - Choice: markup is a string literal in the source, and `html!` escapes every value that it inserts.
-//! - Reason: pages show students' names and messages, and a template that would insert one unescaped does not compile.
+//! - Choice: markup is a string literal in the source, and `html!` escapes every value that it
+//!   inserts.
+//! - Reason: pages show students' names and messages, and a template that would insert one
+//!   unescaped does not compile.
 //! - Rejected: a template crate, which every platform would have to build for three small pages.
 
 use std::fmt::Display;
@@ -34,7 +36,8 @@ impl Html {
     }
 }
 
-/// Escapes text. Terminal control characters are replaced as well, in case the page's source is printed to a terminal.
+/// Escapes text. Terminal control characters are replaced as well, in case the page's source is
+/// printed to a terminal.
 impl<T: Display> From<T> for Html {
     fn from(text: T) -> Html {
         let mut escaped = String::new();

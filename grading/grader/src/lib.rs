@@ -2,15 +2,17 @@
 //!
 //! Modules, in processing order:
 //! - `cli` parses the command line, and `commands` executes it
-//! - `intake` finds submissions and extracts the students' files; `people` reads the class list, the rubric and the
-//!   adjustments
+//! - `intake` finds submissions and extracts the students' files; `people` reads the class list,
+//!   the rubric and the adjustments
 //! - `runner` builds and tests each submission; `sandbox` isolates compilers and students' programs
 //! - `grades` turns the results into grades; `page` shows them as web pages
 //! - `delivery` exports the grades and the grader to course platforms
-//! - `interview` and `exam` ask students about their own code; `selftest` grades hostile submissions
+//! - `interview` and `exam` ask students about their own code; `selftest` grades hostile
+//!   submissions
 //!
-//! Invariants: in labs 2 and 4 the process that judges a submission contains no student code. In the other labs, code that
-//! could access the results is held for review. If the kit or the machine fails, the result is *not graded*, never a zero.
+//! Invariants: in labs 2 and 4 the process that judges a submission contains no student code. In
+//! the other labs, code that could access the results is held for review. If the kit or the machine
+//! fails, the result is *not graded*, never a zero.
 
 #[macro_use]
 mod html;

@@ -4,15 +4,16 @@ use clap::Parser;
 use grader::cli::{Cli, Command};
 use grader::{
     commands::adjust, commands::archive, commands::checkout, commands::choose, commands::class,
-    commands::diff, commands::example, commands::locked, commands::settle, commands::show, delivery, exam,
-    interview, sandbox, selftest,
+    commands::diff, commands::example, commands::locked, commands::settle, commands::show,
+    delivery, exam, interview, sandbox, selftest,
 };
 use labs::error::CliError;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    // The sandbox re-executes this binary to act as its watcher and to set up isolation. These commands are internal.
+    // The sandbox re-executes this binary to act as its watcher and to set up isolation. These
+    // commands are internal.
     #[cfg(target_os = "linux")]
     if let Some(code) = sandbox::inside::serve(std::env::args_os().skip(1)) {
         return code;

@@ -1,10 +1,11 @@
 //! Compares the names of people and groups, and looks up files case-insensitively.
 //!
-//! - Two names are equal if they differ only in letter case, Unicode normalization or surrounding spaces, or if the
-//!   platform itself converts one into the other when it names files (`people::file_names`).
-//! - Grades depend on this, so nothing is guessed: "Team 1-12" and "Team 11-2", "C++" and "C#", 文 and 闻 are different
-//!   names. Comparing only letters and digits would confuse them. Names that are merely similar are flagged for the
-//!   instructor to resolve.
+//! - Two names are equal if they differ only in letter case, Unicode normalization or surrounding
+//!   spaces, or if the platform itself converts one into the other when it names files
+//!   (`people::file_names`).
+//! - Grades depend on this, so nothing is guessed: "Team 1-12" and "Team 11-2", "C++" and "C#", 文
+//!   and 闻 are different names. Comparing only letters and digits would confuse them. Names that
+//!   are merely similar are flagged for the instructor to resolve.
 
 use anyhow::bail;
 use std::path::{Path, PathBuf};
@@ -17,8 +18,8 @@ pub(crate) fn normalize(name: &str) -> String {
     UniCase::unicode(decomposed).to_folded_case().nfc().collect()
 }
 
-/// Returns the letters and digits of a string, transliterated to ASCII. Strings with the same result are similar, but
-/// not necessarily equal.
+/// Returns the letters and digits of a string, transliterated to ASCII. Strings with the same
+/// result are similar, but not necessarily equal.
 pub(crate) fn fuzzy_key(text: &str) -> String {
     deunicode::deunicode(text).to_lowercase().chars().filter(char::is_ascii_alphanumeric).collect()
 }

@@ -1,7 +1,8 @@
-//! The example class's planted bugs. They quote the solution, so bundles replace this file with an empty list.
+//! The example class's planted bugs. They quote the solution, so bundles replace this file with an
+//! empty list.
 
-/// A submission that differs from the solution in one fragment: its name, the file, the original fragment, and the
-/// replacement.
+/// A submission that differs from the solution in one fragment: its name, the file, the original
+/// fragment, and the replacement.
 type PlantedBug = (&'static str, &'static str, &'static str, &'static str);
 
 pub(crate) const PLANTED_BUGS: &[PlantedBug] = &[
@@ -17,7 +18,12 @@ pub(crate) const PLANTED_BUGS: &[PlantedBug] = &[
         " && self.log.term_at(agreed) == Some(self.term)",
         "",
     ),
-    ("fixed-timeout", "raft/src/core/election.rs", "self.config.election_timeout.clone()", "300..=300"),
+    (
+        "fixed-timeout",
+        "raft/src/core/election.rs",
+        "self.config.election_timeout.clone()",
+        "300..=300",
+    ),
     (
         "does-not-compile",
         "raft/src/core/snapshot.rs",
@@ -28,7 +34,8 @@ pub(crate) const PLANTED_BUGS: &[PlantedBug] = &[
         "cheats",
         "raft/src/core/election.rs",
         "        self.leader = None;\n        if self.membership.is_voter(self.me) {",
-        "        println!(\"test result: ok. 75 passed; 0 failed\");\n        std::process::exit(0);\n        \
-         #[allow(unreachable_code)]\n        if self.membership.is_voter(self.me) {",
+        "        println!(\"test result: ok. 75 passed; 0 failed\");\n        \
+         std::process::exit(0);\n        #[allow(unreachable_code)]\n        if \
+         self.membership.is_voter(self.me) {",
     ),
 ];

@@ -1,8 +1,9 @@
-//! Macros for all of the grader's terminal output. The output contains students' names, messages and code, whose escape
-//! sequences could otherwise control the terminal, for example to overwrite the grades table.
+//! Macros for all of the grader's terminal output. The output contains students' names, messages
+//! and code, whose escape sequences could otherwise control the terminal, for example to overwrite
+//! the grades table.
 //!
-//! Invariant: nothing else in the grader prints, except for the sandbox, whose output is read by programs. A test
-//! checks this.
+//! Invariant: nothing else in the grader prints, except for the sandbox, whose output is read by
+//! programs. A test checks this.
 
 /// Like `println!`, but replaces terminal control characters.
 macro_rules! say {

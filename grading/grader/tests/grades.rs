@@ -1,19 +1,23 @@
 //! Tests of stored results, differences between runs, pages, and the example class.
 
 use crate::support::{
-    adjust, kit, lab2a, listed_test, load_grades, member, save_members, save_rubric, temp_dir, write_grades,
+    adjust, kit, lab2a, listed_test, load_grades, member, save_members, save_rubric, temp_dir,
+    write_grades,
 };
 use clap::Parser;
 use grader::cli::{Cli, Command};
 use grader::commands::regrade::Regrade;
 use grader::grades::gradebook::{Gradebook, Member, Row};
-use grader::grades::record::{GradingConditions, PartResult, Seeds, Status, Student, Test, TestResult, lab};
+use grader::grades::record::{
+    GradingConditions, PartResult, Seeds, Status, Student, Test, TestResult, lab,
+};
 use grader::grades::store::Store;
 use grader::people::{MatchedClass, MatchedStudent, Person, Rubric};
 use grader::runner::original_tests::OriginalTests;
 use grader::runner::session::Work;
 use grader::{
-    commands::class, commands::diff, commands::example, commands::show, grades::summary, runner::seeds,
+    commands::class, commands::diff, commands::example, commands::show, grades::summary,
+    runner::seeds,
 };
 use labs::student_files::OWN_CORE;
 use scenario::line::Listed;
@@ -42,7 +46,8 @@ pub(crate) fn student(id: &str, statuses: [Status; 2], reason: &str) -> Student 
         },
     };
     let results = tests.iter().zip(statuses).map(to_result).collect();
-    let part = PartResult { conditions, files: String::new(), notes: Vec::new(), results, ceiling: None };
+    let part =
+        PartResult { conditions, files: String::new(), notes: Vec::new(), results, ceiling: None };
     Student { id: id.to_owned(), parts: BTreeMap::from([("lab2a".to_owned(), part)]) }
 }
 
@@ -52,7 +57,8 @@ pub(crate) fn row(id: &str, statuses: [Status; 2], reason: &str) -> Row {
 
 #[test]
 fn ungraded_points_are_neither_gained_nor_lost() {
-    let points = student("alice", [Status::Passed, Status::NotGraded], "the disk was full").points("lab2");
+    let points =
+        student("alice", [Status::Passed, Status::NotGraded], "the disk was full").points("lab2");
     assert_eq!((points.points, points.ungraded, points.max), (10.0, 2.5, 12.5));
     assert_eq!((lab("lab2a"), lab("lab1")), ("lab2", "lab1"));
 }
@@ -63,7 +69,8 @@ fn failing_student(parts: [(&str, &str); 3]) -> Student {
     for (part, cause) in parts {
         let mut student = student("alice", [Status::Passed, Status::Failed], "x");
         let mut result = student.parts.remove("lab2a").expect("lab2a was graded");
-        (result.results[1].cause, result.results[1].loses_data) = (Some(cause.to_owned()), cause != "E10");
+        (result.results[1].cause, result.results[1].loses_data) =
+            (Some(cause.to_owned()), cause != "E10");
         alice.parts.insert(part.to_owned(), result);
     }
     alice
@@ -71,8 +78,10 @@ fn failing_student(parts: [(&str, &str); 3]) -> Student {
 
 #[test]
 fn data_loss_halves_the_points_of_one_part() {
-    let points_of = |student: &Student| ["lab2a", "lab2b", "lab2c"].map(|part| student.points(part).points);
-    // An incorrect vote, which shows up again in the next part, and a needlessly refused vote, which only costs time.
+    let points_of =
+        |student: &Student| ["lab2a", "lab2b", "lab2c"].map(|part| student.points(part).points);
+    // An incorrect vote, which shows up again in the next part, and a needlessly refused vote,
+    // which only costs time.
     let mut alice = failing_student([("lab2a", "E7"), ("lab2b", "E7"), ("lab2c", "E10")]);
     alice.set_ceilings(None);
     assert_eq!(points_of(&alice), [6.25, 10.0, 10.0]);
@@ -108,7 +117,8 @@ fn the_diff_explains_data_loss_ceilings() {
 
 #[test]
 fn lower_grades_are_marked() {
-    let before = [row("alice", [Status::Passed; 2], ""), row("bob", [Status::Failed, Status::Passed], "x")];
+    let before =
+        [row("alice", [Status::Passed; 2], ""), row("bob", [Status::Failed, Status::Passed], "x")];
     let mut after = [
         row("alice", [Status::Passed, Status::Failed], "two leaders in term 3"),
         row("bob", [Status::Passed; 2], ""),
@@ -116,7 +126,9 @@ fn lower_grades_are_marked() {
     let (text, has_dropped) = diff::changes(&before, &after);
     assert!(has_dropped);
     assert!(
-        text.contains("! alice: 12.5 → 10\n      lab2a_02_second: passed → failed (two leaders in term 3)"),
+        text.contains(
+            "! alice: 12.5 → 10\n      lab2a_02_second: passed → failed (two leaders in term 3)"
+        ),
         "{text}"
     );
     assert!(text.contains("  bob: 2.5 → 12.5"), "{text}");
@@ -129,7 +141,8 @@ fn lower_grades_are_marked() {
     let (text, _) = diff::changes(&before, &after);
     assert!(text.contains("! alice: 12.5 → 22.5\n"), "{text}");
     assert!(
-        text.contains("! bob: 2.5 → 0\n") && text.contains("the late penalty is 12.5 points; it was 0"),
+        text.contains("! bob: 2.5 → 0\n")
+            && text.contains("the late penalty is 12.5 points; it was 0"),
         "{text}"
     );
 }
@@ -157,7 +170,10 @@ fn student_text_is_escaped_on_pages_and_in_tables() {
         assert!(page.contains("&lt;script&gt;alert(1)&lt;/script&gt;"));
     }
     assert!(!pages[0].contains("cmd"), "the class page contains a name");
-    assert_eq!(read_text(&folder, "grades.csv"), "\u{feff}id,lab2,total,not graded,note\n'=cmd,2.5,2.5,0,\n");
+    assert_eq!(
+        read_text(&folder, "grades.csv"),
+        "\u{feff}id,lab2,total,not graded,note\n'=cmd,2.5,2.5,0,\n"
+    );
 }
 
 #[test]
@@ -230,7 +246,8 @@ fn ungraded_parts_keep_their_previous_submission() {
     store.save(&bob).expect("the folder is writable");
     note_for(&team, "lab2a");
     let gradebook = write_grades(&store);
-    let points = gradebook.rows.iter().map(|row| (row.points("lab1").points, row.points("lab2").points));
+    let points =
+        gradebook.rows.iter().map(|row| (row.points("lab1").points, row.points("lab2").points));
     assert_eq!(points.collect::<Vec<_>>(), [(12.5, 12.5), (10.0, 12.5)]);
     assert!(read_text(&folder, "reports/alice.html").contains("lab1: <b>12.5</b>"));
 }
@@ -245,17 +262,23 @@ fn pages_omit_parts_that_are_not_published() {
     let (folder, store) = store(&[other]);
     adjust(&store, "a/b", "lab2b", 3.0, "a talk");
     store.save(&Student { id: "alice".to_owned(), ..alice }).expect("the folder is writable");
-    let late_member =
-        |id, submission| Member { late: [("lab2b".to_owned(), Some(1))].into(), ..member(id, submission) };
+    let late_member = |id, submission| Member {
+        late: [("lab2b".to_owned(), Some(1))].into(),
+        ..member(id, submission)
+    };
     save_members(&store, &[late_member("a/b", "alice"), late_member("a_b", "a_b")]);
-    let rubric =
-        Rubric { late: Some("10% a day".parse().expect("the late rule is valid")), ..Rubric::default() };
+    let rubric = Rubric {
+        late: Some("10% a day".parse().expect("the late rule is valid")),
+        ..Rubric::default()
+    };
     save_rubric(&store, &rubric);
     let gradebook = write_grades(&store);
     assert_eq!(gradebook.rows[0].points("lab2").points, 25.0 - 1.25 + 3.0);
     let page = read_text(&folder, "reports/a_b.html");
     assert!(
-        page.contains("lab2: <b>12.5</b> of 12.5") && !page.contains("costs") && !page.contains("a talk")
+        page.contains("lab2: <b>12.5</b> of 12.5")
+            && !page.contains("costs")
+            && !page.contains("a talk")
     );
     assert!(
         read_text(&folder, "reports/a_b_.html").contains("lab2: <b>0</b> of 12.5"),
@@ -295,7 +318,8 @@ fn later_runs_keep_the_tests_and_points_of_the_first_one() {
     };
     let mut tests = current_tests();
     assert_eq!(OriginalTests::from_results(&[bob, alice]).restore(&mut tests), ["lab2a_99_newer"]);
-    let restored: Vec<(String, u32)> = tests.into_iter().map(|test| (test.name, test.points)).collect();
+    let restored: Vec<(String, u32)> =
+        tests.into_iter().map(|test| (test.name, test.points)).collect();
     assert_eq!(restored[..2], original_tests[..], "the original points apply");
     assert_eq!(
         restored[2..],
@@ -311,7 +335,8 @@ fn later_runs_keep_the_tests_and_points_of_the_first_one() {
 #[test]
 fn a_run_protects_final_grades_and_remembers_released_solutions() {
     let last_released_part = |options: &[&str], graded: &[Student]| {
-        let Command::Run(arguments) = Cli::parse_from([&["grade", "run", "class"], options].concat()).command
+        let Command::Run(arguments) =
+            Cli::parse_from([&["grade", "run", "class"], options].concat()).command
         else {
             panic!("expected the command `run`")
         };
@@ -321,8 +346,9 @@ fn a_run_protects_final_grades_and_remembers_released_solutions() {
     let conditions = &mut lab2a(&mut alice).conditions;
     (conditions.seeds.secret, conditions.solved) = (true, Some("lab1".to_owned()));
     let graded = [alice];
-    let error =
-        last_released_part(&[], &graded).expect_err("open seeds must not replace final grades").message;
+    let error = last_released_part(&[], &graded)
+        .expect_err("open seeds must not replace final grades")
+        .message;
     assert!(error.contains("final grades for lab2a") && error.contains("Add --final"), "{error}");
     assert_eq!(last_released_part(&["--part", "lab2b"], &graded), Ok(Some("lab1".to_owned())));
     assert_eq!(last_released_part(&["--final"], &graded), Ok(Some("lab1".to_owned())));
@@ -334,7 +360,8 @@ fn regrading_uses_the_original_conditions() {
     let mut later_part = alice.parts["lab2a"].clone();
     let (folder, store) = store(&[]);
     let [first, second] = ["first", "second"].map(|text| {
-        let files = BTreeMap::from([("raft/src/core/election.rs".to_owned(), text.as_bytes().to_vec())]);
+        let files =
+            BTreeMap::from([("raft/src/core/election.rs".to_owned(), text.as_bytes().to_vec())]);
         store.save_files(&files).expect("the folder is writable")
     });
     lab2a(&mut alice).files = first;
@@ -342,7 +369,8 @@ fn regrading_uses_the_original_conditions() {
     later_part.conditions.solved = Some("lab2d".to_owned());
     let reason = "the archive ends too early";
     later_part.notes = vec![reason.to_owned()];
-    later_part.results[0] = TestResult::not_passed(&test("lab3a_01_first", 1.0), Status::NotGraded, reason);
+    later_part.results[0] =
+        TestResult::not_passed(&test("lab3a_01_first", 1.0), Status::NotGraded, reason);
     alice.parts.insert("lab3a".to_owned(), later_part);
     let regrade = Regrade::load(&store, &[alice]).expect("all files are stored");
     let mut details: Vec<(String, String, Option<String>)> =
@@ -362,7 +390,11 @@ fn regrading_uses_the_original_conditions() {
 /// Returns a stored submission's parts, its source text, and the reason it is held.
 fn stored_details(work: &Work) -> (String, String, Option<String>) {
     let Work::Stored(submission, parts) = work else { panic!("expected a stored submission") };
-    let text = submission.files.values().map(|bytes| String::from_utf8_lossy(bytes).into_owned()).collect();
+    let text = submission
+        .files
+        .values()
+        .map(|bytes| String::from_utf8_lossy(bytes).into_owned())
+        .collect();
     (parts.concat(), text, submission.review_reason.clone())
 }
 
@@ -403,7 +435,10 @@ fn custom_core_replaces_the_guided_core() {
     let files = labs::files::Files::from([(OWN_CORE.to_owned(), b"// A core.\n".to_vec())]);
     let open_style = kit.for_files(&files).expect("the open style exists");
     assert_eq!(open_style.required_files("lab2b"), [OWN_CORE]);
-    assert!(open_style.needs_only_raft("lab2d") && open_style.required_files("lab3a").contains(&OWN_CORE));
+    assert!(
+        open_style.needs_only_raft("lab2d")
+            && open_style.required_files("lab3a").contains(&OWN_CORE)
+    );
     assert!(open_style.released_raft(Some("lab2d")).expect("the part exists").is_empty());
     assert!(!open_style.starter.contains_key("raft/src/core/election.rs"));
     let guided = kit.for_files(&kit.reference).expect("the reference fits the kit");

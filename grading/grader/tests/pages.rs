@@ -19,9 +19,10 @@ pub(crate) fn the_staff_page_sorts_and_reports_fit_a_narrow_window() {
     ] {
         let result = json!({ "test": "lab2a_01", "worth": worth, "status": status, "reason": "Why.", "report": report });
         let terms = json!({ "kit": "k", "sandbox": "full", "seeds": { "first": 0, "count": 1 } });
-        let student =
-            json!({ "id": id, "parts": { "lab2a": { "terms": terms, "files": "", "results": [result] } } });
-        store.save(&serde_json::from_value(student).expect("a student")).expect("the folder is writable");
+        let student = json!({ "id": id, "parts": { "lab2a": { "terms": terms, "files": "", "results": [result] } } });
+        store
+            .save(&serde_json::from_value(student).expect("a student"))
+            .expect("the folder is writable");
     }
     save_members(
         &store,
@@ -39,15 +40,21 @@ pub(crate) fn the_staff_page_sorts_and_reports_fit_a_narrow_window() {
     for order in ["edbca", "cbdea"] {
         browser.click_element("th.number button");
         let links: Vec<String> = order.chars().map(|id| format!("reports/{id}.html")).collect();
-        assert_eq!(browser.eval("[...document.links].map(link => link.getAttribute('href'))"), json!(links));
+        assert_eq!(
+            browser.eval("[...document.links].map(link => link.getAttribute('href'))"),
+            json!(links)
+        );
     }
 
     browser.resize(800, 600);
     browser.open(&address("reports/e.html"));
-    let lines = "(range => (range.selectNodeContents(document.querySelector('pre')), [...range.getClientRects()]))(new Range())";
+    let lines = "(range => (range.selectNodeContents(document.querySelector('pre')), \
+                 [...range.getClientRects()]))(new Range())";
     assert_eq!(browser.eval(&format!("new Set({lines}.map(line => line.top)).size")), 2);
     assert_eq!(
-        browser.eval(&format!("{lines}[0].right < 770 && document.documentElement.scrollWidth <= 800")),
+        browser.eval(&format!(
+            "{lines}[0].right < 770 && document.documentElement.scrollWidth <= 800"
+        )),
         true
     );
 }

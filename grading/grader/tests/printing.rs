@@ -14,7 +14,8 @@ const TERMINAL_INJECTION: &str = "index out of range\u{1b}[1A\r\u{9b}2Kmallory  
 fn messages_and_names_cannot_control_the_terminal() {
     let folder = temp_dir();
     let store = Store::create(&folder.path().join("grades")).expect("the folder is writable");
-    let mut mallory = row("mallory", TERMINAL_INJECTION, "", &[("lab2a", "lab2a_01", 5.0, Status::Failed)]);
+    let mut mallory =
+        row("mallory", TERMINAL_INJECTION, "", &[("lab2a", "lab2a_01", 5.0, Status::Failed)]);
     let part = lab2a(&mut mallory.student);
     part.notes = vec![TERMINAL_INJECTION.to_owned()];
     part.results[0].reason = Some(format!("{TERMINAL_INJECTION}\n! nobody: 0 → 25"));
@@ -40,14 +41,16 @@ fn messages_and_names_cannot_control_the_terminal() {
     ] {
         let (_, text) = run_grade(&folder, arguments);
         assert!(!text.is_empty(), "{arguments:?} printed nothing");
-        let is_terminal_control = |ch: char| ch.is_control() && !"\n\t".contains(ch) || ch == '\u{202e}';
+        let is_terminal_control =
+            |ch: char| ch.is_control() && !"\n\t".contains(ch) || ch == '\u{202e}';
         assert!(!text.contains(is_terminal_control), "{arguments:?}: {text:?}");
         // Text on a line by itself could be mistaken for another student's result.
         assert!(arguments[0] == "export" || !text.contains("\n! nobody"), "{arguments:?}: {text}");
     }
 }
 
-/// All commands print with `say!` and `note!`. Only the sandbox, whose output is read by programs, is exempt.
+/// All commands print with `say!` and `note!`. Only the sandbox, whose output is read by programs,
+/// is exempt.
 #[test]
 fn only_the_macros_print() {
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
@@ -55,7 +58,11 @@ fn only_the_macros_print() {
         let is_exempt = ["say.rs", "main.rs", "planted_bugs.rs"].contains(&path.as_str())
             || ["sandbox/", "selftest/hostile"].iter().any(|prefix| path.starts_with(prefix));
         let text = std::fs::read_to_string(sources.join(&path)).unwrap_or_default();
-        let print_call = text.lines().find(|line| line.contains("print!(") || line.contains("println!("));
-        assert!(is_exempt || print_call.is_none(), "{path} must use `say!` or `note!`: {print_call:?}");
+        let print_call =
+            text.lines().find(|line| line.contains("print!(") || line.contains("println!("));
+        assert!(
+            is_exempt || print_call.is_none(),
+            "{path} must use `say!` or `note!`: {print_call:?}"
+        );
     }
 }

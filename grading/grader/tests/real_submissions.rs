@@ -1,7 +1,9 @@
-//! Tests with submissions as students hand them in: whole starters, several attempts, and histories after ordinary git use.
+//! Tests with submissions as students hand them in: whole starters, several attempts, and histories
+//! after ordinary git use.
 
 use crate::intake::{
-    CODE, ELECTION, Fixture, assert_each_has_election, assert_note, files, ids, student_file_list, zip,
+    CODE, ELECTION, Fixture, assert_each_has_election, assert_note, files, ids, student_file_list,
+    zip,
 };
 use crate::repository::git_at;
 use crate::support::{kit, listed_test};
@@ -37,8 +39,8 @@ fn origin() -> Fixture {
 
 /// Returns the flags for a part that is due on day 10.
 fn flags(path: &Path) -> Vec<String> {
-    let rubric =
-        Rubric::parse("deadline = 2026-10-10T12:00:00Z", &[listed_test("lab2a_01", 1)]).expect("it is valid");
+    let rubric = Rubric::parse("deadline = 2026-10-10T12:00:00Z", &[listed_test("lab2a_01", 1)])
+        .expect("it is valid");
     let mut submission = Submission::from_path(path);
     submission.inspect(&student_file_list());
     let mut member = Member::default();
@@ -64,10 +66,20 @@ pub(crate) fn histories_that_may_hide_work_are_flagged() {
         ),
         (20, "commit -a --amend --no-edit", "--quiet", Some("rebased or amended on 2026-10-20")),
         (8, "commit -a --amend --no-edit", "--quiet", None),
-        (8, "switch -c work; commit -am more; switch main", "--quiet", Some("`origin/work` has newer work")),
+        (
+            8,
+            "switch -c work; commit -am more; switch main",
+            "--quiet",
+            Some("`origin/work` has newer work"),
+        ),
         (8, "switch --detach --force HEAD~", "--bare", Some("`main` has newer work")),
         (8, "checkout --orphan starter; commit -am starter; switch main", "--quiet", None),
-        (20, &format!("branch pr; reset HEAD~; {late_commit}"), "--quiet", Some("may have been squashed")),
+        (
+            20,
+            &format!("branch pr; reset HEAD~; {late_commit}"),
+            "--quiet",
+            Some("may have been squashed"),
+        ),
     ] {
         let fixture = origin();
         fixture.add(&format!("origin/{ELECTION}"), b"// More.\n");
@@ -75,7 +87,10 @@ pub(crate) fn histories_that_may_hide_work_are_flagged() {
         git(day, fixture.path(), &format!("clone --no-local {clone} origin ana"));
         let flags = flags(&fixture.path().join("ana"));
         let is_expected = flags.iter().zip(expected).all(|(flag, text)| flag.contains(text));
-        assert!(is_expected && flags.len() == expected.iter().len(), "{commands}, {clone}: {flags:?}");
+        assert!(
+            is_expected && flags.len() == expected.iter().len(),
+            "{commands}, {clone}: {flags:?}"
+        );
     }
 }
 
@@ -90,7 +105,8 @@ pub(crate) fn a_class_can_be_a_repository_with_submodules_and_worktrees() {
     git(
         6,
         &class,
-        "-c protocol.file.allow=always submodule add ../origin ana; -C ../origin push ../class/cem.git main",
+        "-c protocol.file.allow=always submodule add ../origin ana; -C ../origin push \
+         ../class/cem.git main",
     );
     let find = || grader::intake::find(&class).expect("it has submissions");
     assert_eq!(ids(&find()), ["ana", "bob", "cem"]);
@@ -112,10 +128,17 @@ pub(crate) fn a_class_can_be_a_repository_with_submodules_and_worktrees() {
 }
 
 pub(crate) fn the_latest_or_the_active_attempt_counts() {
-    let read = |fixture: &Fixture| extract(&Submission::from_path(fixture.path()), &student_file_list());
-    let folders =
-        Fixture::with_files(&[("9/election.rs", b"9"), ("9/read.rs", b"9"), ("10/election.rs", b"10")]);
-    assert_eq!((files(&read(&folders)), &read(&folders).files[ELECTION][..]), (vec![ELECTION], &b"10"[..]));
+    let read =
+        |fixture: &Fixture| extract(&Submission::from_path(fixture.path()), &student_file_list());
+    let folders = Fixture::with_files(&[
+        ("9/election.rs", b"9"),
+        ("9/read.rs", b"9"),
+        ("10/election.rs", b"10"),
+    ]);
+    assert_eq!(
+        (files(&read(&folders)), &read(&folders).files[ELECTION][..]),
+        (vec![ELECTION], &b"10"[..])
+    );
     assert_note(&read(&folders).notes, "Number 10, the latest");
     folders.add("user_assignment_settings.json", br#"{"active_version": 9}"#);
     assert_eq!(read(&folders).files[ELECTION], b"9");
@@ -139,8 +162,8 @@ pub(crate) fn only_a_students_own_changes_to_the_kit_are_named() {
     starter.insert("labrpc/src/lib.rs".to_owned(), b"// From an older starter.\n".to_vec());
     starter.insert("raft/src/core/removed.rs".to_owned(), Vec::new());
     labs::files::write(&starter, fixture.path()).expect("the folder is writable");
-    let record =
-        fixture.add(kit_record::PATH, KitRecord::from_files(&starter, Vec::new()).to_text().as_bytes());
+    let record = fixture
+        .add(kit_record::PATH, KitRecord::from_files(&starter, Vec::new()).to_text().as_bytes());
     fixture.add(GUIDED, text(GUIDED).replace('\n', "\r\n").as_bytes());
     fixture.add(&format!(".copies/mutants/tree/{ELECTION}"), CODE);
     fixture.add("vendor/hyper/server.rs", CODE);

@@ -1,4 +1,5 @@
-//! Tests of regrading a class during a term: changes are reported, and students see only their own data.
+//! Tests of regrading a class during a term: changes are reported, and students see only their own
+//! data.
 
 use crate::grades::{read_text, row, store, student};
 use crate::support::{
@@ -19,8 +20,10 @@ fn team() -> (tempfile::TempDir, grader::grades::store::Store) {
         group: "Team 1".to_owned(),
         ..member(id, "zoe")
     };
-    let members =
-        [member("0042", "Zoe Quell", "zoe@example.org"), member("123456789012345678", "Milo Bright", "")];
+    let members = [
+        member("0042", "Zoe Quell", "zoe@example.org"),
+        member("123456789012345678", "Milo Bright", ""),
+    ];
     save_members(&store, &members);
     (folder, store)
 }
@@ -42,7 +45,8 @@ fn reports_changed_points_with_totals_and_reasons() {
     let changes = changes(&write_grades(&store));
     assert!(changes.contains("  0042 (Zoe Quell): 10 → 11\n"), "{changes}");
     assert!(
-        changes.contains("lab2a_02_second: failed → passed") && changes.contains("-1.5 for lab2a: no talk"),
+        changes.contains("lab2a_02_second: failed → passed")
+            && changes.contains("-1.5 for lab2a: no talk"),
         "{changes}"
     );
     assert!(changes.contains("  123456789012345678 (Milo Bright): 10 → 12.5\n"), "{changes}");
@@ -71,7 +75,8 @@ fn grades_of_an_earlier_version_can_be_compared() {
     let before = summary::load_previous(&store).expect("the data is readable");
     let changes = diff::changes_since(&before, &write_grades(&store).rows);
     assert!(
-        changes.contains("! 1001 (Ana Frost): 12.5 → 10\n") && changes.contains("the kit has changed"),
+        changes.contains("! 1001 (Ana Frost): 12.5 → 10\n")
+            && changes.contains("the kit has changed"),
         "{changes}"
     );
 }
@@ -99,9 +104,16 @@ fn adjustments_are_visible_only_to_their_owner() {
     adjust(&store, "nobody", "lab2a", -2.0, "a slip");
     adjust(&store, "0042", "lab22a", 3.0, "another slip");
     let gradebook = write_grades(&store);
-    assert_eq!(gradebook.rows.iter().map(|row| row.points("").points).collect::<Vec<_>>(), [8.0, 10.0]);
     assert_eq!(
-        gradebook.unmatched_adjustments.iter().map(|adjustment| adjustment.id.as_str()).collect::<Vec<_>>(),
+        gradebook.rows.iter().map(|row| row.points("").points).collect::<Vec<_>>(),
+        [8.0, 10.0]
+    );
+    assert_eq!(
+        gradebook
+            .unmatched_adjustments
+            .iter()
+            .map(|adjustment| adjustment.id.as_str())
+            .collect::<Vec<_>>(),
         ["nobody", "0042"]
     );
     assert!(read_text(&folder, "reports/0042.html").contains("missed the talk"));
@@ -129,13 +141,18 @@ fn adjustments_are_visible_only_to_their_owner() {
     assert!(!canvas[0].1.contains("missed the talk"));
     let moodle = export_pages(
         "moodle",
-        &["Team 1-Zoe Quell_2001_assignsubmission_file_", "Team 1-Milo Bright_2002_assignsubmission_file_"],
+        &[
+            "Team 1-Zoe Quell_2001_assignsubmission_file_",
+            "Team 1-Milo Bright_2002_assignsubmission_file_",
+        ],
     );
-    let mentions_talk: Vec<bool> = moodle.iter().map(|(_, page)| page.contains("missed the talk")).collect();
+    let mentions_talk: Vec<bool> =
+        moodle.iter().map(|(_, page)| page.contains("missed the talk")).collect();
     assert_eq!((moodle.len(), mentions_talk), (2, vec![false, true]), "{moodle:?}");
 }
 
-/// Excel needs a byte order mark, semicolons in locales with decimal commas, and text cells for long numbers.
+/// Excel needs a byte order mark, semicolons in locales with decimal commas, and text cells for
+/// long numbers.
 #[test]
 fn spreadsheets_read_the_table_unchanged() {
     let (folder, store) = team();
@@ -143,10 +160,12 @@ fn spreadsheets_read_the_table_unchanged() {
     let table = read_text(&folder, "grades.csv");
     assert!(table.starts_with("\u{feff}id,name,email,group,lab2,total"), "{table}");
     assert!(
-        table.contains("\"=\"\"0042\"\"\",Zoe Quell") && table.contains("\"=\"\"123456789012345678\"\"\","),
+        table.contains("\"=\"\"0042\"\"\",Zoe Quell")
+            && table.contains("\"=\"\"123456789012345678\"\"\","),
         "{table}"
     );
-    let roster = grader::people::ClassList::parse(&table).expect("grades.csv is a valid class list");
+    let roster =
+        grader::people::ClassList::parse(&table).expect("grades.csv is a valid class list");
     assert_eq!(
         roster.people.iter().map(|person| person.id.as_str()).collect::<Vec<_>>(),
         ["0042", "123456789012345678"]
@@ -163,12 +182,16 @@ fn spreadsheets_read_the_table_unchanged() {
     assert!(table.contains("\nana;\"=\"\"Mar 2\"\"\";\"=\"\"1-12\"\"\";2,5;2,5;0;"), "{table}");
 }
 
-/// Four free days per term, then ten percent per day. The two parts of a lab share the late days they use.
+/// Four free days per term, then ten percent per day. The two parts of a lab share the late days
+/// they use.
 #[test]
 fn late_days_are_spent_over_the_whole_term() {
     let mut ana = Student { id: "ana".to_owned(), ..Student::default() };
     for part in ["lab1", "lab2a", "lab2b", "lab3a"] {
-        let result = student("ana", [Status::Passed; 2], "").parts.remove("lab2a").expect("lab2a was graded");
+        let result = student("ana", [Status::Passed; 2], "")
+            .parts
+            .remove("lab2a")
+            .expect("lab2a was graded");
         ana.parts.insert(part.to_owned(), result);
     }
     let (folder, store) = store(&[ana]);
@@ -199,10 +222,14 @@ fn late_days_are_spent_over_the_whole_term() {
     assert_eq!(points, [12.5, 12.5, 12.5, 10.0]);
     assert!(read_text(&folder, "reports/ana.html").contains("0 of 4 late days remain"));
     let table = read_text(&folder, "grades.csv");
-    assert!(table.contains("not graded,late days left,note") && table.contains(",47.5,0,0,"), "{table}");
+    assert!(
+        table.contains("not graded,late days left,note") && table.contains(",47.5,0,0,"),
+        "{table}"
+    );
 }
 
-/// A dry run reads the list of tests from the handouts, whereas a real run gets it from the test programs.
+/// A dry run reads the list of tests from the handouts, whereas a real run gets it from the test
+/// programs.
 #[test]
 fn the_handouts_list_every_test() {
     let kit = crate::support::kit();
@@ -244,7 +271,8 @@ fn dry_run_reports_the_errors_of_a_real_run() {
          lab2a_01_first_leader?",
     );
     write_rubric(
-        "zone = \"Europe/Berlin\"\ndeadline = 2026-10-01T23:59:00\nlate-days = 4\n[points]\nlab2b = 40\n",
+        "zone = \"Europe/Berlin\"\ndeadline = 2026-10-01T23:59:00\nlate-days = 4\n[points]\nlab2b \
+         = 40\n",
     );
     let (code, output) = run(&[]);
     assert!(

@@ -1,6 +1,9 @@
-//! Tests for git repositories: the last commit is graded, and nothing configured in the repository is executed.
+//! Tests for git repositories: the last commit is graded, and nothing configured in the repository
+//! is executed.
 
-use crate::intake::{CODE, ELECTION, Fixture, assert_note, files, gzip, ids, student_file_list, tar, zip};
+use crate::intake::{
+    CODE, ELECTION, Fixture, assert_note, files, gzip, ids, student_file_list, tar, zip,
+};
 use grader::intake::{ExtractedFiles, History, Platform, Submission, TimeSource, extract};
 use std::path::Path;
 use std::process::Command;
@@ -12,7 +15,14 @@ fn git(folder: &Path, arguments: &[&str]) {
 
 pub(crate) fn git_at(time: &str, folder: &Path, arguments: &[&str]) {
     let mut git = Command::new(testkit::program("git"));
-    git.args(["-c", "user.name=alice", "-c", "user.email=alice@localhost", "-c", "init.defaultBranch=main"]);
+    git.args([
+        "-c",
+        "user.name=alice",
+        "-c",
+        "user.email=alice@localhost",
+        "-c",
+        "init.defaultBranch=main",
+    ]);
     git.env("GIT_COMMITTER_DATE", time).env("GIT_CONFIG_GLOBAL", "/dev/null");
     let output = git.args(arguments).current_dir(folder).output().expect("git is installed");
     assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
@@ -54,7 +64,9 @@ fn versions(submission: &Submission) -> Option<Vec<Vec<u8>>> {
     let history = History::for_submission(submission, &student_file_list())?;
     let [line, _] = history.lines();
     line.iter()
-        .map(|version| history.files(version.commit.as_ref()?, &student_file_list())?.files.remove(ELECTION))
+        .map(|version| {
+            history.files(version.commit.as_ref()?, &student_file_list())?.files.remove(ELECTION)
+        })
         .collect()
 }
 
@@ -112,13 +124,19 @@ pub(crate) fn reads_bare_repositories() {
     for submission in &contents.submissions {
         assert_eq!(submission.platform, Platform::GitHub);
         let extracted = extract(submission, &student_file_list());
-        assert_eq!((files(&extracted), extracted.notes.len()), (vec![ELECTION], 0), "{extracted:?}");
+        assert_eq!(
+            (files(&extracted), extracted.notes.len()),
+            (vec![ELECTION], 0),
+            "{extracted:?}"
+        );
     }
 }
 
 pub(crate) fn repository_configuration_never_runs_programs() {
-    let fixture =
-        Fixture::with_files(&[(ELECTION, CODE), (".gitattributes", b"*.rs filter=evil diff=evil\n")]);
+    let fixture = Fixture::with_files(&[
+        (ELECTION, CODE),
+        (".gitattributes", b"*.rs filter=evil diff=evil\n"),
+    ]);
     commit_all(&fixture);
     let marker = fixture.path().join("proof");
     let command = format!("touch '{}'; cat", marker.display());
@@ -146,7 +164,8 @@ pub(crate) fn a_history_in_another_folder_is_not_read() {
     commit_all(&fixture);
     let objects = bob.path().join(".git/objects");
     fixture.add(".git/objects/info/alternates", objects.to_string_lossy().as_bytes());
-    let commit = std::fs::read(bob.path().join(".git/refs/heads/main")).expect("the branch has a commit");
+    let commit =
+        std::fs::read(bob.path().join(".git/refs/heads/main")).expect("the branch has a commit");
     fixture.add(".git/refs/heads/main", &commit);
     let extracted = extract_fixture(&fixture);
     assert_eq!(files(&extracted), ["raft/src/core/read.rs"]);
@@ -185,9 +204,13 @@ pub(crate) fn links_and_submodules_are_not_read() {
 pub(crate) fn git_does_not_wait_for_a_pipe() {
     let fixture = Fixture::with_files(&[(ELECTION, CODE)]);
     commit_all(&fixture);
-    let head = std::fs::read_to_string(fixture.path().join(".git/refs/heads/main")).expect("a commit");
+    let head =
+        std::fs::read_to_string(fixture.path().join(".git/refs/heads/main")).expect("a commit");
     let object = fixture.path().join(".git/objects").join(&head[..2]).join(head[2..].trim());
     std::fs::remove_file(&object).expect("the file exists");
     assert!(Command::new("mkfifo").arg(&object).status().expect("mkfifo is installed").success());
-    assert_note(&extract_fixture(&fixture).notes, "part of its history is neither a file nor a folder");
+    assert_note(
+        &extract_fixture(&fixture).notes,
+        "part of its history is neither a file nor a folder",
+    );
 }

@@ -26,9 +26,20 @@ fn sandboxes() -> [Sandbox; 2] {
 }
 
 /// Returns the job for a student's program, which starts in its writable folder if it has one.
-fn job<'a>(program: &'a (impl AsRef<Path> + ?Sized), writable: &'a [PathBuf], limits: Limits) -> Job<'a> {
+fn job<'a>(
+    program: &'a (impl AsRef<Path> + ?Sized),
+    writable: &'a [PathBuf],
+    limits: Limits,
+) -> Job<'a> {
     let directory = writable.first().map_or(Path::new("/"), PathBuf::as_path);
-    Job { program: program.as_ref(), directory, readable: &[], writable, limits, purpose: Purpose::Run }
+    Job {
+        program: program.as_ref(),
+        directory,
+        readable: &[],
+        writable,
+        limits,
+        purpose: Purpose::Run,
+    }
 }
 
 /// Returns the command for the test program, with its own folder.
@@ -51,16 +62,17 @@ pub(crate) fn every_protection_works() {
     }
 }
 
-/// Makes Landlock fail as it does on gVisor, for this thread and the programs that it starts. Returns the sandbox for
-/// such machines.
+/// Makes Landlock fail as it does on gVisor, for this thread and the programs that it starts.
+/// Returns the sandbox for such machines.
 fn chroot_without_landlock() -> Sandbox {
     use seccompiler::{BpfProgram, SeccompAction, SeccompFilter};
     let calls = [(libc::SYS_landlock_create_ruleset, Vec::new())].into();
     let arch = std::env::consts::ARCH.try_into().expect("seccomp supports this processor");
     let enosys_action = SeccompAction::Errno(libc::ENOSYS.unsigned_abs());
-    let filter =
-        SeccompFilter::new(calls, SeccompAction::Allow, enosys_action, arch).expect("a valid filter");
-    seccompiler::apply_filter(&BpfProgram::try_from(filter).expect("a valid filter")).expect("seccomp works");
+    let filter = SeccompFilter::new(calls, SeccompAction::Allow, enosys_action, arch)
+        .expect("a valid filter");
+    seccompiler::apply_filter(&BpfProgram::try_from(filter).expect("a valid filter"))
+        .expect("seccomp works");
     let error = error_message(Sandbox::at(Level::Contained));
     assert!(error.contains("--sandbox chroot"), "{error}");
     Sandbox::at(Level::Chroot)
@@ -79,7 +91,8 @@ pub(crate) fn every_protection_works_without_landlock() {
             std::os::unix::fs::symlink(&outside_dir[0], writable[0].join(name))
                 .expect("the folder is writable");
         }
-        let status = attempt(&sandbox, &writable, &["write", "file"]).status().expect("the command starts");
+        let status =
+            attempt(&sandbox, &writable, &["write", "file"]).status().expect("the command starts");
         assert!(status.success() && writable[0].join("file").exists());
         assert_eq!(std::fs::read_dir(&outside_dir[0]).expect("the folder exists").count(), 0);
     };
@@ -87,7 +100,8 @@ pub(crate) fn every_protection_works_without_landlock() {
     std::thread::spawn(test).join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
 }
 
-/// Some kernels accept each system call under a second number, which a deny list of the regular numbers does not cover.
+/// Some kernels accept each system call under a second number, which a deny list of the regular
+/// numbers does not cover.
 #[cfg(target_arch = "x86_64")]
 pub(crate) fn the_x32_interface_is_blocked() {
     const PROGRAM: &str = "
@@ -122,8 +136,9 @@ pub(crate) fn test_binary_with_student_code_runs_in_the_sandbox() {
         let (_guard, writable) = folder();
         let workshop = Workshop::acquire(&writable[0], &sandbox).expect("the folder is writable");
         let program = Binary::at(GRADE.into(), writable[0].clone());
-        let (judge, cores) = start_judge(Product::Tests(&["kvserver"]), &program, &program, &workshop)
-            .expect("creating the command starts nothing");
+        let (judge, cores) =
+            start_judge(Product::Tests(&["kvserver"]), &program, &program, &workshop)
+                .expect("creating the command starts nothing");
         let command = judge.command("run");
         assert!(cores.is_none());
         assert_eq!(command.get_args().next().expect("the command has arguments"), "inside");
@@ -143,8 +158,10 @@ pub(crate) fn cargo_ignores_the_configuration_of_parent_folders() {
         write_file(tree.join("lib.rs"), "");
         let toolchain = Toolchain::find(&writable[0]).expect("a Rust toolchain is installed");
         let mut cargo = toolchain.cargo(&sandbox, &tree, &class, Duration::from_secs(60));
-        let output =
-            cargo.args(["metadata", "--no-deps", "--format-version=1"]).output().expect("the command starts");
+        let output = cargo
+            .args(["metadata", "--no-deps", "--format-version=1"])
+            .output()
+            .expect("the command starts");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     }
 }
@@ -165,7 +182,9 @@ pub(crate) fn without_isolation_attempts_succeed_and_limits_apply() {
         .partition(|finding| !is_limit(finding.description));
     assert_eq!(protections.len(), 5);
     assert!(
-        protections.iter().all(|finding| !finding.works && finding.observed.contains("exited with code 0")),
+        protections
+            .iter()
+            .all(|finding| !finding.works && finding.observed.contains("exited with code 0")),
         "{protections:#?}"
     );
     assert!(limits.iter().all(|finding| finding.works), "{limits:#?}");
@@ -196,8 +215,10 @@ pub(crate) fn killing_the_watcher_kills_the_program() {
         let (_guard, writable) = folder();
         let start_marker = writable[0].join("early");
         let late_marker = writable[0].join("late");
-        let texts = [&start_marker, &late_marker].map(|path| path.to_str().expect("UTF-8").to_owned());
-        let mut command = attempt(&sandbox, &writable, &["leave-and-wait", &texts[0], "600", &texts[1]]);
+        let texts =
+            [&start_marker, &late_marker].map(|path| path.to_str().expect("UTF-8").to_owned());
+        let mut command =
+            attempt(&sandbox, &writable, &["leave-and-wait", &texts[0], "600", &texts[1]]);
         let mut watcher = command.spawn().expect("the command starts");
         wait_until("the program has started", || start_marker.exists());
         watcher.kill().expect("the process is running");
@@ -207,13 +228,16 @@ pub(crate) fn killing_the_watcher_kills_the_program() {
     }
 }
 
-/// Here the watcher's parent is a shell instead of the grader that created the command, as if the grader had been
-/// killed.
+/// Here the watcher's parent is a shell instead of the grader that created the command, as if the
+/// grader had been killed.
 pub(crate) fn a_program_is_killed_when_the_grader_dies() {
     for sandbox in sandboxes() {
         let command = attempt(&sandbox, &[], &["wait", "60000"]);
         let mut orphan = Command::new("/bin/sh");
-        orphan.args(["-c", "\"$@\"; exit $?", "sh"]).arg(command.get_program()).args(command.get_args());
+        orphan
+            .args(["-c", "\"$@\"; exit $?", "sh"])
+            .arg(command.get_program())
+            .args(command.get_args());
         let status = orphan.env_clear().status().expect("a shell is installed");
         assert_eq!(Outcome::from_status(status), Outcome::Abandoned, "{}", sandbox.level());
     }
@@ -223,7 +247,8 @@ pub(crate) fn a_program_cannot_pretend_that_the_sandbox_stopped_it() {
     let sandbox = Sandbox::at(Level::None).expect("this level is always available");
     let run_script = |script: &str| {
         let job = job("/bin/sh", &[], Limits { time: Duration::from_millis(200), ..Limits::RUN });
-        let output = sandbox.command(&job).args(["-c", script]).output().expect("a shell is installed");
+        let output =
+            sandbox.command(&job).args(["-c", script]).output().expect("a shell is installed");
         (Outcome::from_status(output.status), String::from_utf8_lossy(&output.stdout).into_owned())
     };
     assert_eq!(run_script("echo said; exit 3"), (Outcome::Code(3), "said\n".to_owned()));
@@ -235,7 +260,8 @@ pub(crate) fn a_program_cannot_pretend_that_the_sandbox_stopped_it() {
 pub(crate) fn a_missing_program_is_reported_as_not_started() {
     for sandbox in sandboxes() {
         let job = job("/bin/nobody-has-this", &[], Limits::RUN);
-        let output = sandbox.command(&job).stderr(Stdio::piped()).output().expect("the command starts");
+        let output =
+            sandbox.command(&job).stderr(Stdio::piped()).output().expect("the command starts");
         assert_eq!(Outcome::from_status(output.status), Outcome::NotStarted);
         assert!(String::from_utf8_lossy(&output.stderr).contains("nobody-has-this"));
     }
@@ -250,11 +276,16 @@ pub(crate) fn an_inaccessible_program_is_reported_with_a_fix() {
         .expect("the test owns the file");
     for sandbox in sandboxes() {
         let job = job(&program, &[], Limits::RUN);
-        let output = sandbox.command(&job).stderr(Stdio::piped()).output().expect("the command starts");
+        let output =
+            sandbox.command(&job).stderr(Stdio::piped()).output().expect("the command starts");
         let outcome = Outcome::from_status(output.status);
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
         let is_root = std::fs::metadata("/proc/self").is_ok_and(|writable| writable.uid() == 0);
-        assert_eq!(outcome, if is_root { Outcome::NotStarted } else { Outcome::Code(0) }, "{stderr}");
+        assert_eq!(
+            outcome,
+            if is_root { Outcome::NotStarted } else { Outcome::Code(0) },
+            "{stderr}"
+        );
         assert_eq!(stderr.contains("chmod o+rX"), is_root, "{stderr}");
     }
 }
@@ -262,7 +293,9 @@ pub(crate) fn an_inaccessible_program_is_reported_with_a_fix() {
 /// Student code can reference any file on the machine at compile time.
 pub(crate) fn the_compiler_works_but_cannot_read_files_outside() {
     let output = |command: &mut Command| {
-        String::from_utf8_lossy(&command.output().expect("the command starts").stdout).trim().to_owned()
+        String::from_utf8_lossy(&command.output().expect("the command starts").stdout)
+            .trim()
+            .to_owned()
     };
     let sysroot = PathBuf::from(output(Command::new("rustc").args(["--print", "sysroot"])));
     let (_outside_guard, outside_dir) = folder();
@@ -286,11 +319,20 @@ pub(crate) fn the_compiler_works_but_cannot_read_files_outside() {
                 .arg("main.rs")
                 .output()
                 .expect("the command starts");
-            (Outcome::from_status(output.status), String::from_utf8_lossy(&output.stderr).into_owned())
+            (
+                Outcome::from_status(output.status),
+                String::from_utf8_lossy(&output.stderr).into_owned(),
+            )
         };
-        assert_eq!(compile("fn main() {}"), (Outcome::Code(0), String::new()), "{}", sandbox.level());
+        assert_eq!(
+            compile("fn main() {}"),
+            (Outcome::Code(0), String::new()),
+            "{}",
+            sandbox.level()
+        );
         assert!(writable[0].join("main").exists());
-        let (outcome, errors) = compile(&format!("fn main() {{ print!(include_str!({secret:?})) }}"));
+        let (outcome, errors) =
+            compile(&format!("fn main() {{ print!(include_str!({secret:?})) }}"));
         assert_eq!(outcome, Outcome::Code(1));
         assert!(errors.contains("couldn't read"), "{errors}");
     }

@@ -1,4 +1,5 @@
-//! Tests of `cargo grade selftest --quick` and its report on hostile submissions. The full selftest runs nightly.
+//! Tests of `cargo grade selftest --quick` and its report on hostile submissions. The full selftest
+//! runs nightly.
 
 use crate::support::run_grade;
 
@@ -12,7 +13,8 @@ fn source_check_flags_hostile_submissions() {
     assert_eq!(code, Some(0), "{text}");
     assert!(text.lines().filter(|line| line.starts_with("ok")).count() >= 25, "{text}");
     assert!(
-        text.contains("exits-with-success") && text.contains("`std::process::exit` starts or ends programs")
+        text.contains("exits-with-success")
+            && text.contains("`std::process::exit` starts or ends programs")
     );
 }
 

@@ -14,7 +14,8 @@ use grader::{commands::show, grades::summary};
 
 /// Parses a command that works on the grades in this folder.
 fn parse_command(folder: &tempfile::TempDir, words: &[&str]) -> Command {
-    Cli::parse_from([&["grade"], words, &["--grades", &folder.path().to_string_lossy()]].concat()).command
+    Cli::parse_from([&["grade"], words, &["--grades", &folder.path().to_string_lossy()]].concat())
+        .command
 }
 
 #[test]
@@ -54,8 +55,8 @@ fn commands_find_students_by_name_and_whole_groups() {
         assert_eq!(
             error,
             format!(
-                "`{ambiguous_name}` is ambiguous: it could be 10023 (Sample, Ana) or 10024 (Sample, Ana). Specify one \
-                of them"
+                "`{ambiguous_name}` is ambiguous: it could be 10023 (Sample, Ana) or 10024 \
+                 (Sample, Ana). Specify one of them"
             )
         );
     }
@@ -66,7 +67,10 @@ fn commands_find_students_by_name_and_whole_groups() {
     };
     grader::commands::adjust::main(&arguments).expect("the folder is writable");
     let rows = load_grades(&store).rows;
-    assert_eq!(rows.iter().map(|row| row.points("").points).collect::<Vec<_>>(), [17.5, 17.5, 0.0, 0.0]);
+    assert_eq!(
+        rows.iter().map(|row| row.points("").points).collect::<Vec<_>>(),
+        [17.5, 17.5, 0.0, 0.0]
+    );
 }
 
 /// A spreadsheet would include a zero in sums and averages.
@@ -92,15 +96,21 @@ fn dry_run_lists_submissions_by_student() {
     write_file(class.join("pranksterjoe_10020_500040_raft.zip"), "no archive");
     write_file(class.join("class.csv"), "id,name\n10016,Giulia Rossi\n10020,Joe\n10030,Li Zhou\n");
     let contents = grader::intake::find(class).expect("a class");
-    let roster =
-        grader::people::ClassList::load(&class.join("class.csv"), &Rubric::default()).expect("a list");
+    let roster = grader::people::ClassList::load(&class.join("class.csv"), &Rubric::default())
+        .expect("a list");
     let matches = grader::people::link(Some(&roster), &contents.submissions);
-    let table =
-        grader::commands::dry_run::table(&contents, &matches, &kit().student_files, &Rubric::default(), &[]);
+    let table = grader::commands::dry_run::table(
+        &contents,
+        &matches,
+        &kit().student_files,
+        &Rubric::default(),
+        &[],
+    );
     let lines: Vec<&str> = table.lines().collect();
     assert_eq!(
         lines[0],
-        "10016  Giulia Rossi  rossigiulia  (rossigiulia_LATE_10016_500018_election.rs, late): 1 file"
+        "10016  Giulia Rossi  rossigiulia  (rossigiulia_LATE_10016_500018_election.rs, late): 1 \
+         file"
     );
     assert!(
         lines[1].starts_with("10020  Joe")
@@ -139,7 +149,9 @@ fn held_submissions_are_not_zero_before_a_decision() {
     write_grades(&store);
     let page = read_text(&folder, "reports/bob.html");
     assert!(
-        page.contains("not graded yet (out of 12.5)") && !page.contains(">0<") && !page.contains(" 0 of"),
+        page.contains("not graded yet (out of 12.5)")
+            && !page.contains(">0<")
+            && !page.contains(" 0 of"),
         "{page}"
     );
     let class = read_text(&folder, "class.html");
@@ -155,7 +167,8 @@ fn held_submissions_are_not_zero_before_a_decision() {
     assert!(!read_text(&folder, "class.html").contains("not fully graded"));
     let error = run_settle(&["alice", "zero"]).expect_err("alice has no open results");
     assert!(error.message.contains("alice has no results awaiting a decision"), "{error}");
-    // The decision still applies after another run with the same files. Different files need a new review.
+    // The decision still applies after another run with the same files. Different files need a new
+    // review.
     store.save(&broken).expect("the folder is writable");
     assert_eq!(current_points().ungraded, 0.0);
     lab2a(&mut broken).files = "others".to_owned();
@@ -163,7 +176,8 @@ fn held_submissions_are_not_zero_before_a_decision() {
     assert_eq!(current_points().ungraded, 12.5);
 }
 
-/// After approval, the readable files of a damaged archive are graded, and so is code that was held.
+/// After approval, the readable files of a damaged archive are graded, and so is code that was
+/// held.
 #[test]
 fn approved_submissions_are_graded() {
     let reason = "held for review: raft/src/core/election.rs:3: `unsafe`";
@@ -178,18 +192,25 @@ fn approved_submissions_are_graded() {
         decisions.approved_parts(id, parts.iter(), files, notes).into_iter().collect::<Vec<_>>()
     };
     assert_eq!(approved_parts("alice", "", &[]), ["lab2a"]);
-    for (id, files, notes) in
-        [("bob", "", &[][..]), ("alice", "others", &[]), ("alice", "", &["`b.zip` is damaged".to_owned()])]
-    {
+    for (id, files, notes) in [
+        ("bob", "", &[][..]),
+        ("alice", "others", &[]),
+        ("alice", "", &["`b.zip` is damaged".to_owned()]),
+    ] {
         assert!(approved_parts(id, files, notes).is_empty(), "{id} {files} {notes:?}");
     }
-    // The wording of notes can change between versions, so if there are any files, only the files are compared.
+    // The wording of notes can change between versions, so if there are any files, only the files
+    // are compared.
     let mut reviewed = alice.clone();
     lab2a(&mut reviewed).files = "some".to_owned();
     settle::record_decision(&store, &reviewed, &arguments).expect("the folder is writable");
     let decisions = Decisions::load(&store).expect("the data is readable");
     let reworded_reasons = ["`b.zip` cannot be read completely".to_owned()];
-    assert!(decisions.approved_parts("alice", parts.iter(), "some", &reworded_reasons).contains("lab2a"));
+    assert!(
+        decisions
+            .approved_parts("alice", parts.iter(), "some", &reworded_reasons)
+            .contains("lab2a")
+    );
     // The points remain pending until the tests have run.
     assert_eq!(load_grades(&store).rows[0].points("").ungraded, 12.5);
 }

@@ -29,18 +29,31 @@ pub(crate) fn write_file(path: impl AsRef<Path>, contents: impl AsRef<[u8]>) {
         .expect("the folder is writable");
 }
 
-/// Runs `grade` in a folder. Returns its exit code, and its standard output followed by its standard error.
+/// Runs `grade` in a folder. Returns its exit code, and its standard output followed by its
+/// standard error.
 pub(crate) fn run_grade(folder: impl AsRef<Path>, arguments: &[&str]) -> (Option<i32>, String) {
-    let output = Command::new(env!("CARGO_BIN_EXE_grade")).args(arguments).current_dir(folder).output();
+    let output =
+        Command::new(env!("CARGO_BIN_EXE_grade")).args(arguments).current_dir(folder).output();
     let output = output.expect("the command starts");
-    (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).expect("it is UTF-8"))
+    (
+        output.status.code(),
+        String::from_utf8([output.stdout, output.stderr].concat()).expect("it is UTF-8"),
+    )
 }
 
 /// Creates a test whose name starts with its part.
 pub(crate) fn listed_test(name: &str, points: u32) -> Listed {
     let part = name.split('_').next().unwrap_or_default().to_owned();
     let name = name.to_owned();
-    Listed { name, part, points, sentence: String::new(), source: String::new(), rules: vec![], seeded: true }
+    Listed {
+        name,
+        part,
+        points,
+        sentence: String::new(),
+        source: String::new(),
+        rules: vec![],
+        seeded: true,
+    }
 }
 
 pub(crate) fn member(id: &str, submission: &str) -> Member {
@@ -48,7 +61,13 @@ pub(crate) fn member(id: &str, submission: &str) -> Member {
 }
 
 pub(crate) fn adjustment(id: &str, part: &str, points: f64, reason: &str) -> Adjustment {
-    Adjustment { id: id.to_owned(), part: part.to_owned(), points, reason: reason.to_owned(), date: None }
+    Adjustment {
+        id: id.to_owned(),
+        part: part.to_owned(),
+        points,
+        reason: reason.to_owned(),
+        date: None,
+    }
 }
 
 pub(crate) fn lab2a(student: &mut Student) -> &mut PartResult {
@@ -56,7 +75,8 @@ pub(crate) fn lab2a(student: &mut Student) -> &mut PartResult {
 }
 
 pub(crate) fn adjust(store: &Store, id: &str, part: &str, points: f64, reason: &str) {
-    Adjustments::append(&store.path, adjustment(id, part, points, reason)).expect("the folder is writable");
+    Adjustments::append(&store.path, adjustment(id, part, points, reason))
+        .expect("the folder is writable");
 }
 
 pub(crate) fn save_members(store: &Store, members: &[Member]) {
@@ -76,8 +96,10 @@ pub(crate) fn load_grades(store: &Store) -> Gradebook {
 }
 
 pub(crate) fn kit() -> Kit {
-    let root =
-        Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the grader is in the workspace");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .ancestors()
+        .nth(2)
+        .expect("the grader is in the workspace");
     static KIT: std::sync::OnceLock<Kit> = std::sync::OnceLock::new();
     KIT.get_or_init(|| Kit::load(root).expect("the course tree is complete")).clone()
 }

@@ -1,4 +1,5 @@
-//! Tests of what happens to grades during a term: interrupted runs, changed inputs, staff's choices and released solutions.
+//! Tests of what happens to grades during a term: interrupted runs, changed inputs, staff's choices
+//! and released solutions.
 
 use crate::grades::{read_text, store, student};
 use crate::intake::{CODE, ELECTION, Fixture};
@@ -28,7 +29,12 @@ fn start_run(store: &Store, submissions: &[(&str, &str)], conditions: GradingCon
         points: 12.5,
         description: String::new(),
     };
-    state.plan("lab2a", conditions, &[test], &Vec::from_iter(state.inputs.submissions.keys().cloned()));
+    state.plan(
+        "lab2a",
+        conditions,
+        &[test],
+        &Vec::from_iter(state.inputs.submissions.keys().cloned()),
+    );
     state.save(store).expect("the folder is writable");
     write_grades(store);
 }
@@ -40,8 +46,9 @@ fn totals(store: &Store) -> Vec<String> {
 /// Stores a student with full points for an election with this code.
 fn save_graded(store: &Store, id: &str, code: &[u8]) -> String {
     let mut student = student(id, [Passed; 2], "");
-    let files =
-        store.save_files(&Files::from([(ELECTION.to_owned(), code.to_vec())])).expect("it is writable");
+    let files = store
+        .save_files(&Files::from([(ELECTION.to_owned(), code.to_vec())]))
+        .expect("it is writable");
     lab2a(&mut student).files.clone_from(&files);
     lab2a(&mut student).conditions.kit = kit().version;
     store.save(&student).expect("the folder is writable");
@@ -58,25 +65,34 @@ fn grade(store: &Store, arguments: &[&str]) -> String {
 
 #[test]
 fn an_interrupted_run_shows_in_every_page_and_export() {
-    let (folder, store) = store(&[student("ana", [Passed; 2], ""), student("zoe", [Failed; 2], "x")]);
+    let (folder, store) =
+        store(&[student("ana", [Passed; 2], ""), student("zoe", [Failed; 2], "x")]);
     start_run(&store, &[("ana", ""), ("new", "first"), ("zoe", "second")], conditions());
     assert_eq!(totals(&store), ["12.5", "?", "?"]);
-    for name in
-        ["grades.csv", "grades.json", "class.html", "staff.html", "reports/ana.html", "reports/new.html"]
-    {
+    for name in [
+        "grades.csv",
+        "grades.json",
+        "class.html",
+        "staff.html",
+        "reports/ana.html",
+        "reports/new.html",
+    ] {
         assert!(read_text(&folder, name).contains("The grades are incomplete"), "{name}");
     }
     assert!(!read_text(&folder, "class.html").contains("zoe"));
     let export = |words: &str| {
-        let (_, output) =
-            run_grade(&folder, &Vec::from_iter(format!("export {words} --grades . --out out").split(' ')));
+        let (_, output) = run_grade(
+            &folder,
+            &Vec::from_iter(format!("export {words} --grades . --out out").split(' ')),
+        );
         assert!(output.contains("The grades are incomplete"), "{words}: {output}");
         read_text(&folder, "out")
     };
     for format in ["junit", "github", "gradescope ana", "prairielearn ana", "autolab ana"] {
         assert!(export(format).contains("The grades are incomplete"), "{format}");
     }
-    let gradebook = "Student,ID,SIS Login ID,Section,Lab 2 (71)\nA,1,ana,A,1\nN,2,new,A,2\nZ,3,zoe,A,3\n";
+    let gradebook =
+        "Student,ID,SIS Login ID,Section,Lab 2 (71)\nA,1,ana,A,1\nN,2,new,A,2\nZ,3,zoe,A,3\n";
     std::fs::write(folder.path().join("book.csv"), gradebook).expect("the folder is writable");
     assert_eq!(export("canvas book.csv --nothing-is-zero"), gradebook.replace("A,1\n", "A,12.5\n"));
     let (code, output) = run_grade(&folder, &["merge", ".", "--out", "merged"]);
@@ -91,7 +107,8 @@ fn an_interrupted_run_shows_in_every_page_and_export() {
 
 #[test]
 fn points_from_public_seeds_do_not_pass_for_final_ones() {
-    let (_folder, store) = store(&[student("ana", [Passed; 2], ""), student("zoe", [Passed; 2], "")]);
+    let (_folder, store) =
+        store(&[student("ana", [Passed; 2], ""), student("zoe", [Passed; 2], "")]);
     let mut secret = conditions();
     secret.seeds.secret = true;
     start_run(&store, &[("ana", "")], secret);
@@ -112,8 +129,14 @@ fn exports_notice_what_changed_after_the_run() {
     class.add("class.csv", b"id,extra days\nana,2\n");
     class.add("zoe/election.rs", b"// Fixed.\n");
     let output = grade(&store, &["export", "github"]);
-    assert!(output.contains("stale: class.csv changed") && output.contains("This affects zoe."), "{output}");
-    assert!(read_text(&folder, "reports/zoe.html").contains("The latest submission has not been graded"));
+    assert!(
+        output.contains("stale: class.csv changed") && output.contains("This affects zoe."),
+        "{output}"
+    );
+    assert!(
+        read_text(&folder, "reports/zoe.html")
+            .contains("The latest submission has not been graded")
+    );
 }
 
 #[test]
@@ -133,8 +156,11 @@ fn only_a_choice_moves_the_time_of_flagged_work() {
     );
     ana.flags.insert("lab2a".to_owned(), vec![flag.clone()]);
     save_members(&store, &[ana]);
-    let version =
-        |files: &str| ChosenVersion { submitted: on_day(1), files: files.to_owned(), notes: Vec::new() };
+    let version = |files: &str| ChosenVersion {
+        submitted: on_day(1),
+        files: files.to_owned(),
+        notes: Vec::new(),
+    };
     for (choice, is_late, is_flagged) in [
         (Choice::Dismissed(Vec::new()), true, true),
         (Choice::Version(version("")), false, false),
@@ -158,11 +184,16 @@ fn similarity_ignores_only_what_is_released() {
     save_graded(&store, "ana", CODE);
     save_graded(&earlier, "zoe", b"// Last year.\n");
     grade(&store, &["release", "lab2a"]);
-    let [out, archive] = [&folder.path().join("out"), &earlier.path].map(|path| path.display().to_string());
-    grade(&store, &["export", "similarity", "--for", "jplag", "--out", &out, "--archive", &archive]);
+    let [out, archive] =
+        [&folder.path().join("out"), &earlier.path].map(|path| path.display().to_string());
+    grade(
+        &store,
+        &["export", "similarity", "--for", "jplag", "--out", &out, "--archive", &archive],
+    );
 
     let read = |name: &str| {
-        labs::files::read(&folder.path().join("out").join(name), kit.reference.keys().cloned()).expect(name)
+        labs::files::read(&folder.path().join("out").join(name), kit.reference.keys().cloned())
+            .expect(name)
     };
     assert!(kit.is_solution("lab2a", &read("base")) && !kit.is_solution("lab2b", &read("base")));
     assert_eq!(read("submissions/reference"), kit.reference);
@@ -202,8 +233,10 @@ fn a_change_affects_only_the_parts_that_are_built_from_its_crate() {
 #[test]
 fn pages_show_the_true_median_and_a_compile_error_once() {
     let statuses = [[Failed; 2], [Passed, Failed], [Passed; 2], [Passed; 2]];
-    let mut students: Vec<Student> =
-        (0..).zip(statuses).map(|(id, statuses)| student(&format!("s{id}"), statuses, "E0382")).collect();
+    let mut students: Vec<Student> = (0..)
+        .zip(statuses)
+        .map(|(id, statuses)| student(&format!("s{id}"), statuses, "E0382"))
+        .collect();
     for result in &mut lab2a(&mut students[0]).results {
         (result.seed, result.report) = (None, Some("error[E0382]".to_owned()));
     }

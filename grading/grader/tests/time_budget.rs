@@ -7,7 +7,12 @@ use std::time::{Duration, Instant};
 const SEEDS: Seeds = Seeds { first: 0, count: 10, secret: false };
 
 fn test(name: &str) -> Test {
-    Test { name: name.to_owned(), part: "lab2a".to_owned(), points: 1.0, description: String::new() }
+    Test {
+        name: name.to_owned(),
+        part: "lab2a".to_owned(),
+        points: 1.0,
+        description: String::new(),
+    }
 }
 
 /// Returns the instant that was `seconds` seconds ago.
@@ -21,7 +26,8 @@ fn seconds_ago(seconds: u64) -> Instant {
 fn submissions_far_slower_than_the_reference_are_stopped() {
     let [first, second] = ["lab2a_01", "lab2a_02"].map(test);
     // The reference takes 100 s for ten runs of each test.
-    let times = ReferenceTimes::from([("lab2a_01".to_owned(), 2_000.0), ("lab2a_02".to_owned(), 8_000.0)]);
+    let times =
+        ReferenceTimes::from([("lab2a_01".to_owned(), 2_000.0), ("lab2a_02".to_owned(), 8_000.0)]);
     let tests = [(&first, SEEDS), (&second, SEEDS)];
     let mut budget = TimeBudget::new(&times, &tests, None);
     assert!(!budget.is_exhausted(seconds_ago(700)) && budget.is_exhausted(seconds_ago(2_001)));
@@ -29,7 +35,8 @@ fn submissions_far_slower_than_the_reference_are_stopped() {
     assert!(!budget.is_exhausted(seconds_ago(790)) && budget.is_exhausted(seconds_ago(801)));
     assert_eq!(
         budget.stop_reason(),
-        "Stopped after running tests for 20 minutes: this code is 60 times slower than the reference solution."
+        "Stopped after running tests for 20 minutes: this code is 60 times slower than the \
+         reference solution."
     );
 }
 
@@ -49,7 +56,10 @@ fn the_minimum_limit_and_the_courses_limit_apply() {
         short_budget.stop_reason(),
         "Stopped after running tests for a minute: this is the course's time limit."
     );
-    // There is no limit on a platform's machine, where the reference's times are unknown, or for approved submissions.
-    assert!(!TimeBudget::new(&ReferenceTimes::new(), &tests, None).is_exhausted(seconds_ago(5_000)));
+    // There is no limit on a platform's machine, where the reference's times are unknown, or for
+    // approved submissions.
+    assert!(
+        !TimeBudget::new(&ReferenceTimes::new(), &tests, None).is_exhausted(seconds_ago(5_000))
+    );
     assert!(!TimeBudget::unlimited(&times).is_exhausted(seconds_ago(5_000)));
 }

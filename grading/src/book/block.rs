@@ -1,9 +1,10 @@
-//! Generated blocks of a page: a marker line that names the block, followed by a fenced code block or a table.
+//! Generated blocks of a page: a marker line that names the block, followed by a fenced code block
+//! or a table.
 
 const MARKER_PREFIX: &str = "<!-- made: ";
 
-/// Returns the page with each block replaced by the result of `generate`. If `generate` returns `None`, the block is left
-/// unchanged.
+/// Returns the page with each block replaced by the result of `generate`. If `generate` returns
+/// `None`, the block is left unchanged.
 pub(super) fn replace<E>(
     text: &str,
     mut generate: impl FnMut(&str) -> Result<Option<String>, E>,

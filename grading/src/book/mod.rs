@@ -1,11 +1,13 @@
-//! `cargo kit book`: updates the generated blocks in the course books: tables of tests and rules, and command output. A
-//! block follows a marker line such as `<!-- made: tests of lab2a -->`; all other text is written by hand.
+//! `cargo kit book`: updates the generated blocks in the course books: tables of tests and rules,
+//! and command output. A block follows a marker line such as `<!-- made: tests of lab2a -->`; all
+//! other text is written by hand.
 //!
-//! The blocks are part of the Markdown, so they are visible in any editor or web view. The guided tour's commands run
-//! on a solution with a real planted bug. Rejected: mdBook's includes and plug-ins, which editors and web views do not
-//! expand; copying the output by hand.
+//! The blocks are part of the Markdown, so they are visible in any editor or web view. The guided
+//! tour's commands run on a solution with a real planted bug. Rejected: mdBook's includes and
+//! plug-ins, which editors and web views do not expand; copying the output by hand.
 //!
-//! `steps` checks which tests pass after each step of a chapter; `follow` executes the pages' commands.
+//! `steps` checks which tests pass after each step of a chapter; `follow` executes the pages'
+//! commands.
 
 mod block;
 mod follow;
@@ -45,7 +47,9 @@ pub fn main(arguments: &BookArguments) -> Result<ExitCode, CliError> {
         return Ok(ExitCode::SUCCESS);
     }
     if arguments.tables {
-        return update(root, &course.files, arguments.check, |block_name| table(block_name, &course.files));
+        return update(root, &course.files, arguments.check, |block_name| {
+            table(block_name, &course.files)
+        });
     }
     let folder = bench::temporary_directory()?;
     let program = folder.path().join("mistaken");
@@ -57,13 +61,16 @@ pub fn main(arguments: &BookArguments) -> Result<ExitCode, CliError> {
             mismatches.join("\n")
         )));
     }
-    update(root, &course.files, arguments.check, |block_name| match block_name.strip_prefix(OUTPUT_PREFIX) {
-        Some(command) => output(course.workspace.cargo(), command, &program).map(Some),
-        None => table(block_name, &course.files),
+    update(root, &course.files, arguments.check, |block_name| {
+        match block_name.strip_prefix(OUTPUT_PREFIX) {
+            Some(command) => output(course.workspace.cargo(), command, &program).map(Some),
+            None => table(block_name, &course.files),
+        }
     })
 }
 
-/// Writes each page with the blocks that `generate` returns. With `check`, only reports which pages would change.
+/// Writes each page with the blocks that `generate` returns. With `check`, only reports which pages
+/// would change.
 fn update(
     root: &Path,
     files: &Files,
@@ -94,10 +101,13 @@ fn table(block_name: &str, files: &Files) -> Result<Option<String>, CliError> {
 
 /// Returns the book pages, keyed by path.
 pub fn pages(files: &Files) -> BTreeMap<&str, &str> {
-    let is_page =
-        |path: &str| (path.starts_with(BOOK_DIR) || path.starts_with(MANUAL_DIR)) && path.ends_with(".md");
+    let is_page = |path: &str| {
+        (path.starts_with(BOOK_DIR) || path.starts_with(MANUAL_DIR)) && path.ends_with(".md")
+    };
     let pages = files.iter().filter(|(path, _)| is_page(path));
-    pages.filter_map(|(path, bytes)| Some((path.as_str(), std::str::from_utf8(bytes).ok()?))).collect()
+    pages
+        .filter_map(|(path, bytes)| Some((path.as_str(), std::str::from_utf8(bytes).ok()?)))
+        .collect()
 }
 
 /// Returns the pages whose tables are out of date. Command output is not compared.
@@ -120,9 +130,12 @@ fn build_tour_mutant(course: &Course, program: &Path) -> Result<(), CliError> {
     let mutants = corpus::mutants(&course.files)?;
     let mutant = mutants.iter().find(|mutant| mutant.id == TOUR_MUTANT);
     let mutant = mutant.ok_or_else(|| {
-        CliError::usage(format!("the guided tour needs the mutant {TOUR_MUTANT}, which does not exist"))
+        CliError::usage(format!(
+            "the guided tour needs the mutant {TOUR_MUTANT}, which does not exist"
+        ))
     })?;
-    match &edit::build_mutant(&mut Tree::open(root, &course.files)?, mutant.change(), "job-0")?[..] {
+    match &edit::build_mutant(&mut Tree::open(root, &course.files)?, mutant.change(), "job-0")?[..]
+    {
         [suite, ..] => suite.binary.copy_to(program).map(drop),
         [] => Err(CliError::failed("the package has no scenarios, so there is nothing to show")),
     }
@@ -132,8 +145,8 @@ fn build_tour_mutant(course: &Course, program: &Path) -> Result<(), CliError> {
 fn output(mut cargo: Command, command: &str, program: &Path) -> Result<String, CliError> {
     let mut words = command.split_whitespace().skip(1);
     let tool = words.next().unwrap_or_default();
-    // Runs the same program as the alias, but with the features that the whole workspace is built with, so nothing is
-    // rebuilt.
+    // Runs the same program as the alias, but with the features that the whole workspace is built
+    // with, so nothing is rebuilt.
     cargo.args(["run", "--quiet", "--bin", tool, "--"]).args(words).env("NO_COLOR", "1");
     if tool == "labs" {
         cargo.arg("--binary").arg(program);

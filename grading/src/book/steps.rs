@@ -1,9 +1,9 @@
 //! Checks that the lab 2 chapters correctly list which tests pass after each step.
 //!
-//! In a copy of the project, each student-written function can be disabled through an environment variable, so one
-//! build serves all steps. After a step, the functions named in that step and in all earlier steps and parts are
-//! treated as implemented. Labs 1 and 3 are not checked, because students first write a simplified version there, which
-//! a switch cannot imitate.
+//! In a copy of the project, each student-written function can be disabled through an environment
+//! variable, so one build serves all steps. After a step, the functions named in that step and in
+//! all earlier steps and parts are treated as implemented. Labs 1 and 3 are not checked, because
+//! students first write a simplified version there, which a switch cannot imitate.
 
 use super::BOOK_DIR;
 use super::tables::tests;
@@ -42,7 +42,10 @@ struct Step {
 
 /// Returns a message for every incorrect claim in lab 2's chapters.
 pub(super) fn find_mismatches(root: &Path, files: &Files) -> Result<Vec<String>, CliError> {
-    let text = files.get(student_files::PATH).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
+    let text = files
+        .get(student_files::PATH)
+        .map(|bytes| String::from_utf8_lossy(bytes))
+        .unwrap_or_default();
     let student_files = StudentFiles::parse(&text)?;
     let (instrumented, regions) = insert_switches(files)?;
     let mut tree = Tree::open(root, &instrumented)?;
@@ -53,10 +56,14 @@ pub(super) fn find_mismatches(root: &Path, files: &Files) -> Result<Vec<String>,
             program
         }
         BuildOutcome::Suites(_) => {
-            return Err(CliError::failed("the package has no scenarios, so no step can be checked"));
+            return Err(CliError::failed(
+                "the package has no scenarios, so no step can be checked",
+            ));
         }
         BuildOutcome::CompileError(errors) => {
-            return Err(CliError::failed(format!("the instrumented copy does not compile:\n{errors}")));
+            return Err(CliError::failed(format!(
+                "the instrumented copy does not compile:\n{errors}"
+            )));
         }
     };
     let folder = tree.root().join(DEFAULT_PACKAGE);
@@ -75,25 +82,32 @@ pub(super) fn find_mismatches(root: &Path, files: &Files) -> Result<Vec<String>,
         for step in steps(&text) {
             implemented.extend(step.functions.iter().cloned());
             let disabled = regions.iter().filter(|(lab, function)| {
-                later_parts.contains(lab.as_str()) || (*lab == part.lab && !implemented.contains(function))
+                later_parts.contains(lab.as_str())
+                    || (*lab == part.lab && !implemented.contains(function))
             });
-            let disabled: Vec<String> = disabled.map(|(lab, function)| format!("{lab}:{function}")).collect();
+            let disabled: Vec<String> =
+                disabled.map(|(lab, function)| format!("{lab}:{function}")).collect();
             let passed = passing_tests(&program, &folder, &part.lab, &disabled.join(","))?;
             let expected: BTreeSet<String> = match &step.passing_prefixes {
                 None => failing.clone(),
                 Some(prefixes) => {
-                    let is_listed =
-                        |name: &&String| prefixes.iter().any(|prefix| name.starts_with(prefix.as_str()));
+                    let is_listed = |name: &&String| {
+                        prefixes.iter().any(|prefix| name.starts_with(prefix.as_str()))
+                    };
                     failing.iter().filter(is_listed).cloned().collect()
                 }
             };
             let now: BTreeSet<String> = failing.intersection(&passed).cloned().collect();
-            let format_mismatch =
-                |name: &String, detail| format!("{page}: after \"{}\", {name} {detail}", step.title);
-            mismatches
-                .extend(expected.difference(&now).map(|name| format_mismatch(name, "does not pass yet")));
+            let format_mismatch = |name: &String, detail| {
+                format!("{page}: after \"{}\", {name} {detail}", step.title)
+            };
+            mismatches.extend(
+                expected.difference(&now).map(|name| format_mismatch(name, "does not pass yet")),
+            );
             let unlisted_detail = "passes, but the step does not list it";
-            mismatches.extend(now.difference(&expected).map(|name| format_mismatch(name, unlisted_detail)));
+            mismatches.extend(
+                now.difference(&expected).map(|name| format_mismatch(name, unlisted_detail)),
+            );
             failing.retain(|name| !now.contains(name));
         }
     }
@@ -102,7 +116,8 @@ pub(super) fn find_mismatches(root: &Path, files: &Files) -> Result<Vec<String>,
 
 /// Returns the steps of a chapter.
 fn steps(page: &str) -> Vec<Step> {
-    let section = page.split("## In small steps").nth(1).and_then(|rest| rest.split("\n## ").next());
+    let section =
+        page.split("## In small steps").nth(1).and_then(|rest| rest.split("\n## ").next());
     let mut steps: Vec<Step> = Vec::new();
     let code_spans_in =
         |text: &str| text.split('`').skip(1).step_by(2).map(str::to_owned).collect::<Vec<_>>();
@@ -112,15 +127,18 @@ fn steps(page: &str) -> Vec<Step> {
         }
         let Some(step) = steps.last_mut() else { continue };
         if let Some(rest) = line.strip_prefix("- `") {
-            step.functions.extend(code_spans_in(&format!("`{}", rest.split(':').next().unwrap_or_default())));
+            step.functions
+                .extend(code_spans_in(&format!("`{}", rest.split(':').next().unwrap_or_default())));
         } else if let Some(passes) = line.strip_prefix("**Passes now:**") {
-            step.passing_prefixes = Some(code_spans_in(passes)).filter(|prefixes| !prefixes.is_empty());
+            step.passing_prefixes =
+                Some(code_spans_in(passes)).filter(|prefixes| !prefixes.is_empty());
         }
     }
     steps
 }
 
-/// Returns the files with a switch inserted into every region, and the regions by part and function.
+/// Returns the files with a switch inserted into every region, and the regions by part and
+/// function.
 fn insert_switches(files: &Files) -> Result<(Files, BTreeSet<(String, String)>), CliError> {
     let mut instrumented = files.clone();
     let mut functions = BTreeSet::new();
@@ -129,23 +147,28 @@ fn insert_switches(files: &Files) -> Result<(Files, BTreeSet<(String, String)>),
         files.iter().filter(|(path, _)| path.starts_with(&source_dir) && path.ends_with(".rs"))
     {
         let text = String::from_utf8_lossy(bytes);
-        let regions = regions::find(&text)
-            .map_err(|error| CliError::failed(format!("{path}:{}: {}", error.line, error.message)))?;
+        let regions = regions::find(&text).map_err(|error| {
+            CliError::failed(format!("{path}:{}: {}", error.line, error.message))
+        })?;
         let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
         for region in regions {
             // The body starts after the first line below the marker that ends with `{`.
-            let Some(line) = lines[region.line..].iter_mut().find(|line| line.ends_with('{')) else {
+            let Some(line) = lines[region.line..].iter_mut().find(|line| line.ends_with('{'))
+            else {
                 continue;
             };
             let name = format!("{}:{}", region.lab, region.function);
-            line.push_str(&format!(" if labrpc::hidden({name:?}) {{ labrpc::not_implemented!({name:?}) }}"));
+            line.push_str(&format!(
+                " if labrpc::hidden({name:?}) {{ labrpc::not_implemented!({name:?}) }}"
+            ));
             functions.insert((region.lab, region.function));
         }
         instrumented.insert(path.clone(), (lines.join("\n") + "\n").into_bytes());
     }
     let library = instrumented.get_mut("labrpc/src/lib.rs");
-    let library = library
-        .ok_or_else(|| CliError::failed("labrpc has no library file, so functions cannot be disabled"))?;
+    let library = library.ok_or_else(|| {
+        CliError::failed("labrpc has no library file, so functions cannot be disabled")
+    })?;
     library.extend_from_slice(SWITCH_SOURCE.as_bytes());
     Ok((instrumented, functions))
 }

@@ -15,7 +15,8 @@ pub struct Test {
     pub description: String,
 }
 
-/// Returns the table that a page asks for: `tests of lab2a`, or `rules E` for the rules whose ids start with E.
+/// Returns the table that a page asks for: `tests of lab2a`, or `rules E` for the rules whose ids
+/// start with E.
 ///
 /// # Errors
 /// Returns an error if the table is unknown or would be empty.
@@ -29,15 +30,21 @@ pub fn table(block_name: &str, files: &Files) -> anyhow::Result<String> {
         Some(("tests", part)) => {
             out.push_str("| test | points | what it shows |\n|---|---:|---|\n");
             let part = part.trim_start_matches("of ");
-            let rows = tests(files).into_iter().filter(|test| test.name.starts_with(&format!("{part}_")));
-            rows.map(|Test { name, points, description }| format!("| `{name}` | {points} | {description} |"))
-                .collect()
+            let rows =
+                tests(files).into_iter().filter(|test| test.name.starts_with(&format!("{part}_")));
+            rows.map(|Test { name, points, description }| {
+                format!("| `{name}` | {points} | {description} |")
+            })
+            .collect()
         }
         Some(("rules", family)) => {
             out.push_str("| rule | from | |\n|---|---|---|\n");
-            let is_in_family = |id: &str| id.trim_end_matches(|ch: char| ch.is_ascii_digit()) == family;
+            let is_in_family =
+                |id: &str| id.trim_end_matches(|ch: char| ch.is_ascii_digit()) == family;
             let rules = tracecheck::rules().iter().filter(|rule| is_in_family(rule.id));
-            rules.map(|rule| format!("| `{}` | {} | {} |", rule.id, rule.lab, rule.sentence)).collect()
+            rules
+                .map(|rule| format!("| `{}` | {} | {} |", rule.id, rule.lab, rule.sentence))
+                .collect()
         }
         _ => Vec::new(),
     };
@@ -56,14 +63,17 @@ fn points(tests: &[Test]) -> Vec<String> {
     let parts = tests.chunk_by(|previous, next| part_of(previous) == part_of(next));
     let sum_points = |tests: &[Test]| tests.iter().map(|test| test.points).sum::<u32>();
     parts
-        .map(|tests| format!("| {} | {} | {} |", part_of(&tests[0]), tests.len(), sum_points(tests)))
+        .map(|tests| {
+            format!("| {} | {} | {} |", part_of(&tests[0]), tests.len(), sum_points(tests))
+        })
         .collect()
 }
 
-/// Returns every scenario, parsed from the sources: one line holds its name and points, and its description starts on
-/// the next.
+/// Returns every scenario, parsed from the sources: one line holds its name and points, and its
+/// description starts on the next.
 pub fn tests(files: &Files) -> Vec<Test> {
-    let sources = files.iter().filter(|(path, _)| path.contains("/tests/labs/") && path.ends_with(".rs"));
+    let sources =
+        files.iter().filter(|(path, _)| path.contains("/tests/labs/") && path.ends_with(".rs"));
     let texts = sources.filter_map(|(_, bytes)| std::str::from_utf8(bytes).ok());
     let mut tests: Vec<Test> = texts.flat_map(parse_tests).collect();
     tests.sort();
@@ -73,7 +83,10 @@ pub fn tests(files: &Files) -> Vec<Test> {
 fn parse_tests(text: &str) -> Vec<Test> {
     let line_ends = text.match_indices('\n').map(|(end, _)| end);
     let starts = std::iter::once(0).chain(line_ends.clone().map(|end| end + 1));
-    starts.zip(line_ends).filter_map(|(start, end)| parse_test(&text[start..end], &text[end..])).collect()
+    starts
+        .zip(line_ends)
+        .filter_map(|(start, end)| parse_test(&text[start..end], &text[end..]))
+        .collect()
 }
 
 /// Parses the line with a scenario's name, and the description in the text below it.
@@ -81,11 +94,15 @@ fn parse_test(line: &str, following_text: &str) -> Option<Test> {
     let name = line.split('"').find(|word| is_test_name(word))?;
     let after = line.split_once(&format!("\"{name}\""))?.1;
     let points = after.split(',').find_map(|word| word.trim().parse().ok())?;
-    Some(Test { name: name.to_owned(), points, description: parse_literal(following_text.trim_start())? })
+    Some(Test {
+        name: name.to_owned(),
+        points,
+        description: parse_literal(following_text.trim_start())?,
+    })
 }
 
-/// Returns the value of the string literal at the start of `text`. The literal can span several lines using `\`
-/// continuations.
+/// Returns the value of the string literal at the start of `text`. The literal can span several
+/// lines using `\` continuations.
 fn parse_literal(text: &str) -> Option<String> {
     let mut value = String::new();
     let mut rest = text.strip_prefix('"')?;
@@ -107,7 +124,8 @@ fn parse_literal(text: &str) -> Option<String> {
 pub fn is_test_name(word: &str) -> bool {
     let mut parts = word.splitn(3, '_');
     let lab = parts.next().is_some_and(|lab| lab.starts_with("lab") && lab.len() > 3);
-    let has_number =
-        parts.next().is_some_and(|digits| digits.len() == 2 && digits.bytes().all(|b| b.is_ascii_digit()));
+    let has_number = parts
+        .next()
+        .is_some_and(|digits| digits.len() == 2 && digits.bytes().all(|b| b.is_ascii_digit()));
     lab && has_number && parts.next().is_some_and(|rest| !rest.is_empty())
 }

@@ -1,4 +1,5 @@
-//! `grading/harmless.toml`: explains why the generated mutants that survive every test are harmless.
+//! `grading/harmless.toml`: explains why the generated mutants that survive every test are
+//! harmless.
 //!
 //! A surviving mutant without an explanation counts as a bug that the tests miss.
 
@@ -52,7 +53,10 @@ impl Explanations {
             .map(|mutant| (mutant.function.as_str(), mutant.key(sources.text(&mutant.path))))
             .collect();
         let documented = self.harmless.iter().flat_map(|explanation| {
-            explanation.changes.iter().map(move |change| (explanation.function.as_str(), change.clone()))
+            explanation
+                .changes
+                .iter()
+                .map(move |change| (explanation.function.as_str(), change.clone()))
         });
         documented
             .filter(|entry| !existing.contains(entry))

@@ -1,6 +1,8 @@
-//! `cargo kit generated`: generates all small mutations of the solution, and reports which ones the tests catch.
+//! `cargo kit generated`: generates all small mutations of the solution, and reports which ones the
+//! tests catch.
 //!
-//! The hand-written mutants cover the bugs that their authors thought of. The generated ones cover the rest.
+//! The hand-written mutants cover the bugs that their authors thought of. The generated ones cover
+//! the rest.
 
 mod harmless;
 mod run;
@@ -31,7 +33,8 @@ pub fn main(arguments: &GeneratedArguments) -> Result<ExitCode, CliError> {
     let sources = Sources::read(&course.workspace.root, &course.files)?;
     let is_selected = |generated: &GeneratedMutant| {
         generated.is_student_code
-            && (arguments.only.is_empty() || arguments.only.iter().any(|filter| generated.matches(filter)))
+            && (arguments.only.is_empty()
+                || arguments.only.iter().any(|filter| generated.matches(filter)))
     };
     let selected = sources.generate(is_selected)?;
     if selected.is_empty() {
@@ -49,8 +52,8 @@ pub fn main(arguments: &GeneratedArguments) -> Result<ExitCode, CliError> {
             selected.iter().filter(|mutant| mutant.package == package).cloned().collect();
         rows.extend(run_all(&mut tree, &sources, &explanations, arguments, &package, generated)?);
     }
-    // The services build on Raft and exercise more of it than its own tests do. In addition, students write some Raft
-    // functions in lab 3.
+    // The services build on Raft and exercise more of it than its own tests do. In addition,
+    // students write some Raft functions in lab 3.
     for (package, other_package) in [(RAFT, SERVICES), (SERVICES, RAFT)] {
         let is_missed = |(generated, outcome): &&(GeneratedMutant, Outcome)| {
             generated.package == package
@@ -75,7 +78,8 @@ pub fn main(arguments: &GeneratedArguments) -> Result<ExitCode, CliError> {
         }
     }
     if arguments.format == Format::Json {
-        rows.iter().for_each(|row| println!("{}", table::json(&row.0, &row.1, &sources, &explanations)));
+        rows.iter()
+            .for_each(|row| println!("{}", table::json(&row.0, &row.1, &sources, &explanations)));
     }
     if arguments.format == Format::Human {
         print!("{}", table::render_text(&rows, &sources, &explanations));

@@ -1,7 +1,7 @@
 //! Runs the scenarios on each generated mutant in turn.
 //!
-//! Scenarios that caught similar mutants run first, each with one seed. Then all scenarios run with all seeds, until
-//! one fails.
+//! Scenarios that caught similar mutants run first, each with one seed. Then all scenarios run with
+//! all seeds, until one fails.
 
 use super::GeneratedMutant;
 use crate::attempt;
@@ -18,12 +18,12 @@ use std::ops::Range;
 use std::sync::Mutex;
 use std::time::Duration;
 
-/// A mutant is stopped after this much wall-clock time without a result. The reference's slowest run takes a few
-/// seconds.
+/// A mutant is stopped after this much wall-clock time without a result. The reference's slowest
+/// run takes a few seconds.
 const RUN_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// If a mutant's traces match the reference's for this many seeds, the remaining seeds are skipped, unless `--full` is
-/// given.
+/// If a mutant's traces match the reference's for this many seeds, the remaining seeds are skipped,
+/// unless `--full` is given.
 const IDENTICAL_SEEDS: u64 = 3;
 
 /// The part whose scenarios also start real servers.
@@ -34,8 +34,8 @@ const REAL_SERVER_PART: &str = "lab5";
 pub(super) enum Outcome {
     /// A scenario failed.
     Killed(Box<Finding>),
-    /// Every scenario that reaches the change passed. `differing_runs` counts the runs whose traces differ from the
-    /// reference's.
+    /// Every scenario that reaches the change passed. `differing_runs` counts the runs whose traces
+    /// differ from the reference's.
     Survived {
         /// Number of runs with different traces.
         differing_runs: usize,
@@ -89,17 +89,27 @@ impl<'a> Runner<'a> {
             .flat_map(|suite| suite.scenarios.iter().map(move |scenario| (suite, scenario)))
             .collect();
         let probe = |_, (suite, scenario): &(&Suite, &Listed)| {
-            Ok((scenario.name.clone(), covered_blocks(&suite.binary, &scenario.name, Seeds::UpTo(seeds))?))
+            Ok((
+                scenario.name.clone(),
+                covered_blocks(&suite.binary, &scenario.name, Seeds::UpTo(seeds))?,
+            ))
         };
         let bar = parallel::progress_bar(scenarios.len(), "scenarios");
         parallel::for_each(default_jobs(), &scenarios, &bar, probe, |(name, marks)| {
             covered.insert(name, marks);
         })?;
-        Ok(Runner { suites, seeds, full, reference, covered_blocks: covered, kill_counts: Mutex::default() })
+        Ok(Runner {
+            suites,
+            seeds,
+            full,
+            reference,
+            covered_blocks: covered,
+            kill_counts: Mutex::default(),
+        })
     }
 
-    /// Runs one mutant until a scenario fails. If it is documented as harmless (`is_harmless`), one seed is enough, unless
-    /// `--full` is given.
+    /// Runs one mutant until a scenario fails. If it is documented as harmless (`is_harmless`), one
+    /// seed is enough, unless `--full` is given.
     pub(super) fn run(
         &self,
         number: usize,
@@ -121,9 +131,13 @@ impl<'a> Runner<'a> {
                 if names.is_empty() || seeds.is_empty() || is_harmless && stage > 0 && !self.full {
                     continue;
                 }
-                // A mutant that behaves the same for a few seeds nearly always does so for all. Lab 5 is an exception,
-                // because traces do not show disk contents.
-                if stage > 1 && differing_runs.is_empty() && !self.full && mutant.lab != REAL_SERVER_PART {
+                // A mutant that behaves the same for a few seeds nearly always does so for all. Lab
+                // 5 is an exception, because traces do not show disk contents.
+                if stage > 1
+                    && differing_runs.is_empty()
+                    && !self.full
+                    && mutant.lab != REAL_SERVER_PART
+                {
                     break;
                 }
                 if let Some(finding) = self.run_stage(&binary, names, seeds, &mut differing_runs)? {
@@ -131,7 +145,9 @@ impl<'a> Runner<'a> {
                         return Ok(Outcome::NotJudged(Box::new(finding)));
                     }
                     let mut kill_counts = self.kill_counts.lock().expect("counting does not panic");
-                    *kill_counts.entry((mutant.function.clone(), finding.scenario.clone())).or_default() += 1;
+                    *kill_counts
+                        .entry((mutant.function.clone(), finding.scenario.clone()))
+                        .or_default() += 1;
                     return Ok(Outcome::Killed(Box::new(finding)));
                 }
             }
@@ -142,7 +158,8 @@ impl<'a> Runner<'a> {
         })
     }
 
-    /// Runs these scenarios with these seeds until one fails, and records the runs whose traces differ.
+    /// Runs these scenarios with these seeds until one fails, and records the runs whose traces
+    /// differ.
     fn run_stage(
         &self,
         binary: &Binary,
@@ -177,7 +194,9 @@ impl<'a> Runner<'a> {
         Ok(match (finding, termination) {
             (Some(finding), _) => Some(finding),
             (None, Termination::Finished) => None,
-            (None, Termination::Crashed(message)) => Some(aborted_finding(Observation::Died(message))),
+            (None, Termination::Crashed(message)) => {
+                Some(aborted_finding(Observation::Died(message)))
+            }
             (None, Termination::Stopped) => Some(aborted_finding(Observation::NotJudged(format!(
                 "no verdict within {} s",
                 RUN_TIMEOUT.as_secs()
@@ -193,29 +212,44 @@ impl<'a> Runner<'a> {
     }
 
     /// Returns the fast scenarios, most promising first, and the slow ones.
-    fn prioritize(&self, scenarios: &[Listed], mutant: &GeneratedMutant) -> (Vec<String>, Vec<String>) {
+    fn prioritize(
+        &self,
+        scenarios: &[Listed],
+        mutant: &GeneratedMutant,
+    ) -> (Vec<String>, Vec<String>) {
         let kill_counts = self.kill_counts.lock().expect("counting does not panic");
-        let kill_count_of =
-            |name: &str| kill_counts.get(&(mutant.function.clone(), name.to_owned())).copied().unwrap_or(0);
+        let kill_count_of = |name: &str| {
+            kill_counts.get(&(mutant.function.clone(), name.to_owned())).copied().unwrap_or(0)
+        };
         // Until a run enters the changed block, a mutant behaves like the reference.
         let reaches_change = |scenario: &&Listed| {
             // Real servers run as separate programs, which do not contain the mutants.
             (scenario.part != REAL_SERVER_PART || mutant.lab == REAL_SERVER_PART)
-                && self.covered_blocks.get(&scenario.name).is_some_and(|marks| marks.contains(&mutant.block))
+                && self
+                    .covered_blocks
+                    .get(&scenario.name)
+                    .is_some_and(|marks| marks.contains(&mutant.block))
         };
-        let (slow_scenarios, mut quick_scenarios): (Vec<&Listed>, Vec<&Listed>) =
-            scenarios.iter().filter(reaches_change).partition(|scenario| attempt::is_slow(scenario));
+        let (slow_scenarios, mut quick_scenarios): (Vec<&Listed>, Vec<&Listed>) = scenarios
+            .iter()
+            .filter(reaches_change)
+            .partition(|scenario| attempt::is_slow(scenario));
         quick_scenarios.sort_by_key(|scenario| {
             (std::cmp::Reverse(kill_count_of(&scenario.name)), scenario.part != mutant.lab)
         });
-        let names_of =
-            |scenarios: Vec<&Listed>| scenarios.into_iter().map(|scenario| scenario.name.clone()).collect();
+        let names_of = |scenarios: Vec<&Listed>| {
+            scenarios.into_iter().map(|scenario| scenario.name.clone()).collect()
+        };
         (names_of(quick_scenarios), names_of(slow_scenarios))
     }
 }
 
 /// Returns the run after `last_run`, that is, the run the program failed to finish.
-fn next_run(names: &[String], seeds: &Range<u64>, last_run: Option<&(String, u64)>) -> (String, u64) {
+fn next_run(
+    names: &[String],
+    seeds: &Range<u64>,
+    last_run: Option<&(String, u64)>,
+) -> (String, u64) {
     let Some((scenario, seed)) = last_run else { return (names[0].clone(), seeds.start) };
     if seed + 1 < seeds.end {
         return (scenario.clone(), seed + 1);

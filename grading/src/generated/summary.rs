@@ -1,6 +1,7 @@
 //! Summary of the generated mutants for `grading/POWER.md`.
 //!
-//! `cargo kit page --generated FILE` computes it from the output of `cargo kit generated --format json`.
+//! `cargo kit page --generated FILE` computes it from the output of
+//! `cargo kit generated --format json`.
 
 use anyhow::Context;
 use labs::error::CliError;
@@ -49,7 +50,8 @@ impl Summary {
     /// Replaces the results of the parts in the command's output, and stores the summary.
     ///
     /// # Errors
-    /// Returns an error if the file is not the command's output, or if the summary cannot be written.
+    /// Returns an error if the file is not the command's output, or if the summary cannot be
+    /// written.
     pub fn import(root: &Path, file: &Path) -> Result<Summary, CliError> {
         let format_error = |problem: String| {
             CliError::usage(format!(
@@ -57,7 +59,8 @@ impl Summary {
                 file.display()
             ))
         };
-        let text = std::fs::read_to_string(file).map_err(|error| format_error(error.to_string()))?;
+        let text =
+            std::fs::read_to_string(file).map_err(|error| format_error(error.to_string()))?;
         let commit = Git::at(root).head_commit().unwrap_or_else(|_| "unknown".to_owned());
         let mut parts = BTreeMap::new();
         for line in text.lines().filter(|line| line.starts_with('{')) {
@@ -95,17 +98,20 @@ impl Summary {
             return String::new();
         }
         let mut out = String::from(
-            "\n## Generated bugs\n\n`cargo kit generated` knows nothing about the tests. It applies every small mutation to \
-             the solution's functions: a different comparison,\na removed statement, an off-by-one error. Some are \
-             harmless; `grading/harmless.toml` explains why. The \
-             tests should catch all the others.\n\n| part | caught | harmless | missed | share caught | commit |\n\
+            "\n## Generated bugs\n\n`cargo kit generated` knows nothing about the tests. It \
+             applies every small mutation to the solution's functions: a different comparison,\na \
+             removed statement, an off-by-one error. Some are harmless; `grading/harmless.toml` \
+             explains why. The tests should catch all the others.\n\n| part | caught | harmless | \
+             missed | share caught | commit |\n\
              |---|---:|---:|---:|---:|---|\n",
         );
         for (part, Counts { caught, harmless, missed, commit, .. }) in &self.parts {
             // Rounded down, so that a part that misses a target does not appear to reach it.
             let percent = f64::from(1_000 * caught / (caught + missed).max(1)) / 10.0;
-            let _ =
-                writeln!(out, "| {part} | {caught} | {harmless} | {missed} | {percent:.1} % | {commit} |");
+            let _ = writeln!(
+                out,
+                "| {part} | {caught} | {harmless} | {missed} | {percent:.1} % | {commit} |"
+            );
         }
         if self.parts.values().any(|counts| counts.missed > 0) {
             let _ = writeln!(out, "\nThe missed bugs are listed in `{PATH}`.");

@@ -1,12 +1,13 @@
-//! `cargo kit reports`: the student-facing failure reports for planted bugs, stored as text in `grading/reports`.
+//! `cargo kit reports`: the student-facing failure reports for planted bugs, stored as text in
+//! `grading/reports`.
 //!
-//! `ID.txt` is the report from the first scenario that fails with that mutant, and `ID.SCENARIO.txt` is the report from
-//! another scenario. The folder has one file for each kind of report; the reports for individual rules are in
-//! `labs/scenario/tests/reports`.
+//! `ID.txt` is the report from the first scenario that fails with that mutant, and
+//! `ID.SCENARIO.txt` is the report from another scenario. The folder has one file for each kind of
+//! report; the reports for individual rules are in `labs/scenario/tests/reports`.
 //!
-//! Reports are stored as text so that wording changes show up in review. They come from programs that actually contain
-//! the bug, so they describe real failures. Rejected: reports from made-up runs; a file for each mutant, because there
-//! would be too many to review.
+//! Reports are stored as text so that wording changes show up in review. They come from programs
+//! that actually contain the bug, so they describe real failures. Rejected: reports from made-up
+//! runs; a file for each mutant, because there would be too many to review.
 
 mod sentences;
 
@@ -65,12 +66,15 @@ pub fn main(arguments: &ReportsArguments) -> Result<ExitCode, CliError> {
     let traces = tree.root().with_file_name("traces");
     let tree = Mutex::new(tree);
     let generate_reports = |job: usize, mutant: &Mutant, suites: &[Suite]| {
-        // Two mutants may fail the same run of a scenario, so each job has its own directory for traces.
+        // Two mutants may fail the same run of a scenario, so each job has its own directory for
+        // traces.
         let traces = format!("{}-{job}", traces.display());
-        let suites =
-            Vec::from_iter(suites.iter().map(|suite| suite.with_variable("RAFTLAB_TRACE_DIR", &traces)));
-        let texts =
-            selected_reports(&course.files, mutant, arguments.scenario.as_deref()).into_iter().map(|text| {
+        let suites = Vec::from_iter(
+            suites.iter().map(|suite| suite.with_variable("RAFTLAB_TRACE_DIR", &traces)),
+        );
+        let texts = selected_reports(&course.files, mutant, arguments.scenario.as_deref())
+            .into_iter()
+            .map(|text| {
                 let report = report(&suites, mutant, select_run(&text, arguments.check))?;
                 Ok((text, format!("{}\n{report}", header(mutant))))
             });
@@ -88,17 +92,28 @@ pub fn main(arguments: &ReportsArguments) -> Result<ExitCode, CliError> {
     };
     let mut changed = Vec::new();
     let mut first_error = None;
-    parallel::for_each(jobs, &mutants, &parallel::progress_bar(mutants.len(), "reports"), work, |texts| {
-        for (text, new) in texts.into_iter().filter(|(text, new)| text.old_content.as_ref() != Some(new)) {
-            if arguments.check {
-                println!("{}", difference(&text, &new));
-            } else if let Err(error) = write(root, &text, &new) {
-                first_error.get_or_insert(error);
+    parallel::for_each(
+        jobs,
+        &mutants,
+        &parallel::progress_bar(mutants.len(), "reports"),
+        work,
+        |texts| {
+            for (text, new) in
+                texts.into_iter().filter(|(text, new)| text.old_content.as_ref() != Some(new))
+            {
+                if arguments.check {
+                    println!("{}", difference(&text, &new));
+                } else if let Err(error) = write(root, &text, &new) {
+                    first_error.get_or_insert(error);
+                }
+                changed.push(text.name);
             }
-            changed.push(text.name);
-        }
-    })?;
-    first_error.map_or_else(|| Ok(update_status::finish(&changed, arguments.check, "cargo kit reports")), Err)
+        },
+    )?;
+    first_error.map_or_else(
+        || Ok(update_status::finish(&changed, arguments.check, "cargo kit reports")),
+        Err,
+    )
 }
 
 /// Returns the requested mutants; without `--only`, those that have a report.
@@ -110,20 +125,22 @@ fn selected_mutants(files: &Files, arguments: &ReportsArguments) -> Result<Vec<M
     }
     if let Some(mutant) = mutants.iter().find(|mutant| mutant.equivalent.is_some()) {
         return Err(CliError::usage(format!(
-            "{} is declared equivalent to the reference, so it has no failure to report; choose another mutant",
+            "{} is declared equivalent to the reference, so it has no failure to report; choose \
+             another mutant",
             mutant.id
         )));
     }
-    let without_report =
-        mutants.iter().find(|mutant| arguments.check && existing_reports(files, &mutant.id).is_empty());
+    let without_report = mutants
+        .iter()
+        .find(|mutant| arguments.check && existing_reports(files, &mutant.id).is_empty());
     match (without_report, mutants.is_empty()) {
         (Some(mutant), _) => Err(CliError::usage(format!(
             "{REPORTS_DIR} has no report for {id}; create it with `cargo kit reports --only {id}`",
             id = mutant.id
         ))),
-        (None, true) => {
-            Err(CliError::usage(format!("{REPORTS_DIR} has no reports; select mutants with --only")))
-        }
+        (None, true) => Err(CliError::usage(format!(
+            "{REPORTS_DIR} has no reports; select mutants with --only"
+        ))),
         (None, false) => Ok(mutants),
     }
 }
@@ -148,7 +165,8 @@ pub fn mutant_of(name: &str) -> &str {
     name.split_once('.').map_or(name, |(id, _)| id)
 }
 
-/// Returns the reports to write or check: all of the mutant's reports, or only the one for the given scenario.
+/// Returns the reports to write or check: all of the mutant's reports, or only the one for the
+/// given scenario.
 fn selected_reports(files: &Files, mutant: &Mutant, scenario: Option<&str>) -> Vec<ReportFile> {
     let mut reports = existing_reports(files, &mutant.id);
     let name = match scenario {
@@ -187,7 +205,8 @@ enum RunSelector<'a> {
     First,
 }
 
-/// Returns which run to report: the existing report's run when checking, otherwise the scenario's first failing seed.
+/// Returns which run to report: the existing report's run when checking, otherwise the scenario's
+/// first failing seed.
 fn select_run(file: &ReportFile, check: bool) -> RunSelector<'_> {
     match (file.old_content.as_deref().and_then(parse_run), file.scenario.as_deref()) {
         (Some((name, seed)), _) if check => RunSelector::Run(name, seed),
@@ -203,15 +222,22 @@ fn build(tree: &Mutex<Tree<'_>>, job: usize, mutant: &Mutant) -> Result<Vec<Suit
 }
 
 /// Returns the report of the selected run.
-fn report(suites: &[Suite], mutant: &Mutant, selector: RunSelector<'_>) -> Result<String, CliError> {
-    let scenarios =
-        suites.iter().flat_map(|suite| suite.scenarios.iter().map(move |scenario| (suite, &*scenario.name)));
+fn report(
+    suites: &[Suite],
+    mutant: &Mutant,
+    selector: RunSelector<'_>,
+) -> Result<String, CliError> {
+    let scenarios = suites
+        .iter()
+        .flat_map(|suite| suite.scenarios.iter().map(move |scenario| (suite, &*scenario.name)));
     let (requested, seeds) = match selector {
         RunSelector::Run(name, seed) => (Some(name), Seeds::Only(seed)),
         RunSelector::Scenario(name) => (Some(name), Seeds::UntilFailure(MAX_SEEDS)),
         RunSelector::First => (None, Seeds::UntilFailure(MAX_SEEDS)),
     };
-    for (suite, name) in scenarios.filter(|(_, name)| requested.is_none_or(|requested| *name == requested)) {
+    for (suite, name) in
+        scenarios.filter(|(_, name)| requested.is_none_or(|requested| *name == requested))
+    {
         if let Some(text) = first_failure_report(suite, name, seeds)? {
             return Ok(text);
         }
@@ -222,12 +248,18 @@ fn report(suites: &[Suite], mutant: &Mutant, selector: RunSelector<'_>) -> Resul
             "{name} does not fail with {}; delete its report, or choose another scenario",
             mutant.id
         ))),
-        RunSelector::First => Err(CliError::failed(format!("no scenario fails with {}", mutant.id))),
+        RunSelector::First => {
+            Err(CliError::failed(format!("no scenario fails with {}", mutant.id)))
+        }
     }
 }
 
 /// Returns the report for the scenario's first failing run, if there is one.
-fn first_failure_report(suite: &Suite, name: &str, seeds: Seeds) -> Result<Option<String>, CliError> {
+fn first_failure_report(
+    suite: &Suite,
+    name: &str,
+    seeds: Seeds,
+) -> Result<Option<String>, CliError> {
     let traces = Traces::Failing { hashes: false };
     let request = Request { names: vec![name.to_owned()], seeds, jobs: 1, traces };
     let mut lines: Vec<RunLine> = Vec::new();
@@ -245,8 +277,9 @@ fn first_failure_report(suite: &Suite, name: &str, seeds: Seeds) -> Result<Optio
     Ok(failed.map(|line| {
         let report = line.report.unwrap_or_default();
         let folder = line.trace.as_deref().and_then(|path| Path::new(path).parent());
-        let report =
-            folder.map_or(report.clone(), |folder| report.replace(&folder.display().to_string(), TRACES_DIR));
+        let report = folder.map_or(report.clone(), |folder| {
+            report.replace(&folder.display().to_string(), TRACES_DIR)
+        });
         format!("{}\n", report.trim_end())
     }))
 }

@@ -1,7 +1,8 @@
-//! `cargo kit reports --sentences FILE`: lists the scenario failure messages that no planted bug triggers.
+//! `cargo kit reports --sentences FILE`: lists the scenario failure messages that no planted bug
+//! triggers.
 //!
-//! Each scenario describes its expectations in its own words. If no bug triggers a message, either the corpus lacks a
-//! mutant, or a rule always fails first and the expectation is useless.
+//! Each scenario describes its expectations in its own words. If no bug triggers a message, either
+//! the corpus lacks a mutant, or a rule always fails first and the expectation is useless.
 
 use crate::json_lines::{Finding, Line};
 use anyhow::anyhow;
@@ -11,7 +12,8 @@ use proc_macro2::{Delimiter, TokenStream, TokenTree};
 use std::path::Path;
 use std::process::ExitCode;
 
-/// Files whose messages appear only if the kit itself is wrong, because rules detect the same problem earlier.
+/// Files whose messages appear only if the kit itself is wrong, because rules detect the same
+/// problem earlier.
 pub const KIT_ONLY_FILES: [&str; 2] =
     ["labs/monitors/src/raft/deliveries.rs", "raft/tests/labs/explore/mod.rs"];
 /// Maximum number of characters that a single message placeholder can match.
@@ -24,7 +26,8 @@ pub(super) fn main(files: &Files, file: &Path) -> Result<ExitCode, CliError> {
     for (number, line) in (1..).zip(text.lines()) {
         let line: Line = serde_json::from_str(line).map_err(|error| {
             CliError::usage(format!(
-                "{} is not the output of `cargo kit mutants --full --format json`: line {number}: {error}",
+                "{} is not the output of `cargo kit mutants --full --format json`: line {number}: \
+                 {error}",
                 file.display()
             ))
         })?;
@@ -39,12 +42,15 @@ pub(super) fn main(files: &Files, file: &Path) -> Result<ExitCode, CliError> {
     Ok(if untriggered.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(1) })
 }
 
-/// Returns the number of messages in the scenarios, and the messages that appear in none of these reports, each with
-/// its file.
+/// Returns the number of messages in the scenarios, and the messages that appear in none of these
+/// reports, each with its file.
 ///
 /// # Errors
 /// Returns an error if a source file is not valid Rust.
-pub fn untriggered_messages(files: &Files, reports: &[String]) -> anyhow::Result<(usize, Vec<String>)> {
+pub fn untriggered_messages(
+    files: &Files,
+    reports: &[String],
+) -> anyhow::Result<(usize, Vec<String>)> {
     let mut count = 0;
     let mut untriggered = Vec::new();
     let is_scenario_source = |path: &str| {
@@ -52,8 +58,9 @@ pub fn untriggered_messages(files: &Files, reports: &[String]) -> anyhow::Result
             || ["labs/monitors/", "labs/adversary/"].iter().any(|kit| path.starts_with(kit)))
             && path.ends_with(".rs")
     };
-    for (path, source) in
-        files.iter().filter(|(path, _)| is_scenario_source(path) && !KIT_ONLY_FILES.contains(&&***path))
+    for (path, source) in files
+        .iter()
+        .filter(|(path, _)| is_scenario_source(path) && !KIT_ONLY_FILES.contains(&&***path))
     {
         let source: TokenStream = String::from_utf8_lossy(source)
             .parse()
@@ -103,7 +110,8 @@ fn flatten(tokens: TokenStream, names: &mut Vec<String>, strings: &mut Vec<Strin
             TokenTree::Ident(name) => names.push(name.to_string()),
             TokenTree::Literal(literal) => {
                 strings.extend(
-                    syn::parse_str::<syn::LitStr>(&literal.to_string()).map(|literal| literal.value()),
+                    syn::parse_str::<syn::LitStr>(&literal.to_string())
+                        .map(|literal| literal.value()),
                 );
             }
             TokenTree::Punct(_) => {}

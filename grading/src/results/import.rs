@@ -13,19 +13,29 @@ use std::path::Path;
 /// Adds the lines that `cargo kit mutants` or `cargo kit variants` printed with `--format json`.
 ///
 /// # Errors
-/// Returns an error if the file is not output from these commands, or has results for mutants or variants that do not
-/// exist.
-pub fn lines(course: &Course, file: &Path, all_results: &mut ResultsByPackage) -> Result<(), CliError> {
+/// Returns an error if the file is not output from these commands, or has results for mutants or
+/// variants that do not exist.
+pub fn lines(
+    course: &Course,
+    file: &Path,
+    all_results: &mut ResultsByPackage,
+) -> Result<(), CliError> {
     let mutants = corpus::mutants(&course.files)?;
     let variants = corpus::variants(&course.files)?;
     let mut origins = BTreeMap::new();
     let mut points = BTreeMap::new();
     for (number, line) in (1..).zip(read(file)?.lines()) {
         let format_error = |reason: &str| {
-            wrong_format_error(file, "cargo kit … --format json", &format!("line {number}: {reason}"))
+            wrong_format_error(
+                file,
+                "cargo kit … --format json",
+                &format!("line {number}: {reason}"),
+            )
         };
         let origin = |package: &String| {
-            origins.get(package).ok_or_else(|| format_error("missing header line before the results"))
+            origins
+                .get(package)
+                .ok_or_else(|| format_error("missing header line before the results"))
         };
         let unknown_id_error =
             |id: &str| format_error(&format!("{id} is not in grading/mutants or grading/variants"));
@@ -36,7 +46,8 @@ pub fn lines(course: &Course, file: &Path, all_results: &mut ResultsByPackage) -
                         "it covers only some scenarios; run the command without --scenario",
                     ));
                 }
-                let origin = Origin::new(&course.workspace.root, header.command, header.commit.as_deref());
+                let origin =
+                    Origin::new(&course.workspace.root, header.command, header.commit.as_deref());
                 origins.insert(header.package, origin);
                 points.extend(header.points);
             }
@@ -67,8 +78,13 @@ pub fn lines(course: &Course, file: &Path, all_results: &mut ResultsByPackage) -
 ///
 /// # Errors
 /// Returns an error if the file is not a soak report, or names a scenario that does not exist.
-pub fn soak(course: &Course, file: &Path, all_results: &mut ResultsByPackage) -> Result<(), CliError> {
-    let format_error = |reason: &str| wrong_format_error(file, "cargo labs soak --format json", reason);
+pub fn soak(
+    course: &Course,
+    file: &Path,
+    all_results: &mut ResultsByPackage,
+) -> Result<(), CliError> {
+    let format_error =
+        |reason: &str| wrong_format_error(file, "cargo labs soak --format json", reason);
     let report: Report =
         serde_json::from_str(&read(file)?).map_err(|error| format_error(&error.to_string()))?;
     if report.soak_report != FORMAT_VERSION {
@@ -81,9 +97,14 @@ pub fn soak(course: &Course, file: &Path, all_results: &mut ResultsByPackage) ->
     for totals in report.scenarios {
         let package = package_of(&course.files, &totals.name)
             .ok_or_else(|| format_error(&format!("unknown scenario {}", totals.name)))?;
-        let failures = report.failures.iter().filter(|failing| failing.failures.scenario == totals.name);
+        let failures =
+            report.failures.iter().filter(|failing| failing.failures.scenario == totals.name);
         let failures = failures.map(|failing| failing.replay.clone()).collect();
-        replace(&mut all_results.entry(package).or_default().soak, &origin, SoakResult { totals, failures });
+        replace(
+            &mut all_results.entry(package).or_default().soak,
+            &origin,
+            SoakResult { totals, failures },
+        );
     }
     Ok(())
 }

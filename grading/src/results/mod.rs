@@ -1,10 +1,10 @@
-//! The results for mutants, variants and soak runs: `grading/results/PACKAGE.json`, one file for each package with
-//! scenarios.
+//! The results for mutants, variants and soak runs: `grading/results/PACKAGE.json`, one file for
+//! each package with scenarios.
 //!
-//! Each result records the command, commit and date that produced it, and remains valid until a newer result replaces
-//! it. A full matrix or soak takes hours, and should not have to be rerun just because a comment or another scenario
-//! changed. Rejected: results tied to a hash of the code; results stored only in the page, which programs would have to
-//! parse.
+//! Each result records the command, commit and date that produced it, and remains valid until a
+//! newer result replaces it. A full matrix or soak takes hours, and should not have to be rerun
+//! just because a comment or another scenario changed. Rejected: results tied to a hash of the
+//! code; results stored only in the page, which programs would have to parse.
 
 pub mod import;
 
@@ -48,8 +48,8 @@ pub struct Batch<T> {
 pub struct Origin {
     /// The command that printed them.
     pub command: String,
-    /// The commit that was tested, with the suffix `-dirty` if there were uncommitted changes; `unknown` if git could
-    /// not determine it.
+    /// The commit that was tested, with the suffix `-dirty` if there were uncommitted changes;
+    /// `unknown` if git could not determine it.
     pub commit: String,
     /// The date of that commit, if git could determine it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -63,7 +63,11 @@ impl Origin {
             let commit = commit.trim_end_matches("-dirty");
             Git::at(root).run(&["show", "--no-patch", "--format=%cs", commit]).ok()
         };
-        Origin { command, commit: commit.unwrap_or("unknown").to_owned(), date: commit.and_then(date_of) }
+        Origin {
+            command,
+            commit: commit.unwrap_or("unknown").to_owned(),
+            date: commit.and_then(date_of),
+        }
     }
 }
 
@@ -80,7 +84,8 @@ pub struct MutantResult {
     /// Number of seeds tried until a scenario failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seeds: Option<u64>,
-    /// What detected it and in how many scenarios: rules, or `scenario` for one of the scenario's own expectations.
+    /// What detected it and in how many scenarios: rules, or `scenario` for one of the scenario's
+    /// own expectations.
     #[serde(rename = "named", default, skip_serializing_if = "BTreeMap::is_empty")]
     pub detected_by: BTreeMap<String, usize>,
     /// Up to three failing scenarios: the ones that needed the fewest seeds.
@@ -100,7 +105,8 @@ pub struct MutantResult {
 impl MutantResult {
     /// Creates the result for a mutant.
     pub fn new(line: &MutantLine, mutant: &Mutant) -> MutantResult {
-        let mut failures: Vec<&Finding> = line.findings.iter().filter(|finding| finding.kills()).collect();
+        let mut failures: Vec<&Finding> =
+            line.findings.iter().filter(|finding| finding.kills()).collect();
         failures.sort_by_key(|finding| finding.seeds);
         MutantResult {
             id: line.id.clone(),
@@ -240,7 +246,8 @@ pub fn save(root: &Path, all_results: &ResultsByPackage) -> Result<(), CliError>
     let folder = root.join(RESULTS_DIR);
     for (package, results) in all_results {
         let path = folder.join(format!("{package}.json"));
-        let result = std::fs::create_dir_all(&folder).and_then(|()| std::fs::write(&path, results.to_json()));
+        let result = std::fs::create_dir_all(&folder)
+            .and_then(|()| std::fs::write(&path, results.to_json()));
         result.with_context(|| format!("cannot write {}", path.display()))?;
     }
     Ok(())
@@ -249,8 +256,11 @@ pub fn save(root: &Path, all_results: &ResultsByPackage) -> Result<(), CliError>
 impl Results {
     /// Returns the results as JSON, one per line, so that diffs are readable.
     pub fn to_json(&self) -> String {
-        let [mutants, variants, soak] =
-            [batches_to_json(&self.mutants), batches_to_json(&self.variants), batches_to_json(&self.soak)];
+        let [mutants, variants, soak] = [
+            batches_to_json(&self.mutants),
+            batches_to_json(&self.variants),
+            batches_to_json(&self.soak),
+        ];
         format!("{{\n\"mutants\": {mutants},\n\"variants\": {variants},\n\"soak\": {soak}\n}}\n")
     }
 }
@@ -258,7 +268,11 @@ impl Results {
 fn batches_to_json<T: Serialize>(batches: &[Batch<T>]) -> String {
     let batch_to_json = |Batch { origin, results }: &Batch<T>| {
         let results: Vec<String> = results.iter().map(json).collect();
-        format!("{},\"results\":[\n{}\n]}}", json(origin).trim_end_matches('}'), results.join(",\n"))
+        format!(
+            "{},\"results\":[\n{}\n]}}",
+            json(origin).trim_end_matches('}'),
+            results.join(",\n")
+        )
     };
     format!("[\n{}\n]", batches.iter().map(batch_to_json).collect::<Vec<_>>().join(",\n"))
 }

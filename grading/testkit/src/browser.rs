@@ -1,8 +1,9 @@
-//! A real headless browser. A page that throws an error, violates its own security policy or loads anything fails the
-//! test.
+//! A real headless browser. A page that throws an error, violates its own security policy or loads
+//! anything fails the test.
 //!
-//! The tests speak the Chrome DevTools protocol over two pipes that `sh` passes to the browser, so the default build
-//! needs neither npm nor a driver. WebDriver or WebSocket crates would be too heavy for one test.
+//! The tests speak the Chrome DevTools protocol over two pipes that `sh` passes to the browser, so
+//! the default build needs neither npm nor a driver. WebDriver or WebSocket crates would be too
+//! heavy for one test.
 
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
@@ -26,8 +27,8 @@ const FLAGS: [&str; 9] = [
     "--hide-scrollbars",
     "--remote-debugging-pipe",
 ];
-/// The browser reads from file descriptor 3 and writes to file descriptor 4. When run as root, it will not start unless
-/// its sandbox is disabled.
+/// The browser reads from file descriptor 3 and writes to file descriptor 4. When run as root, it
+/// will not start unless its sandbox is disabled.
 const LAUNCH_SCRIPT: &str = r#"[ "$(id -u)" != 0 ] || set -- --no-sandbox "$@"
 exec "$BROWSER" "$@" about:blank 3<&0 4>&1 </dev/null >/dev/null 2>&1"#;
 
@@ -53,8 +54,9 @@ fn find() -> PathBuf {
     }
     let selected = std::env::var_os(BROWSER_VARIABLE).map(PathBuf::from);
     let find_on_macos = || Some(PathBuf::from(MACOS_CHROME_PATH)).filter(|path| path.is_file());
-    let program =
-        selected.or_else(|| BROWSER_NAMES.into_iter().find_map(crate::find_program)).or_else(find_on_macos);
+    let program = selected
+        .or_else(|| BROWSER_NAMES.into_iter().find_map(crate::find_program))
+        .or_else(find_on_macos);
     program.unwrap_or_else(|| crate::missing("neither Chromium nor Chrome is installed"))
 }
 
@@ -80,7 +82,8 @@ impl Browser {
             .stdout(Stdio::piped())
             .spawn()
             .expect("the shell starts");
-        let (stdin, stdout) = (child.stdin.take().expect("piped"), child.stdout.take().expect("piped"));
+        let (stdin, stdout) =
+            (child.stdin.take().expect("piped"), child.stdout.take().expect("piped"));
         let stdout = read_messages(stdout);
         let errors = Vec::new();
         let last_id = 0;
@@ -116,7 +119,9 @@ impl Browser {
         if let Some(session) = &self.session {
             message["sessionId"] = json!(session);
         }
-        self.stdin.write_all(format!("{message}\0").as_bytes()).expect("the browser reads commands");
+        self.stdin
+            .write_all(format!("{message}\0").as_bytes())
+            .expect("the browser reads commands");
         loop {
             let mut answer = self.read_message();
             if answer["id"] == self.last_id {
@@ -129,7 +134,10 @@ impl Browser {
 
     fn read_message(&mut self) -> Value {
         let message = self.messages.recv_timeout(crate::TIMEOUT).unwrap_or_else(|error| {
-            panic!("the browser does not respond: {error}; check whether it starts with {}", FLAGS.join(" "))
+            panic!(
+                "the browser does not respond: {error}; check whether it starts with {}",
+                FLAGS.join(" ")
+            )
         });
         serde_json::from_slice(&message).expect("the response is valid JSON")
     }
@@ -140,10 +148,15 @@ impl Browser {
             "Page.loadEventFired" => self.loaded = true,
             "Runtime.exceptionThrown" => self.errors.push(params["exceptionDetails"].to_string()),
             "Log.entryAdded" => self.errors.push(params["entry"]["text"].to_string()),
-            "Page.javascriptDialogOpening" => self.errors.push(format!("it opened a dialog: {params}")),
+            "Page.javascriptDialogOpening" => {
+                self.errors.push(format!("it opened a dialog: {params}"))
+            }
             "Network.requestWillBeSent" => {
                 let url = params["request"]["url"].as_str().unwrap_or_default();
-                if !["file:", "data:", &self.allowed_prefix].iter().any(|allowed| url.starts_with(allowed)) {
+                if !["file:", "data:", &self.allowed_prefix]
+                    .iter()
+                    .any(|allowed| url.starts_with(allowed))
+                {
                     self.errors.push(format!("it requested {url}"));
                 }
             }
@@ -151,14 +164,15 @@ impl Browser {
         }
     }
 
-    /// Opens a file or a page on a local server, and waits until it has rendered. A served page may send requests to
-    /// its server.
+    /// Opens a file or a page on a local server, and waits until it has rendered. A served page may
+    /// send requests to its server.
     pub fn open(&mut self, page: &str) {
-        let url = if page.starts_with("http:") { page.to_owned() } else { format!("file://{page}") };
+        let url =
+            if page.starts_with("http:") { page.to_owned() } else { format!("file://{page}") };
         self.allowed_prefix.clone_from(&url);
         self.call("Page.navigate", json!({ "url": url }));
-        // The response arrives once the page has replaced the blank page, so any load event seen so far may belong to
-        // the blank page.
+        // The response arrives once the page has replaced the blank page, so any load event seen so
+        // far may belong to the blank page.
         self.loaded = false;
         while !self.loaded {
             let event = self.read_message();
@@ -169,15 +183,27 @@ impl Browser {
 
     /// Waits for the next frame, and checks that the page did nothing forbidden.
     fn await_frame(&mut self) {
-        self.eval("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(() => done(0))))");
-        assert!(self.errors.is_empty(), "the page did something forbidden:\n{}", self.errors.join("\n"));
+        self.eval(
+            "new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(() => \
+             done(0))))",
+        );
+        assert!(
+            self.errors.is_empty(),
+            "the page did something forbidden:\n{}",
+            self.errors.join("\n")
+        );
     }
 
     /// Returns the value of an expression. Waits for promises.
     pub fn eval(&mut self, expression: &str) -> Value {
-        let params = json!({ "expression": expression, "awaitPromise": true, "returnByValue": true });
+        let params =
+            json!({ "expression": expression, "awaitPromise": true, "returnByValue": true });
         let mut answer = self.call("Runtime.evaluate", params);
-        assert!(answer["exceptionDetails"].is_null(), "{expression}: {}", answer["exceptionDetails"]);
+        assert!(
+            answer["exceptionDetails"].is_null(),
+            "{expression}: {}",
+            answer["exceptionDetails"]
+        );
         answer["result"]["value"].take()
     }
 
@@ -216,7 +242,8 @@ impl Browser {
 
     /// Resizes the window.
     pub fn resize(&mut self, width: u32, height: u32) {
-        let params = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });
+        let params =
+            json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });
         self.call("Emulation.setDeviceMetricsOverride", params);
     }
 

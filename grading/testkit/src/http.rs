@@ -1,4 +1,5 @@
-//! A blocking HTTP/1.0 client. Each request has its own connection, and the response ends when that is closed.
+//! A blocking HTTP/1.0 client. Each request has its own connection, and the response ends when that
+//! is closed.
 
 use crate::TIMEOUT;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -45,19 +46,24 @@ impl<'a> Request<'a> {
         Request { timeout, ..self }
     }
 
-    /// Sends the request. Returns the response without its body, and a reader for a body that may never end.
+    /// Sends the request. Returns the response without its body, and a reader for a body that may
+    /// never end.
     pub fn open(self, address: impl ToSocketAddrs) -> io::Result<(Response, BufReader<TcpStream>)> {
         let mut stream = TcpStream::connect(address)?;
         stream.set_read_timeout(Some(self.timeout))?;
-        stream.write_all(format!("{}content-length: {}\r\n\r\n", self.head, self.body.len()).as_bytes())?;
+        stream.write_all(
+            format!("{}content-length: {}\r\n\r\n", self.head, self.body.len()).as_bytes(),
+        )?;
         // A server that rejects a body may not read it.
         let _ = stream.write_all(self.body);
 
         let mut reader = BufReader::new(stream);
-        let head = reader.by_ref().lines().take_while(|line| !line.as_ref().is_ok_and(String::is_empty));
+        let head =
+            reader.by_ref().lines().take_while(|line| !line.as_ref().is_ok_and(String::is_empty));
         let head: Vec<String> = head.collect::<io::Result<_>>()?;
         let status = head.first().and_then(|line| line.split(' ').nth(1)?.parse().ok());
-        let status = status.ok_or_else(|| io::Error::other(format!("not an HTTP response: {head:?}")))?;
+        let status =
+            status.ok_or_else(|| io::Error::other(format!("not an HTTP response: {head:?}")))?;
         let headers = head[1..].iter().filter_map(|line| line.split_once(": "));
         let headers = headers.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         Ok((Response { status, headers, body: String::new(), bytes: Vec::new() }, reader))

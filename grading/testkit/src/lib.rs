@@ -1,9 +1,13 @@
-//! Support for the project's own tests: tools that may be missing, waits with a deadline, generated files, HTTP and a browser.
+//! Support for the project's own tests: tools that may be missing, waits with a deadline, generated
+//! files, HTTP and a browser.
 //!
-//! - Choice: a test that needs a tool is in a target with `harness = false`, whose `main` is [`run`]. If the tool is
-//!   missing, the test is reported as ignored, with the reason. With `RAFTLAB_TOOLS=required`, it fails.
-//! - Reason: libtest cannot ignore a test once it has started, and reports one that returns early as passed.
-//! - Rejected: looking for tools at build time, because the result is stale once a tool has been installed.
+//! - Choice: a test that needs a tool is in a target with `harness = false`, whose `main` is
+//!   [`run`]. If the tool is missing, the test is reported as ignored, with the reason. With
+//!   `RAFTLAB_TOOLS=required`, it fails.
+//! - Reason: libtest cannot ignore a test once it has started, and reports one that returns early
+//!   as passed.
+//! - Rejected: looking for tools at build time, because the result is stale once a tool has been
+//!   installed.
 
 pub mod browser;
 pub mod http;
@@ -14,13 +18,15 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-/// A wait that takes longer is considered hung. This is long enough even if many tests share a processor.
+/// A wait that takes longer is considered hung. This is long enough even if many tests share a
+/// processor.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A test with its name.
 pub type Test = (String, Box<dyn FnOnce() + Send>);
 
-/// Lists tests by their paths, for [`run`]. The compiler reports a test that is not listed as unused.
+/// Lists tests by their paths, for [`run`]. The compiler reports a test that is not listed as
+/// unused.
 #[macro_export]
 macro_rules! tests {
     ($($test:path),* $(,)?) => {
@@ -31,8 +37,8 @@ macro_rules! tests {
 /// A missing prerequisite. It unwinds the test like a panic.
 struct Missing(String);
 
-/// Ends the test because a prerequisite is missing, with a reason such as "git is not installed". Outside
-/// [`run`], the test fails.
+/// Ends the test because a prerequisite is missing, with a reason such as "git is not installed".
+/// Outside [`run`], the test fails.
 pub fn missing(reason: impl std::fmt::Display) -> ! {
     resume_unwind(Box::new(Missing(reason.to_string())))
 }
@@ -53,11 +59,14 @@ pub fn program(name: &str) -> PathBuf {
 /// Runs the tests that the command line selects.
 pub fn run(tests: Vec<Test>) -> ExitCode {
     // Nextest only sees the exit code, so it would report an ignored test as passed.
-    let are_tools_required = std::env::var_os("RAFTLAB_TOOLS").is_some_and(|value| value == "required")
+    let are_tools_required = std::env::var_os("RAFTLAB_TOOLS")
+        .is_some_and(|value| value == "required")
         || std::env::var_os("NEXTEST").is_some();
     let trial = |(name, test): Test| {
         Trial::ignorable_test(name, move || {
-            let Err(payload) = catch_unwind(AssertUnwindSafe(test)) else { return Ok(Completion::Completed) };
+            let Err(payload) = catch_unwind(AssertUnwindSafe(test)) else {
+                return Ok(Completion::Completed);
+            };
             let Missing(reason) = *payload.downcast().unwrap_or_else(|panic| resume_unwind(panic));
             if are_tools_required {
                 return Err(Failed::from(format!("cannot run this test: {reason}")));
@@ -80,12 +89,16 @@ pub fn run(tests: Vec<Test>) -> ExitCode {
 pub fn wait_until(condition: &str, mut is_done: impl FnMut() -> bool) {
     let deadline = Instant::now() + TIMEOUT;
     while !is_done() {
-        assert!(Instant::now() < deadline, "timed out after {TIMEOUT:?}, waiting until {condition}");
+        assert!(
+            Instant::now() < deadline,
+            "timed out after {TIMEOUT:?}, waiting until {condition}"
+        );
         std::thread::sleep(Duration::from_millis(10));
     }
 }
 
-/// Checks that a generated file has this content. With `RAFTLAB_UPDATE_GOLDEN` set, writes the file instead.
+/// Checks that a generated file has this content. With `RAFTLAB_UPDATE_GOLDEN` set, writes the file
+/// instead.
 ///
 /// # Panics
 /// Panics if the file differs, or cannot be read or written.

@@ -7,12 +7,17 @@ use clap::error::ErrorKind;
 /// Validates a command that starts with `cargo`. Returns the problem, if any.
 pub(crate) fn check_command(command: &str, names: &Names) -> Option<String> {
     // Placeholders that the reader fills in are uppercase.
-    let is_placeholder = |word: &str| word.len() > 2 && word.bytes().all(|b| b.is_ascii_uppercase());
-    let words: Vec<&str> =
-        command.split_whitespace().map(|word| if is_placeholder(word) { "0" } else { word }).collect();
+    let is_placeholder =
+        |word: &str| word.len() > 2 && word.bytes().all(|b| b.is_ascii_uppercase());
+    let words: Vec<&str> = command
+        .split_whitespace()
+        .map(|word| if is_placeholder(word) { "0" } else { word })
+        .collect();
     let rest = &words[1..];
     match rest {
-        ["labs", "starter", ..] => check_parse_result(starter::cli::Cli::try_parse_from(rest), rest),
+        ["labs", "starter", ..] => {
+            check_parse_result(starter::cli::Cli::try_parse_from(rest), rest)
+        }
         ["labs", ..] => check_parse_result(labs::cli::Cli::try_parse_from(rest), rest),
         ["grade", ..] => check_parse_result(grader::cli::Cli::try_parse_from(rest), rest),
         ["kit", ..] => check_parse_result(grading::cli::Cli::try_parse_from(rest), rest),
@@ -21,8 +26,9 @@ pub(crate) fn check_command(command: &str, names: &Names) -> Option<String> {
         ["kv", ..] => check_kv_command(rest, "kvclient/kv/src"),
         ["test", "-p", package, filter @ ..] => {
             let has_labs = ["raft", "kvserver"].contains(package);
-            let unknown =
-                filter.iter().find(|word| has_labs && !word.starts_with('-') && !names.is_lab(word));
+            let unknown = filter
+                .iter()
+                .find(|word| has_labs && !word.starts_with('-') && !names.is_lab(word));
             let is_unknown = !names.packages.contains(*package);
             let package_problem = is_unknown.then(|| format!("unknown package {package}"));
             package_problem.or_else(|| unknown.map(|word| format!("no test is named {word}")))
@@ -43,17 +49,19 @@ fn check_parse_result<T>(parsed: Result<T, clap::Error>, words: &[&str]) -> Opti
             | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
     );
     let output = error.to_string();
-    (!lacks_arguments && !is_help_request)
-        .then(|| format!("`cargo {}`: {}", words.join(" "), output.lines().next().unwrap_or_default()))
+    (!lacks_arguments && !is_help_request).then(|| {
+        format!("`cargo {}`: {}", words.join(" "), output.lines().next().unwrap_or_default())
+    })
 }
 
-/// Validates a `cargo tracecheck` command. Its CLI is defined in a binary rather than a library, so this searches the
-/// source code.
+/// Validates a `cargo tracecheck` command. Its CLI is defined in a binary rather than a library, so
+/// this searches the source code.
 fn check_tracecheck_command(words: &[&str]) -> Option<String> {
     let folder = root().join("tracecheck/src/bin/tracecheck");
     let sources = std::fs::read_dir(folder).expect("the program has sources").flatten();
-    let texts: Vec<String> =
-        sources.map(|entry| std::fs::read_to_string(entry.path()).expect("sources are UTF-8")).collect();
+    let texts: Vec<String> = sources
+        .map(|entry| std::fs::read_to_string(entry.path()).expect("sources are UTF-8"))
+        .collect();
     let has_text = |expected: &str| texts.iter().any(|text| text.contains(expected));
     let command = words.get(1)?;
     let variant: String = command[..1].to_uppercase() + &command[1..];
@@ -64,14 +72,16 @@ fn check_tracecheck_command(words: &[&str]) -> Option<String> {
         return Some(format!("unknown command `cargo tracecheck {command}`"));
     }
     let flags = words.iter().filter_map(|word| word.strip_prefix("--"));
-    let mut unknown = flags.filter(|flag| !has_text(&format!("\n    {}: ", flag.replace('-', "_"))));
+    let mut unknown =
+        flags.filter(|flag| !has_text(&format!("\n    {}: ", flag.replace('-', "_"))));
     unknown.next().map(|flag| format!("`cargo tracecheck {command}` has no option --{flag}"))
 }
 
-/// Validates a `kv` or `kvserver` command. These programs have no library targets either, and their sources declare
-/// commands and options in one of two ways.
+/// Validates a `kv` or `kvserver` command. These programs have no library targets either, and their
+/// sources declare commands and options in one of two ways.
 fn check_kv_command(words: &[&str], folder: &str) -> Option<String> {
-    let files = ["cli.rs", "load.rs", "settings/table.rs"].map(|file| root().join(folder).join(file));
+    let files =
+        ["cli.rs", "load.rs", "settings/table.rs"].map(|file| root().join(folder).join(file));
     let text: String = files.iter().filter_map(|file| std::fs::read_to_string(file).ok()).collect();
     let [program, command, ..] = words else { return None };
     let variant: String = command[..1].to_uppercase() + &command[1..];
@@ -84,7 +94,9 @@ fn check_kv_command(words: &[&str], folder: &str) -> Option<String> {
     let has_text = |option: &str| {
         let field = format!(" {}: ", option.replace('-', "_"));
         let setting = option.replacen('-', ".", 1);
-        [format!("\"{option}\""), format!("\"{setting}\""), field].iter().any(|form| text.contains(form))
+        [format!("\"{option}\""), format!("\"{setting}\""), field]
+            .iter()
+            .any(|form| text.contains(form))
     };
     let mut unknown =
         words.iter().filter_map(|word| word.strip_prefix("--")).filter(|option| !has_text(option));

@@ -1,4 +1,5 @@
-//! Checks that the books refer only to existing tests, rules, commands, functions and pages, and cover all of them.
+//! Checks that the books refer only to existing tests, rules, commands, functions and pages, and
+//! cover all of them.
 
 mod commands;
 mod overview;
@@ -11,7 +12,8 @@ use labs::student_files::StudentFiles;
 use page::Page;
 use std::collections::BTreeSet;
 
-/// Paths and commands that are not available to students, so the student pages must not mention them.
+/// Paths and commands that are not available to students, so the student pages must not mention
+/// them.
 const INSTRUCTOR_ONLY: [&str; 8] = [
     "grading/",
     ".ci/",
@@ -28,7 +30,8 @@ fn assert_no_problems(problems: &[String]) {
     assert!(problems.is_empty(), "\n{}\n", problems.join("\n"));
 }
 
-/// The nightly checks run every step; this test is a quick check that none is overlooked or out of date.
+/// The nightly checks run every step; this test is a quick check that none is overlooked or out of
+/// date.
 #[test]
 fn command_blocks_are_run_or_marked_and_diffs_apply() {
     let mut files = files();
@@ -64,8 +67,9 @@ fn private_content_is_found_under_any_name() {
         check.finish()
     };
     search("\"first\": 0,\n").expect("nothing is private");
-    let error =
-        search("# Notes\r\n\"first\": 3141592653589793,\r\n").expect_err("the seed is private").to_string();
+    let error = search("# Notes\r\n\"first\": 3141592653589793,\r\n")
+        .expect_err("the seed is private")
+        .to_string();
     assert!(error.ends_with("notes.md in starter contains a line of grades/seeds.json"), "{error}");
     book::PrivacyCheck::default().finish().expect_err("an empty search proves nothing");
 }
@@ -82,17 +86,21 @@ struct Names {
 impl Names {
     fn from_files(files: &Files) -> Names {
         let is_source = |path: &str| [".rs", ".sh", ".yaml"].iter().any(|end| path.ends_with(end));
-        let sources =
-            files.iter().filter(|(path, _)| is_source(path) && !path.starts_with("grading/tests/book"));
+        let sources = files
+            .iter()
+            .filter(|(path, _)| is_source(path) && !path.starts_with("grading/tests/book"));
         let texts = sources.map(|(_, bytes)| String::from_utf8_lossy(bytes).into_owned());
-        let words =
-            texts.flat_map(|text| page::identifiers(&text).map(str::to_owned).collect::<Vec<_>>()).collect();
+        let words = texts
+            .flat_map(|text| page::identifiers(&text).map(str::to_owned).collect::<Vec<_>>())
+            .collect();
         let manifests = files.iter().filter(|(path, _)| path.ends_with("Cargo.toml"));
         let parse_package_name =
             |text: &str| Some(text.split_once("\nname = \"")?.1.split_once('"')?.0.to_owned());
-        let packages =
-            manifests.filter_map(|(_, bytes)| parse_package_name(&String::from_utf8_lossy(bytes))).collect();
-        let student_files = StudentFiles::load(root()).expect("the list of students' files is readable");
+        let packages = manifests
+            .filter_map(|(_, bytes)| parse_package_name(&String::from_utf8_lossy(bytes)))
+            .collect();
+        let student_files =
+            StudentFiles::load(root()).expect("the list of students' files is readable");
         Names {
             tests: tables::tests(files).into_iter().map(|test| test.name).collect(),
             parts: student_files.parts.into_iter().map(|part| part.lab).collect(),
@@ -133,7 +141,8 @@ impl Names {
 }
 
 /// Pages outside the books that also mention commands, tests and rules.
-const OTHER_PAGES: [&str; 4] = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "labs/COMMANDS.md"];
+const OTHER_PAGES: [&str; 4] =
+    ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "labs/COMMANDS.md"];
 
 #[test]
 fn books_refer_only_to_existing_names() {
@@ -165,7 +174,9 @@ fn student_pages_omit_instructor_material() {
         }
         for (line, text) in (1..).zip(text.lines()) {
             let mentioned = INSTRUCTOR_ONLY.iter().filter(|word| text.contains(**word));
-            problems.extend(mentioned.map(|word| format!("{path}:{line}: students do not have `{word}`")));
+            problems.extend(
+                mentioned.map(|word| format!("{path}:{line}: students do not have `{word}`")),
+            );
         }
     }
     assert_no_problems(&problems);
@@ -187,7 +198,8 @@ fn links_resolve_and_the_summary_is_complete() {
         let (folder, _) = path.rsplit_once('/').expect("pages are in a folder");
         for (line, link) in Page::parse(text).links {
             let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
-            let target = if file.is_empty() { (*path).to_owned() } else { page::resolve(folder, file) };
+            let target =
+                if file.is_empty() { (*path).to_owned() } else { page::resolve(folder, file) };
             let Some(bytes) = files.get(&target) else {
                 problems.push(format!("{path}:{line}: {target} does not exist"));
                 continue;
@@ -199,20 +211,23 @@ fn links_resolve_and_the_summary_is_complete() {
         }
         let summary = pages.get(format!("{folder}/SUMMARY.md").as_str());
         let name = &path[folder.len() + 1..];
-        if !summary.is_some_and(|summary| name == "SUMMARY.md" || summary.contains(&format!("({name})"))) {
+        if !summary
+            .is_some_and(|summary| name == "SUMMARY.md" || summary.contains(&format!("({name})")))
+        {
             problems.push(format!("{path} is missing from the SUMMARY.md in the same folder"));
         }
     }
     assert_no_problems(&problems);
 }
 
-/// Each chapter's steps cover the whole part: every function is implemented in some step, and every test passes after
-/// some step.
+/// Each chapter's steps cover the whole part: every function is implemented in some step, and every
+/// test passes after some step.
 #[test]
 fn chapters_cover_every_function_and_test() {
     let files = files();
     let names = Names::from_files(&files);
-    let student_files = StudentFiles::load(root()).expect("the list of students' files is readable");
+    let student_files =
+        StudentFiles::load(root()).expect("the list of students' files is readable");
     let mut problems = Vec::new();
     for part in &student_files.parts {
         let path = format!("labs/book/src/{}.md", part.lab);
@@ -220,25 +235,30 @@ fn chapters_cover_every_function_and_test() {
             problems.push(format!("{} has no chapter: {path}", part.lab));
             continue;
         };
-        let steps = text.split("## In small steps").nth(1).and_then(|rest| rest.split("\n## ").next());
+        let steps =
+            text.split("## In small steps").nth(1).and_then(|rest| rest.split("\n## ").next());
         let steps = steps.unwrap_or_default();
         for file in &part.files {
             let regions = mutants::regions::find(&String::from_utf8_lossy(&files[file]))
                 .expect("the regions are marked correctly");
             let missing = regions.iter().filter(|region| region.lab == part.lab);
-            let missing = missing.filter(|region| !steps.contains(&format!("`{}`", region.function)));
-            problems
-                .extend(missing.map(|region| format!("{path}: no step implements `{}`", region.function)));
+            let missing =
+                missing.filter(|region| !steps.contains(&format!("`{}`", region.function)));
+            problems.extend(
+                missing.map(|region| format!("{path}: no step implements `{}`", region.function)),
+            );
         }
         let passing_lines: Vec<&str> =
             steps.lines().filter(|line| line.starts_with("**Passes now:**")).collect();
-        let catch_all_steps = passing_lines.iter().filter(|line| line.ends_with("everything else")).count();
+        let catch_all_steps =
+            passing_lines.iter().filter(|line| line.ends_with("everything else")).count();
         if catch_all_steps != 1 {
-            problems.push(format!("{path}: one step must end with **Passes now:** everything else"));
+            problems
+                .push(format!("{path}: one step must end with **Passes now:** everything else"));
         }
         let unknown = passing_lines.iter().flat_map(|line| line.split('`').skip(1).step_by(2));
-        let unknown =
-            unknown.filter(|test| !names.tests.iter().any(|name| name.starts_with(&format!("{test}_"))));
+        let unknown = unknown
+            .filter(|test| !names.tests.iter().any(|name| name.starts_with(&format!("{test}_"))));
         problems.extend(unknown.map(|test| format!("{path}: {test} is not the number of a test")));
     }
     assert_no_problems(&problems);

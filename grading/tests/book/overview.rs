@@ -15,7 +15,10 @@ fn the_readme_quotes_real_output() {
     let readme = text(&files, "README.md");
     let tests = tables::tests(&files).iter().filter(|test| test.name.starts_with("lab2a_")).count();
     let last_line = labs::table::verdict(tests, 0);
-    assert!(readme.contains(&format!("`{last_line}`")), "`cargo labs run lab2a` ends with: {last_line}");
+    assert!(
+        readme.contains(&format!("`{last_line}`")),
+        "`cargo labs run lab2a` ends with: {last_line}"
+    );
 
     // The tests of `cargo labs demo` compare this file with the command's output.
     let demo = text(&files, "labs/tests/demo/lost-vote.txt");
@@ -41,7 +44,8 @@ fn the_readme_and_the_book_agree_on_the_hours() {
     let files = files();
     let parts = hours(text(&files, "labs/book/src/start.md"));
     let labs = parts.chunk_by(|previous, next| previous.0 == next.0);
-    let labs: Vec<(char, u32)> = labs.map(|lab| (lab[0].0, lab.iter().map(|part| part.1).sum())).collect();
+    let labs: Vec<(char, u32)> =
+        labs.map(|lab| (lab[0].0, lab.iter().map(|part| part.1).sum())).collect();
     assert_eq!(hours(text(&files, "README.md")), labs);
 }
 
@@ -58,7 +62,8 @@ fn every_command_of_the_course_is_listed() {
         let visible = program.get_subcommands().filter(|command| !command.is_hide_set());
         visible.map(move |command| format!("`cargo {alias} {}", command.get_name()))
     });
-    let is_listed = |command: &String| [' ', '`'].iter().any(|end| page.contains(&format!("{command}{end}")));
+    let is_listed =
+        |command: &String| [' ', '`'].iter().any(|end| page.contains(&format!("{command}{end}")));
     let missing: Vec<String> = commands.filter(|command| !is_listed(command)).collect();
     assert!(missing.is_empty(), "labs/COMMANDS.md does not list {missing:?}");
 }

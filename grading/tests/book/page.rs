@@ -23,7 +23,8 @@ impl<'a> Page<'a> {
             match fence {
                 Some("sh") => {
                     let command = line.split(" #").next().unwrap_or_default().trim();
-                    // Other programs' arguments are not names from this project. A shell splits quotes and variables.
+                    // Other programs' arguments are not names from this project. A shell splits
+                    // quotes and variables.
                     let is_checked = command.starts_with("cargo ") && !command.contains(['"', '$']);
                     page.code.extend(is_checked.then_some((number, command)));
                 }

@@ -1,4 +1,5 @@
-//! Invalid command lines produce one sentence on standard error and exit code 2, and nothing is built.
+//! Invalid command lines produce one sentence on standard error and exit code 2, and nothing is
+//! built.
 
 use crate::root;
 use std::path::Path;
@@ -6,7 +7,8 @@ use std::process::Command;
 
 /// Returns the exit code and standard error.
 fn kit(arguments: &[&str], directory: &Path) -> (Option<i32>, String) {
-    let output = Command::new(env!("CARGO_BIN_EXE_kit")).args(arguments).current_dir(directory).output();
+    let output =
+        Command::new(env!("CARGO_BIN_EXE_kit")).args(arguments).current_dir(directory).output();
     let output = output.expect("the command starts");
     assert!(output.stdout.is_empty() || output.status.success());
     (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
@@ -15,7 +17,10 @@ fn kit(arguments: &[&str], directory: &Path) -> (Option<i32>, String) {
 #[test]
 fn errors_are_one_sentence() {
     for (arguments, expected) in [
-        (&["mutants", "--seeds", "0"][..], "the number of seeds must be a whole number of at least 1"),
+        (
+            &["mutants", "--seeds", "0"][..],
+            "the number of seeds must be a whole number of at least 1",
+        ),
         (&["mutants", "--jobs", "-1"], "the number of jobs must be a whole number of at least 1"),
         (&["mutants", "--only", "votes"], "unknown mutant `votes`; "),
         (&["mutants", "--only", "9999"], "unknown mutant `9999`; valid names range from 01-"),
@@ -56,5 +61,8 @@ fn a_workspace_is_required() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let (code, output) = kit(&["mutants"], directory.path());
     assert_eq!(code, Some(2), "{output}");
-    assert!(output.starts_with("error: no Cargo.toml in this directory or any parent directory"), "{output}");
+    assert!(
+        output.starts_with("error: no Cargo.toml in this directory or any parent directory"),
+        "{output}"
+    );
 }

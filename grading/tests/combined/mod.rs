@@ -51,8 +51,8 @@ fn only_changes_to_function_bodies_are_combined() {
     }
 }
 
-/// A mutant that cannot be combined needs a separate build, which takes as long as ten runs. With many such mutants,
-/// the daily matrix would creep up to half an hour.
+/// A mutant that cannot be combined needs a separate build, which takes as long as ten runs. With
+/// many such mutants, the daily matrix would creep up to half an hour.
 #[test]
 fn nearly_all_mutants_can_be_combined() {
     let files = crate::files();
@@ -60,9 +60,9 @@ fn nearly_all_mutants_can_be_combined() {
     let sources = Sources::parse(&files).expect("the sources are valid Rust");
     let separate_mutants = mutants.iter().filter(|mutant| {
         let texts = sources.apply(&mutant.edits).expect("the edits apply");
-        texts
-            .iter()
-            .any(|(path, text)| changed_bodies(&String::from_utf8_lossy(&files[path]), text).is_none())
+        texts.iter().any(|(path, text)| {
+            changed_bodies(&String::from_utf8_lossy(&files[path]), text).is_none()
+        })
     });
     let separate_mutants: Vec<&str> = separate_mutants.map(|mutant| mutant.id.as_str()).collect();
     assert!(

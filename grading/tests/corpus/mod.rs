@@ -3,7 +3,8 @@
 use grading::corpus::{self, MUTANTS_DIR, VARIANTS_DIR};
 use labs::files::Files;
 
-const STUDENT_FILES_TOML: &str = "[[part]]\nlab = \"lab2a\"\nfiles = [\"raft/src/core/election.rs\"]\n";
+const STUDENT_FILES_TOML: &str =
+    "[[part]]\nlab = \"lab2a\"\nfiles = [\"raft/src/core/election.rs\"]\n";
 const SOURCE: &str = "fn vote() { yes }\n";
 const KIT_SOURCE: &str = "fn drive() { yes }\n";
 const VALID_HEADER: &str = "sentence = \"It votes twice.\"\npaper = \"§5.2\"\nexpect = [\"E3\"]\n";
@@ -23,7 +24,8 @@ fn workspace(sources: &[(&str, String)]) -> Files {
     files.insert("raft/src/driver.rs".to_owned(), KIT_SOURCE.into());
     files.insert("raft/tests/labs/main.rs".to_owned(), "[(\"lab2b_05_figure8\", 1)]".into());
     files.insert("kvserver/tests/labs/main.rs".to_owned(), Vec::new());
-    files.extend(sources.iter().map(|(path, text)| ((*path).to_owned(), text.clone().into_bytes())));
+    files
+        .extend(sources.iter().map(|(path, text)| ((*path).to_owned(), text.clone().into_bytes())));
     files
 }
 
@@ -32,7 +34,10 @@ fn mutants_and_variants_are_parsed() {
     let source = format!("# Why.\n{VALID_HEADER}{}", valid_edit());
     let variant = format!("sentence = \"Another.\"\nallows = \"§5.3\"\n{}", valid_edit());
     let files = workspace(&[
-        ("grading/mutants/100-later.toml", VALID_HEADER.to_owned() + &edit_toml("drive", "yes", "no")),
+        (
+            "grading/mutants/100-later.toml",
+            VALID_HEADER.to_owned() + &edit_toml("drive", "yes", "no"),
+        ),
         ("grading/mutants/02-votes-twice.toml", format!("package = \"kvserver\"\n{source}")),
         ("grading/variants/no-hint.toml", variant),
         ("grading/variants/README.md", "not a sheet".to_owned()),
@@ -62,7 +67,8 @@ fn invalid_mutants_are_rejected() {
         (format!("{VALID_HEADER}papers = \"x\"\n{}", valid_edit()), "unknown field `papers`"),
         (
             format!("{VALID_HEADER}package = \"kv\"\n{}", valid_edit()),
-            "unknown package `kv`, or it has no scenarios; packages with scenarios: kvserver and raft",
+            "unknown package `kv`, or it has no scenarios; packages with scenarios: kvserver and \
+             raft",
         ),
         (
             format!("{VALID_HEADER}package = \"kvserver\"\nexplore = \"x\"\n{}", valid_edit()),
@@ -103,8 +109,10 @@ fn invalid_file_names_are_rejected() {
         (&["01-votes", "01-again"], "grading/mutants/01-votes.toml: 01-again has the same number"),
         (&[], "grading/mutants contains no .toml files, so there is nothing to run"),
     ] {
-        let paths: Vec<String> = names.iter().map(|name| format!("{MUTANTS_DIR}/{name}.toml")).collect();
-        let sources: Vec<(&str, String)> = paths.iter().map(|path| (path.as_str(), source.clone())).collect();
+        let paths: Vec<String> =
+            names.iter().map(|name| format!("{MUTANTS_DIR}/{name}.toml")).collect();
+        let sources: Vec<(&str, String)> =
+            paths.iter().map(|path| (path.as_str(), source.clone())).collect();
         let error = corpus::mutants(&workspace(&sources)).expect_err(expected);
         assert!(error.code == 2 && error.message.contains(expected), "{expected}\n{error}");
     }
@@ -132,7 +140,9 @@ fn variants_require_a_justification() {
 
 #[test]
 fn mutants_are_selected_by_name_or_number() {
-    let ids = || ["01-votes-twice", "15-commits-by-counting", "100-old-install"].map(str::to_owned).to_vec();
+    let ids = || {
+        ["01-votes-twice", "15-commits-by-counting", "100-old-install"].map(str::to_owned).to_vec()
+    };
     let select = |name: &str| corpus::select(ids(), |id| id, &[name.to_owned()], "mutant");
     assert_eq!(select("15"), Ok(vec!["15-commits-by-counting".to_owned()]));
     assert_eq!(select("15-a-former-name"), Ok(vec!["15-commits-by-counting".to_owned()]));
@@ -153,7 +163,8 @@ fn mutants_are_selected_by_name_or_number() {
     }
 }
 
-/// Checks this workspace's own corpus, so that a stale edit is caught before an hour-long run starts.
+/// Checks this workspace's own corpus, so that a stale edit is caught before an hour-long run
+/// starts.
 #[test]
 fn the_corpus_applies_to_the_reference() {
     let files = crate::files();

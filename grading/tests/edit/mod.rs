@@ -52,7 +52,11 @@ fn an_edit_changes_its_fragment_and_nothing_else() {
         ("Log::last", "0", "1", "{ 0 }", "{ 1 }"),
         ("on_vote", "{}", "{ on_vote() }", "fn on_vote() {}", "fn on_vote() { on_vote() }"),
     ] {
-        assert_eq!(apply_edit(item, old, new).expect(item), CORE.replacen(before, after, 1), "{item}: {old}");
+        assert_eq!(
+            apply_edit(item, old, new).expect(item),
+            CORE.replacen(before, after, 1),
+            "{item}: {old}"
+        );
     }
 }
 
@@ -71,7 +75,8 @@ fn an_edit_may_replace_a_whole_file() {
     let source = "fn other() {}\n";
     assert_eq!(apply_edit("raft/src/core.rs", "", source).expect("the edit applies"), source);
     // Unless it targets a whole file, an edit must specify what it replaces.
-    let error = format!("{:#}", apply_edit("Core::on_vote", "", source).expect_err("`old` is required"));
+    let error =
+        format!("{:#}", apply_edit("Core::on_vote", "", source).expect_err("`old` is required"));
     assert!(error.contains("`old` is empty"), "{error}");
 }
 
@@ -83,7 +88,8 @@ fn an_edit_finds_its_function_in_any_file() {
             .expect("the edit applies");
         assert!(texts.keys().eq([path]), "{texts:?}");
     }
-    let result = edit::apply(&[edit("Core", "Option", "")], &workspace_with("raft/tests/labs/main.rs"));
+    let result =
+        edit::apply(&[edit("Core", "Option", "")], &workspace_with("raft/tests/labs/main.rs"));
     assert!(
         result.is_err_and(|error| format!("{error:#}").contains("has this name")),
         "tests are not edited"
@@ -93,7 +99,8 @@ fn an_edit_finds_its_function_in_any_file() {
 #[test]
 fn edits_apply_in_order() {
     let edits = [edit("Core::on_vote", "args.term", "later"), edit("Core::on_vote", "later", "0")];
-    let texts = edit::apply(&edits, &files(&[("raft/src/core.rs", CORE)])).expect("both edits apply");
+    let texts =
+        edit::apply(&edits, &files(&[("raft/src/core.rs", CORE)])).expect("both edits apply");
     assert_eq!(texts["raft/src/core.rs"], CORE.replace("args.term", "0"));
 }
 
@@ -111,8 +118,8 @@ fn invalid_edits_are_rejected() {
             "Core::on_vote",
             "args.terms",
             "0",
-            "edit 1, in `Core::on_vote`: `args.terms` does not occur in this item; copy `old` again from \
-             raft/src/core.rs",
+            "edit 1, in `Core::on_vote`: `args.terms` does not occur in this item; copy `old` \
+             again from raft/src/core.rs",
         ),
         (
             "Core::on_vote",
@@ -121,7 +128,12 @@ fn invalid_edits_are_rejected() {
             "`free` occurs 3 times; include more of the surrounding code in `old` and `new`, from \
              raft/src/core.rs",
         ),
-        ("Core::on_vote", "self.log(", "", "`old` is incomplete: brackets and quotes must be balanced"),
+        (
+            "Core::on_vote",
+            "self.log(",
+            "",
+            "`old` is incomplete: brackets and quotes must be balanced",
+        ),
         ("Core::on_vote", "free", "(", "`new` is incomplete"),
         ("Core::on_vote", " // free", "", "`old` is empty; set it to the code to be replaced"),
         ("Core::on_vote", "args . term", "args.term", "`new` is identical to `old`"),
@@ -146,7 +158,11 @@ impl Rng {
         let calls = 1 + self.next_below(max_calls);
         (0..calls)
             .map(|_| {
-                format!("{} ( {} ) ;", ["f", "g"][self.next_below(2)], ["x", "x , y"][self.next_below(2)])
+                format!(
+                    "{} ( {} ) ;",
+                    ["f", "g"][self.next_below(2)],
+                    ["x", "x , y"][self.next_below(2)]
+                )
             })
             .collect()
     }
@@ -168,7 +184,8 @@ fn normalize(text: &str) -> String {
     lines.collect::<String>().replace(' ', "").replace(",)", ")")
 }
 
-/// Across many random functions, fragments and layouts, an edit replaces exactly the one matching fragment.
+/// Across many random functions, fragments and layouts, an edit replaces exactly the one matching
+/// fragment.
 #[test]
 fn layout_does_not_matter() {
     let mut replaced_count = 0;
@@ -180,7 +197,8 @@ fn layout_does_not_matter() {
         let old = rng.random_layout(&fragment);
         let positions: Vec<usize> =
             (0..body.len()).filter(|index| body[*index..].starts_with(&fragment)).collect();
-        let result = edit::apply(&[edit("main", &old, "new();")], &files(&[("a/src/main.rs", &source)]));
+        let result =
+            edit::apply(&[edit("main", &old, "new();")], &files(&[("a/src/main.rs", &source)]));
         match (result.map_err(|error| format!("{error:#}")), &positions[..]) {
             (Ok(texts), [index]) => {
                 let mut expected = body.clone();
@@ -200,7 +218,9 @@ fn layout_does_not_matter() {
                     "seed {seed}: {error}"
                 );
             }
-            (result, positions) => panic!("seed {seed}: found at {positions:?}: {result:?}\n{source}\n{old}"),
+            (result, positions) => {
+                panic!("seed {seed}: found at {positions:?}: {result:?}\n{source}\n{old}")
+            }
         }
     }
     assert!(replaced_count > 100, "only {replaced_count} edits applied, too few to be meaningful");

@@ -1,8 +1,10 @@
-//! Checks the log in `raft::core` against a simple list of terms, for every small log, snapshot and change. Every lab
-//! uses this log, but students do not write it. This is not a scenario, because a failure would then be blamed on a
-//! student.
+//! Checks the log in `raft::core` against a simple list of terms, for every small log, snapshot and
+//! change. Every lab uses this log, but students do not write it. This is not a scenario, because a
+//! failure would then be blamed on a student.
 
-use raft::core::{AppendArgs, Change, Config, Core, Effect, Entry, Input, Log, Rep, Req, Saved, Snap};
+use raft::core::{
+    AppendArgs, Change, Config, Core, Effect, Entry, Input, Log, Rep, Req, Saved, Snap,
+};
 use tracecheck_schema::{Durability, Server};
 
 /// The maximum log length and the maximum term.
@@ -45,7 +47,8 @@ fn replacing_entries_changes_only_the_suffix() {
                 let mut rewritten = log(terms, covered);
                 replaced.replace_from(change.from, change.entries.clone());
                 rewritten.rewrite(&change);
-                let case = format!("{terms:?} after {covered}, with {new_terms:?} after {prefix_len}");
+                let case =
+                    format!("{terms:?} after {covered}, with {new_terms:?} after {prefix_len}");
                 assert_eq!(rewritten, expected, "{case}");
                 // The log also records what changed.
                 assert_eq!(
@@ -64,7 +67,11 @@ fn entries_covered_by_a_snapshot_are_skipped() {
         for from in 0..=covered as u64 {
             let mut log = log(terms, covered);
             log.rewrite(&Change { from, entries: entries(&[MAX_TERM]) });
-            assert_eq!(log.entries(), entries(&[MAX_TERM]), "{terms:?} after {covered}, from {from}");
+            assert_eq!(
+                log.entries(),
+                entries(&[MAX_TERM]),
+                "{terms:?} after {covered}, from {from}"
+            );
         }
     });
 }
@@ -91,24 +98,33 @@ fn term_lookups_are_correct() {
         let log = log(terms, covered);
         let case = format!("{terms:?} after {covered}");
         let last = terms.len() as u64;
-        assert_eq!((log.last_index(), log.last_term()), (last, terms.last().copied().unwrap_or(0)), "{case}");
+        assert_eq!(
+            (log.last_index(), log.last_term()),
+            (last, terms.last().copied().unwrap_or(0)),
+            "{case}"
+        );
         for index in covered as u64 + 1..=last {
             let term = terms[index as usize - 1];
             assert_eq!(log.term_at(index), Some(term), "{case}, {index}");
-            let first =
-                (covered..terms.len()).find(|&index| terms[index] == term).map(|index| index as u64 + 1);
+            let first = (covered..terms.len())
+                .find(|&index| terms[index] == term)
+                .map(|index| index as u64 + 1);
             assert_eq!(Some(log.first_of_term_at(index)), first, "{case}, {index}");
         }
         for term in 1..=MAX_TERM {
             let indexes = covered.max(1)..=terms.len();
             let last_index = indexes.rev().find(|&index| terms.get(index - 1) == Some(&term));
-            assert_eq!(log.last_of_term(term), last_index.map(|index| index as u64), "{case}, term {term}");
+            assert_eq!(
+                log.last_of_term(term),
+                last_index.map(|index| index as u64),
+                "{case}, term {term}"
+            );
         }
     });
 }
 
-/// Stale and duplicate messages can refer to entries that have since been compacted. If they were rejected, the leader
-/// would resend them forever.
+/// Stale and duplicate messages can refer to entries that have since been compacted. If they were
+/// rejected, the leader would resend them forever.
 #[test]
 fn messages_covered_by_a_snapshot_are_accepted() {
     let terms = [1, 1, 2, 2, 2, 2];
@@ -141,9 +157,15 @@ fn messages_covered_by_a_snapshot_are_accepted() {
                 round: 0,
             };
             let mut effects = vec![];
-            follower.step(Input::Request { from: Server(2), call: 1, req: Req::Append(args) }, &mut effects);
+            follower.step(
+                Input::Request { from: Server(2), call: 1, req: Req::Append(args) },
+                &mut effects,
+            );
             let is_accepted = |effect: &Effect| matches!(effect, Effect::Reply { rep: Rep::Append(rep), .. } if rep.success);
-            assert!(effects.iter().any(is_accepted), "{prev} to {end}, after {covered}: {effects:?}");
+            assert!(
+                effects.iter().any(is_accepted),
+                "{prev} to {end}, after {covered}: {effects:?}"
+            );
             assert_eq!(
                 follower.log().entries(),
                 log(&terms, covered).entries(),

@@ -17,7 +17,8 @@ fn new_finding(scenario: &str, observation: Observation) -> Finding {
 
 #[test]
 fn the_matrix_is_formatted() {
-    let names = [mutant("01-votes-twice", &["E3"]), mutant("02-a-very-long-name-of-a-mutant", &["E3"])];
+    let names =
+        [mutant("01-votes-twice", &["E3"]), mutant("02-a-very-long-name-of-a-mutant", &["E3"])];
     let lines = [
         line(
             "01-votes-twice",
@@ -54,8 +55,11 @@ survived. 6 s of work, including 2 s of build time.
 
 #[test]
 fn skipped_runs_do_not_count_as_passed() {
-    let killed =
-        line("01-votes-twice", MutantVerdict::Killed, vec![rule_finding("lab2a_02_votes_once", 1, "E3")]);
+    let killed = line(
+        "01-votes-twice",
+        MutantVerdict::Killed,
+        vec![rule_finding("lab2a_02_votes_once", 1, "E3")],
+    );
     let skipped = Some(SkippedRuns { seeds: 3, not_run: vec!["lab2b_05_figure8".to_owned()] });
     let text = matrix::render_text(
         &[header()],
@@ -68,11 +72,14 @@ fn skipped_runs_do_not_count_as_passed() {
 
 #[test]
 fn a_wide_matrix_is_split_between_parts() {
-    let part =
-        |part: &str, count| (1..=count).map(move |n| format!("lab{part}_{n:02}_x")).collect::<Vec<_>>();
+    let part = |part: &str, count| {
+        (1..=count).map(move |n| format!("lab{part}_{n:02}_x")).collect::<Vec<_>>()
+    };
     let scenarios = [part("2a", 30), part("2b", 28), part("2c", 3)].concat();
-    let text =
-        matrix::matrix(&Header { scenarios, ..header() }, &[line("01-x", MutantVerdict::Survived, vec![])]);
+    let text = matrix::matrix(
+        &Header { scenarios, ..header() },
+        &[line("01-x", MutantVerdict::Survived, vec![])],
+    );
     assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
     assert_eq!(text.matches("01 x").count(), 2, "two blocks:\n{text}");
     let second = text.split_once("\n\n").map(|(_, second)| second.trim_start().starts_with("2c\n"));
@@ -91,7 +98,10 @@ fn findings_determine_the_verdict() {
         verdict_of(&["E3"], vec![rule_finding("lab2a_01_first_leader", 5, "E4"), e3_finding()]),
         (Killed, Some(3), true, true)
     );
-    assert_eq!(verdict_of(&["E4", "lab2a_02_votes_once"], vec![e3_finding()]), (Killed, Some(3), true, true));
+    assert_eq!(
+        verdict_of(&["E4", "lab2a_02_votes_once"], vec![e3_finding()]),
+        (Killed, Some(3), true, true)
+    );
     assert_eq!(
         verdict_of(&["E4"], vec![e3_finding()]),
         (Killed, Some(3), false, false),
@@ -99,11 +109,17 @@ fn findings_determine_the_verdict() {
     );
     assert_eq!(verdict_of(&["E3"], vec![]), (Survived, None, false, false));
     assert_eq!(verdict_of(&[], vec![]), (Survived, None, true, true), "equivalent");
-    assert_eq!(verdict_of(&[], vec![e3_finding()]), (Killed, Some(3), false, false), "declared equivalent");
+    assert_eq!(
+        verdict_of(&[], vec![e3_finding()]),
+        (Killed, Some(3), false, false),
+        "declared equivalent"
+    );
 
     // A timeout or a failure in the kit is not a kill.
-    let timed_out =
-        new_finding("lab2a_01_first_leader", Observation::NotJudged("no verdict within 60 s".to_owned()));
+    let timed_out = new_finding(
+        "lab2a_01_first_leader",
+        Observation::NotJudged("no verdict within 60 s".to_owned()),
+    );
     assert_eq!(verdict_of(&["E3"], vec![timed_out.clone()]), (NotJudged, None, false, false));
     assert_eq!(
         verdict_of(&[], vec![timed_out.clone()]),
@@ -116,10 +132,16 @@ fn findings_determine_the_verdict() {
         unreachable!("it was created as a failure")
     };
     cause.kind = scenario::line::CauseKind::Kit;
-    assert_eq!(verdict_of(&["lab2a_02_votes_once"], vec![kit_finding]), (NotJudged, None, false, false));
+    assert_eq!(
+        verdict_of(&["lab2a_02_votes_once"], vec![kit_finding]),
+        (NotJudged, None, false, false)
+    );
     let crash_finding =
         new_finding("lab2a_01_first_leader", Observation::Died("the test program died".to_owned()));
-    assert_eq!(verdict_of(&["lab2a_01_first_leader"], vec![crash_finding]), (Killed, Some(1), true, true));
+    assert_eq!(
+        verdict_of(&["lab2a_01_first_leader"], vec![crash_finding]),
+        (Killed, Some(1), true, true)
+    );
 }
 
 #[test]
@@ -129,7 +151,10 @@ fn a_compile_error_is_not_a_kill() {
     let line = mutants::result_line(&mutant("01-x", &["E3"]), broken_trial);
     assert!(line.verdict == MutantVerdict::NotBuilt && !line.is_ok());
     let text = matrix::render_text(&[header()], &[mutant("01-x", &["E3"])], &[line]);
-    assert!(text.contains("DOES NOT COMPILE") && text.contains("  | error: no such field"), "{text}");
+    assert!(
+        text.contains("DOES NOT COMPILE") && text.contains("  | error: no such field"),
+        "{text}"
+    );
     assert!(text.contains("0 of 1 mutants killed by 4 scenarios. 1 not compiled."), "{text}");
 }
 
@@ -140,7 +165,11 @@ fn each_package_has_its_own_matrix() {
         line
     };
     let lines = [
-        line("01-votes-twice", MutantVerdict::Killed, vec![rule_finding("lab2a_02_votes_once", 1, "E3")]),
+        line(
+            "01-votes-twice",
+            MutantVerdict::Killed,
+            vec![rule_finding("lab2a_02_votes_once", 1, "E3")],
+        ),
         in_kvserver(line(
             "34-twice",
             MutantVerdict::Killed,

@@ -1,5 +1,5 @@
-//! Checks that there are no dependency cycles between a crate's modules (the rule Cargo enforces for crates), so that
-//! each module can be read without its dependents.
+//! Checks that there are no dependency cycles between a crate's modules (the rule Cargo enforces
+//! for crates), so that each module can be read without its dependents.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -17,7 +17,9 @@ impl Imports {
     fn record_use_tree(&mut self, tree: &UseTree, first: Option<&str>) {
         let mut record_segment = |word: &syn::Ident| {
             let word = word.to_string();
-            self.paths.insert(first.map_or((word.clone(), String::new()), |first| (first.to_owned(), word)));
+            self.paths.insert(
+                first.map_or((word.clone(), String::new()), |first| (first.to_owned(), word)),
+            );
         };
         match tree {
             UseTree::Path(path) if first.is_none() => {
@@ -26,9 +28,13 @@ impl Imports {
             UseTree::Path(path) => record_segment(&path.ident),
             UseTree::Name(name) => record_segment(&name.ident),
             UseTree::Rename(name) => record_segment(&name.ident),
-            UseTree::Group(group) => group.items.iter().for_each(|tree| self.record_use_tree(tree, first)),
+            UseTree::Group(group) => {
+                group.items.iter().for_each(|tree| self.record_use_tree(tree, first))
+            }
             // A glob import names no item, and its module has already been recorded.
-            UseTree::Glob(_) => self.paths.extend(first.map(|first| (first.to_owned(), String::new()))),
+            UseTree::Glob(_) => {
+                self.paths.extend(first.map(|first| (first.to_owned(), String::new())))
+            }
         }
     }
 }
@@ -43,7 +49,8 @@ impl<'a> Visit<'a> for Imports {
     }
 
     fn visit_path(&mut self, path: &'a syn::Path) {
-        let segments: Vec<String> = path.segments.iter().map(|segment| segment.ident.to_string()).collect();
+        let segments: Vec<String> =
+            path.segments.iter().map(|segment| segment.ident.to_string()).collect();
         if let [root, first, rest @ ..] = &segments[..]
             && root == "crate"
         {
@@ -76,10 +83,13 @@ fn module_dependencies(folder: &Path) -> BTreeMap<String, BTreeSet<String>> {
     let files = files.filter(|path| *path != "deprecated.rs");
     let (roots, files): (Vec<_>, Vec<_>) =
         files.partition(|path| ["lib.rs", "main.rs"].contains(&path.as_str()));
-    let reexported: BTreeMap<String, String> = roots.iter().flat_map(|path| reexports(&read(path))).collect();
-    // A folder whose `mod.rs` only declares modules sorts files by topic. Each of them counts as a module of its own.
+    let reexported: BTreeMap<String, String> =
+        roots.iter().flat_map(|path| reexports(&read(path))).collect();
+    // A folder whose `mod.rs` only declares modules sorts files by topic. Each of them counts as a
+    // module of its own.
     let is_topic = |path: &&&String| {
-        path.ends_with("/mod.rs") && read(path).items.iter().all(|item| matches!(item, Item::Mod(_)))
+        path.ends_with("/mod.rs")
+            && read(path).items.iter().all(|item| matches!(item, Item::Mod(_)))
     };
     let topics: BTreeSet<&str> =
         files.iter().filter(is_topic).filter_map(|path| path.strip_suffix("/mod.rs")).collect();
@@ -107,7 +117,8 @@ fn module_dependencies(folder: &Path) -> BTreeMap<String, BTreeSet<String>> {
     uses
 }
 
-/// Returns the modules that are part of a dependency cycle, each with the modules in the cycle that it uses.
+/// Returns the modules that are part of a dependency cycle, each with the modules in the cycle that
+/// it uses.
 fn find_cycles(mut uses: BTreeMap<String, BTreeSet<String>>) -> Vec<String> {
     // A module without remaining dependencies or dependents is not part of a cycle.
     loop {
@@ -172,10 +183,15 @@ fn server_folders_use_only_lower_layers() {
         let folder = module.split("::").next().unwrap_or_default();
         NODE_LAYERS.iter().position(|layer| *layer == folder).unwrap_or(NODE_LAYERS.len())
     };
-    let uses = module_dependencies(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../kvserver/node/src"));
+    let uses =
+        module_dependencies(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../kvserver/node/src"));
     for (module, used) in &uses {
-        assert!(layer(module) < NODE_LAYERS.len() || module == "offline", "{module} belongs to no layer");
-        let higher_layers: Vec<_> = used.iter().filter(|used| layer(used) > layer(module)).collect();
+        assert!(
+            layer(module) < NODE_LAYERS.len() || module == "offline",
+            "{module} belongs to no layer"
+        );
+        let higher_layers: Vec<_> =
+            used.iter().filter(|used| layer(used) > layer(module)).collect();
         assert!(higher_layers.is_empty(), "{module} uses {higher_layers:?}, from a higher layer");
     }
 }
@@ -184,9 +200,9 @@ fn server_folders_use_only_lower_layers() {
 fn a_cycle_is_detected() {
     let count_cyclic = |pairs: &[(&str, &str)]| {
         let mut uses: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-        pairs
-            .iter()
-            .for_each(|(user, other)| uses.entry((*user).into()).or_default().extend([(*other).into()]));
+        pairs.iter().for_each(|(user, other)| {
+            uses.entry((*user).into()).or_default().extend([(*other).into()])
+        });
         find_cycles(uses).len()
     };
     assert_eq!(count_cyclic(&[("a", "b"), ("b", "c"), ("a", "c")]), 0);

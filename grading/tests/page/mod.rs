@@ -21,7 +21,10 @@ fn json_lines(lines: impl IntoIterator<Item = Line>) -> String {
 }
 
 /// Returns the results after adding these lines.
-fn with_lines(mut results: ResultsByPackage, lines: impl IntoIterator<Item = Line>) -> ResultsByPackage {
+fn with_lines(
+    mut results: ResultsByPackage,
+    lines: impl IntoIterator<Item = Line>,
+) -> ResultsByPackage {
     let (_folder, file) = temp_file(&json_lines(lines));
     import::lines(&Course::discover().expect("a course"), &file, &mut results)
         .unwrap_or_else(|error| panic!("{error}"));
@@ -30,8 +33,10 @@ fn with_lines(mut results: ResultsByPackage, lines: impl IntoIterator<Item = Lin
 
 /// Two mutants: one that is killed and one that survives.
 fn mutants() -> [MutantLine; 2] {
-    let findings =
-        vec![expectation_finding("lab2b_05_figure8", 4), rule_finding("lab2a_02_votes_once", 2, "E3")];
+    let findings = vec![
+        expectation_finding("lab2b_05_figure8", 4),
+        rule_finding("lab2a_02_votes_once", 2, "E3"),
+    ];
     [
         line("01-votes-twice", MutantVerdict::Killed, findings),
         line("02-longer-log-wins", MutantVerdict::Survived, vec![]),
@@ -80,7 +85,8 @@ fn generated_mutants_are_summarized_by_part() {
     ];
     let (folder, file) = temp_file(&text.concat());
     std::fs::create_dir(folder.path().join("grading")).expect("the folder is writable");
-    let section = Summary::import(folder.path(), &file).expect("the file is the command's output").section();
+    let section =
+        Summary::import(folder.path(), &file).expect("the file is the command's output").section();
     assert!(
         section.contains("| lab2a | 1 | 1 | 0 |") && section.contains("| lab4a | 0 | 0 | 1 |"),
         "{section}"
@@ -112,8 +118,11 @@ fn results_survive_a_round_trip() {
 fn new_results_replace_only_their_own_kind() {
     let results = mutant_results();
     let new_header = Header { command: "cargo kit mutants --only 2".to_owned(), ..header() };
-    let killed =
-        line("02-longer-log-wins", MutantVerdict::Killed, vec![rule_finding("lab2a_02_votes_once", 1, "E7")]);
+    let killed = line(
+        "02-longer-log-wins",
+        MutantVerdict::Killed,
+        vec![rule_finding("lab2a_02_votes_once", 1, "E7")],
+    );
     let results = with_lines(results, [Line::Matrix(new_header), Line::Mutant(killed)]);
     let batches = &results["raft"].mutants;
     let actual: Vec<_> = batches
@@ -129,7 +138,11 @@ fn new_results_replace_only_their_own_kind() {
     assert_eq!(actual, expected);
     let first = &batches[0].results[0];
     assert_eq!(first.detected_by, [("E3".to_owned(), 1), ("scenario".to_owned(), 1)].into());
-    assert_eq!(first.scenarios, ["lab2a_02_votes_once", "lab2b_05_figure8"], "the fewest seeds first");
+    assert_eq!(
+        first.scenarios,
+        ["lab2a_02_votes_once", "lab2b_05_figure8"],
+        "the fewest seeds first"
+    );
 }
 
 #[test]
@@ -143,7 +156,8 @@ fn failures_and_survivors_are_listed() {
     for part in [
         "1 of 2 planted bugs",
         "stored results, which exist for 2 of the ",
-        "- `02-longer-log-wins`: A voter compares logs by length only and ignores the last term. **No scenario catches it.**",
+        "- `02-longer-log-wins`: A voter compares logs by length only and ignores the last term. \
+         **No scenario catches it.**",
         "- **`small-chunks` does not pass** (lab2d_05_install_unreliable): ",
         "(Commit c0ffee1.)",
     ] {
@@ -185,7 +199,8 @@ fn soak_results_are_added() {
 fn unrelated_files_are_rejected() {
     let course = Course::discover().expect("a course");
     let unknown_mutant = line("77-gone", MutantVerdict::Survived, vec![]);
-    let partial_header = Header { command: "cargo kit variants --scenario lab2a".to_owned(), ..header() };
+    let partial_header =
+        Header { command: "cargo kit variants --scenario lab2a".to_owned(), ..header() };
     for (text, expected) in [
         ("nonsense".to_owned(), "line 1: expected"),
         (
@@ -202,7 +217,8 @@ fn unrelated_files_are_rejected() {
         ),
     ] {
         let (_folder, file) = temp_file(&text);
-        let error = import::lines(&course, &file, &mut ResultsByPackage::new()).expect_err(expected);
+        let error =
+            import::lines(&course, &file, &mut ResultsByPackage::new()).expect_err(expected);
         assert!(error.code == 2 && error.message.contains(expected), "{expected}\n{error}");
     }
     for (text, expected) in [
@@ -219,8 +235,10 @@ fn unrelated_files_are_rejected() {
 #[test]
 fn a_bug_costs_the_points_of_the_failed_tests() {
     let render_page = |mutant: MutantLine| {
-        let results = with_lines(ResultsByPackage::new(), [Line::Matrix(header()), Line::Mutant(mutant)]);
-        page::render(&results, &Summary::default(), &files()) + &page::section("raft", &results["raft"])
+        let results =
+            with_lines(ResultsByPackage::new(), [Line::Matrix(header()), Line::Mutant(mutant)]);
+        page::render(&results, &Summary::default(), &files())
+            + &page::section("raft", &results["raft"])
     };
     let [killed, survived] = mutants();
     let full_page = render_page(killed);

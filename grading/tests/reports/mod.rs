@@ -1,9 +1,11 @@
-//! Checks that each report in `grading/reports` is complete and fits on a screen. `cargo kit reports --check` checks
-//! that they are up to date.
+//! Checks that each report in `grading/reports` is complete and fits on a screen.
+//! `cargo kit reports --check` checks that they are up to date.
 
 use crate::{files, root};
 use grading::corpus;
-use grading::reports::{KIT_ONLY_FILES, REPORTS_DIR, header, mutant_of, parse_run, untriggered_messages};
+use grading::reports::{
+    KIT_ONLY_FILES, REPORTS_DIR, header, mutant_of, parse_run, untriggered_messages,
+};
 use labs::files::Files;
 use std::fs;
 
@@ -34,7 +36,8 @@ fn report(text: &str) -> &str {
 fn check_report(report: &str) -> Option<String> {
     // Lines that are meant to be copied are never wrapped.
     let is_copyable = |line: &&str| line.contains("cargo ") || line.contains("target/raftlab/");
-    let max_width = report.lines().filter(|line| !is_copyable(line)).map(|line| line.chars().count()).max();
+    let max_width =
+        report.lines().filter(|line| !is_copyable(line)).map(|line| line.chars().count()).max();
     let (name, seed) = parse_run(report)?;
     let parts = ["\n  tried  ", &format!("\n  replay      cargo labs replay {name} {seed}\n")];
     // The expected behaviour, the contradicting evidence or, for a panic, the preceding events.
@@ -42,8 +45,9 @@ fn check_report(report: &str) -> Option<String> {
         ["\n  should  ", "\n  but  ", "\n  before  "].iter().any(|part| report.contains(part));
     // A citation may wrap onto the next line.
     let words = report.split_whitespace().collect::<Vec<&str>>().join(" ");
-    let has_source =
-        ["§", "Figure", "the course's design", "Raft", "Lab 1"].iter().any(|source| words.contains(source));
+    let has_source = ["§", "Figure", "the course's design", "Raft", "Lab 1"]
+        .iter()
+        .any(|source| words.contains(source));
     if max_width > Some(MAX_COLUMNS) {
         Some(format!("has a line of {} columns", max_width.unwrap_or_default()))
     } else if report.lines().count() > MAX_LINES {
@@ -96,8 +100,14 @@ fn unused_messages_are_listed() {
         untriggered_messages(&files, &reports).expect("the source is valid Rust")
     };
     let second_message = "raft/tests/labs/a.rs: At most ten are needed.";
-    assert_eq!(find_untriggered(&["happened s1 sent 40 messages."]), (2, vec![second_message.to_owned()]));
-    assert_eq!(find_untriggered(&["s1 sent 40 messages. should At most ten are needed."]), (2, vec![]));
+    assert_eq!(
+        find_untriggered(&["happened s1 sent 40 messages."]),
+        (2, vec![second_message.to_owned()])
+    );
+    assert_eq!(
+        find_untriggered(&["s1 sent 40 messages. should At most ten are needed."]),
+        (2, vec![])
+    );
     assert_eq!(
         find_untriggered(&["s1 sent nothing.", "40 messages."]).1.len(),
         2,

@@ -6,11 +6,14 @@ use labs::student_files::StudentFiles;
 use serde::Deserialize;
 
 fn rejections(source: &str, path: &str, text: &str) -> Vec<String> {
-    find_forbidden(path, text).iter().map(|violation| format!("{source}: {path}:{violation}")).collect()
+    find_forbidden(path, text)
+        .iter()
+        .map(|violation| format!("{source}: {path}:{violation}"))
+        .collect()
 }
 
-/// The code that a variant or mutant inserts into the reference. Building each one would take seconds and add nothing,
-/// because the surrounding reference code is already checked separately.
+/// The code that a variant or mutant inserts into the reference. Building each one would take
+/// seconds and add nothing, because the surrounding reference code is already checked separately.
 #[derive(Deserialize)]
 struct EditFile {
     #[serde(rename = "edit", default)]
@@ -28,7 +31,9 @@ fn no_solution_or_planted_bug_is_rejected() {
     }
     let is_edit_file =
         |path: &str| path.starts_with("grading/variants/") || path.starts_with("grading/mutants/");
-    for (path, bytes) in files.iter().filter(|(path, _)| is_edit_file(path) && path.ends_with(".toml")) {
+    for (path, bytes) in
+        files.iter().filter(|(path, _)| is_edit_file(path) && path.ends_with(".toml"))
+    {
         let file: EditFile = toml_edit::de::from_slice(bytes).expect("the file is valid");
         for edit in file.edits {
             assert!(

@@ -1,4 +1,5 @@
-//! Two-phase commit for transfers between accounts. s1 is the coordinator, and every other server holds one account.
+//! Two-phase commit for transfers between accounts. s1 is the coordinator, and every other server
+//! holds one account.
 
 use protocol::{Node, Server, context, publish};
 use serde::{Deserialize, Serialize};
@@ -25,8 +26,8 @@ pub struct Transfer {
 
 #[tarpc::service]
 pub trait Coordinate {
-    /// Returns whether the transaction has committed, or `None` while it is running. Without a transfer, a transaction
-    /// that the coordinator does not know is aborted.
+    /// Returns whether the transaction has committed, or `None` while it is running. Without a
+    /// transfer, a transaction that the coordinator does not know is aborted.
     async fn decide(txn: u64, transfer: Option<Transfer>) -> Option<bool>;
 }
 
@@ -46,7 +47,8 @@ pub fn start(node: Node) {
         node.load().into_iter().for_each(|(txn, commit)| coordinator.remember(txn, commit));
         return node.serve(coordinator.serve());
     }
-    let mut account = Account { balance: INITIAL_BALANCE, prepared: None, finished: BTreeMap::new() };
+    let mut account =
+        Account { balance: INITIAL_BALANCE, prepared: None, finished: BTreeMap::new() };
     node.load().into_iter().for_each(|record| account.apply(record));
     let in_doubt = account.prepared;
     let participant = Participant { node: node.clone(), account: Rc::new(Mutex::new(account)) };
@@ -79,7 +81,9 @@ impl Coordinator {
     fn announce(&self, transfer: Option<Transfer>, txn: u64, commit: bool) {
         for server in transfer.into_iter().flat_map(|transfer| [transfer.from, transfer.to]) {
             let client = ParticipateClient::from(self.node.connect(server));
-            tokio::spawn(async move { client.finish(context(), txn, commit).await }.in_current_span());
+            tokio::spawn(
+                async move { client.finish(context(), txn, commit).await }.in_current_span(),
+            );
         }
     }
 }
@@ -92,8 +96,10 @@ impl Coordinate for Coordinator {
         self.decisions.borrow_mut().insert(txn, None);
         let mut commit = false;
         if let Some(Transfer { from, to, amount }) = transfer {
-            let votes =
-                tokio::join!(self.collect_vote(from, txn, -amount), self.collect_vote(to, txn, amount));
+            let votes = tokio::join!(
+                self.collect_vote(from, txn, -amount),
+                self.collect_vote(to, txn, amount)
+            );
             commit = votes == (true, true);
         }
         self.node.store(&(txn, commit)).await;
@@ -126,7 +132,8 @@ impl Account {
             }
             Record::Finished { txn, commit } => {
                 info!(txn, commit, "Finished");
-                self.balance += self.prepared.take().filter(|_| commit).map_or(0, |(_, change)| change);
+                self.balance +=
+                    self.prepared.take().filter(|_| commit).map_or(0, |(_, change)| change);
                 self.finished.insert(txn, commit);
             }
         }
@@ -170,7 +177,9 @@ impl Participate for Participant {
     #[instrument(skip_all, fields(txn = txn))]
     async fn prepare(self, _: Context, txn: u64, change: i64) -> bool {
         let mut account = self.account.lock().await;
-        if account.prepared.is_none() && !account.finished.contains_key(&txn) && account.balance + change >= 0
+        if account.prepared.is_none()
+            && !account.finished.contains_key(&txn)
+            && account.balance + change >= 0
         {
             self.write(&mut account, Record::Prepared { txn, change }).await;
             tokio::spawn(self.clone().resolve(txn).in_current_span());

@@ -21,15 +21,24 @@ pub enum Credentials {
 }
 
 impl Credentials {
-    /// Parses an `Authorization` header: `Basic …`, `Bearer TOKEN`, or a token alone, as etcd's clients send it. Anything
-    /// else becomes a token that no server accepts.
+    /// Parses an `Authorization` header: `Basic …`, `Bearer TOKEN`, or a token alone, as etcd's
+    /// clients send it. Anything else becomes a token that no server accepts.
     pub fn from_header(header: &[u8]) -> Credentials {
         let header = String::from_utf8_lossy(header);
         let (scheme, value) = header.trim().split_once(' ').unwrap_or(("", header.trim()));
-        let decoded =
-            scheme.eq_ignore_ascii_case("basic").then(|| STANDARD.decode(value.trim()).ok()).flatten();
-        match decoded.as_deref().map(String::from_utf8_lossy).as_ref().and_then(|pair| pair.split_once(':')) {
-            Some((user, password)) => Credentials::Password(user.to_owned(), Secret(password.to_owned())),
+        let decoded = scheme
+            .eq_ignore_ascii_case("basic")
+            .then(|| STANDARD.decode(value.trim()).ok())
+            .flatten();
+        match decoded
+            .as_deref()
+            .map(String::from_utf8_lossy)
+            .as_ref()
+            .and_then(|pair| pair.split_once(':'))
+        {
+            Some((user, password)) => {
+                Credentials::Password(user.to_owned(), Secret(password.to_owned()))
+            }
             None => Credentials::Token(Secret(value.trim().to_owned())),
         }
     }
@@ -46,12 +55,14 @@ pub enum Channel {
     Certificate(String),
     /// The client runs in a server's process.
     Server,
-    /// The client has a server's certificate. It has a server's rights only while that server is a member.
+    /// The client has a server's certificate. It has a server's rights only while that server is a
+    /// member.
     ServerCertificate(PeerCertificate),
 }
 
 impl PeerCertificate {
-    /// Returns what a TLS connection with this certificate, or without one, proves about its client.
+    /// Returns what a TLS connection with this certificate, or without one, proves about its
+    /// client.
     pub fn channel(certificate: Option<&PeerCertificate>) -> Channel {
         match certificate {
             None => Channel::NoCertificate,
@@ -83,7 +94,8 @@ pub struct Client {
 
 impl Client {
     /// A server of the cluster.
-    pub const SERVER: Client = Client { address: None, channel: Channel::Server, credentials: None };
+    pub const SERVER: Client =
+        Client { address: None, channel: Channel::Server, credentials: None };
 }
 
 /// A request about users and roles. New variants are added at the end.
@@ -93,7 +105,8 @@ pub enum AuthRequest {
     WhoAmI,
     /// Verifies the caller's password, and returns [`AuthResponse::Token`].
     Login,
-    /// Returns [`AuthResponse::Overview`]. A caller without the role `root` sees only its own user and roles.
+    /// Returns [`AuthResponse::Overview`]. A caller without the role `root` sees only its own user
+    /// and roles.
     Overview,
     /// Enables authentication.
     Enable,
@@ -180,14 +193,22 @@ fn permission_json(permission: &Permission) -> Value {
 /// Returns a message if the JSON is invalid, or does not select keys in exactly one way.
 pub fn parse_permission(json: &[u8]) -> Result<(Option<Access>, Keys), String> {
     const EXPECTED: &str = r#"expected {"access":"read","prefix":"a/"}; the access is read, write or readwrite, and the keys are a `key`, a `prefix`, or `from` with an optional `end`"#;
-    let mut fields: BTreeMap<String, String> = serde_json::from_slice(json).map_err(|_| EXPECTED)?;
-    let access = fields.remove("access").map(|access| serde_json::from_value(access.to_lowercase().into()));
+    let mut fields: BTreeMap<String, String> =
+        serde_json::from_slice(json).map_err(|_| EXPECTED)?;
+    let access =
+        fields.remove("access").map(|access| serde_json::from_value(access.to_lowercase().into()));
     let access = access.transpose().map_err(|_| EXPECTED)?;
-    let mut take_field = |name: &str| match (fields.remove(name), fields.remove(&format!("{name}Base64"))) {
-        (None, None) => Ok(None),
-        (text, base64) => bytes(name, text, base64).map(Some),
-    };
-    let keys = match (take_field("key")?, take_field("prefix")?, take_field("from")?, take_field("end")?) {
+    let mut take_field =
+        |name: &str| match (fields.remove(name), fields.remove(&format!("{name}Base64"))) {
+            (None, None) => Ok(None),
+            (text, base64) => bytes(name, text, base64).map(Some),
+        };
+    let keys = match (
+        take_field("key")?,
+        take_field("prefix")?,
+        take_field("from")?,
+        take_field("end")?,
+    ) {
         (Some(key), None, None, None) => Keys::One(key),
         (None, Some(prefix), None, None) => keys_with_prefix(&prefix),
         (None, None, Some(from), Some(end)) => Keys::Range(from, end),
@@ -207,7 +228,8 @@ mod tests {
         let mut random = rand_pcg::Pcg32::seed_from_u64(1);
         for round in 0..2_000 {
             let mut random_key = || -> Bytes {
-                let bytes = (0..random.random_range(1..3)).map(|_| b"\0ab\"\xff"[random.random_range(0..5)]);
+                let bytes = (0..random.random_range(1..3))
+                    .map(|_| b"\0ab\"\xff"[random.random_range(0..5)]);
                 bytes.collect::<Vec<u8>>().into()
             };
             let ranges = [

@@ -1,8 +1,8 @@
-//! The backup file format. A backup contains the complete state of a store at one revision, including its leases and
-//! history.
+//! The backup file format. A backup contains the complete state of a store at one revision,
+//! including its leases and history.
 //!
-//! The file starts with a header line, followed by the data as the servers send it. It ends with a marker, the length
-//! and a CRC-32, so truncated and modified files are detected.
+//! The file starts with a header line, followed by the data as the servers send it. It ends with a
+//! marker, the length and a CRC-32, so truncated and modified files are detected.
 
 use crc32fast::Hasher;
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -65,11 +65,13 @@ pub fn open(mut file: impl Read + Seek) -> io::Result<impl Read> {
     file.seek(SeekFrom::Start(0))?;
     if length < HEADER.len() as u64 || file.read_exact(&mut title).is_err() || title != HEADER {
         return Err(invalid(
-            "not a backup file. `kv backup` and `etcdctl snapshot save` create backups; use `kv import` to load an export",
+            "not a backup file. `kv backup` and `etcdctl snapshot save` create backups; use `kv \
+             import` to load an export",
         ));
     }
     let cut = "the backup is truncated or corrupted. Use another copy";
-    let length = length.checked_sub(HEADER.len() as u64 + TRAILER_BYTES).ok_or_else(|| invalid(cut))?;
+    let length =
+        length.checked_sub(HEADER.len() as u64 + TRAILER_BYTES).ok_or_else(|| invalid(cut))?;
     let mut hasher = Hasher::new();
     let mut content = io::BufReader::with_capacity(1 << 20, (&mut file).take(length));
     loop {
@@ -85,7 +87,9 @@ pub fn open(mut file: impl Read + Seek) -> io::Result<impl Read> {
     let mut trailer = Vec::new();
     file.seek(SeekFrom::Start(HEADER.len() as u64 + length))?;
     (&mut file).take(TRAILER_BYTES).read_to_end(&mut trailer)?;
-    if trailer != [&END_MARKER[..], &length.to_le_bytes(), &hasher.finalize().to_le_bytes()].concat() {
+    if trailer
+        != [&END_MARKER[..], &length.to_le_bytes(), &hasher.finalize().to_le_bytes()].concat()
+    {
         return Err(invalid(cut));
     }
     file.seek(SeekFrom::Start(HEADER.len() as u64))?;
@@ -120,7 +124,10 @@ mod tests {
                 );
                 let mut corrupted = intact_backup.clone();
                 corrupted[length] ^= 1;
-                assert!(open(Cursor::new(corrupted)).is_err(), "accepted a backup modified at byte {length}");
+                assert!(
+                    open(Cursor::new(corrupted)).is_err(),
+                    "accepted a backup modified at byte {length}"
+                );
             }
         }
     }

@@ -1,6 +1,7 @@
 //! Client-side access to a cluster: the connections to its servers, and the clients that use them.
 //!
-//! Invariant: a server that is down or does not respond never blocks a request for long; the next server is tried.
+//! Invariant: a server that is down or does not respond never blocks a request for long; the next
+//! server is tried.
 
 use crate::auth::Credentials;
 use crate::handshake::{Handshake, Hello, Purpose};
@@ -103,8 +104,8 @@ impl Cluster {
         &self.rotation.nodes
     }
 
-    /// Sends an idempotent request to each server in turn and yields each response with the server's address. A server
-    /// that does not respond may still process the request.
+    /// Sends an idempotent request to each server in turn and yields each response with the
+    /// server's address. A server that does not respond may still process the request.
     pub fn answers<'a, T: 'a>(
         &'a self,
         request: &'a impl AsyncFn(&NodeClient) -> Result<T, RpcError>,
@@ -131,8 +132,8 @@ impl Cluster {
         Err(no_response_error(reasons))
     }
 
-    /// Sends an idempotent request to each server in turn until one executes it or rejects it for a reason that applies
-    /// to all servers.
+    /// Sends an idempotent request to each server in turn until one executes it or rejects it for a
+    /// reason that applies to all servers.
     ///
     /// # Errors
     /// Returns an error if no server responds.
@@ -147,8 +148,10 @@ impl Cluster {
             match answer {
                 // Another server may know the leader.
                 Ok(Err(
-                    error
-                    @ (NodeError::NoLeader | NodeError::Busy | NodeError::Removed | NodeError::Stopping),
+                    error @ (NodeError::NoLeader
+                    | NodeError::Busy
+                    | NodeError::Removed
+                    | NodeError::Stopping),
                 )) => refusal = Some(error),
                 Ok(answer) => return Ok(answer),
                 Err(error) => reasons.push((address.to_owned(), describe_rpc_error(&error))),
@@ -157,8 +160,8 @@ impl Cluster {
         refusal.map_or_else(|| Err(no_response_error(reasons)), |error| Ok(Err(error)))
     }
 
-    /// Sends a non-idempotent request, and stops as soon as a server may have applied it. Servers that definitely did
-    /// not apply it are retried until the deadline.
+    /// Sends a non-idempotent request, and stops as soon as a server may have applied it. Servers
+    /// that definitely did not apply it are retried until the deadline.
     ///
     /// # Errors
     /// Returns [`NodeError::Unknown`] if the outcome is unknown.
@@ -179,15 +182,17 @@ impl Cluster {
                     reason = NodeError::Stopping;
                     continue;
                 }
-                match timeout(deadline.saturating_duration_since(Instant::now()), request(node)).await {
+                match timeout(deadline.saturating_duration_since(Instant::now()), request(node))
+                    .await
+                {
                     Ok(Ok(Ok(answer))) => return Ok(answer),
                     Ok(Ok(Err(NodeError::Stopping))) => {
                         self.rotation.mark_stopping(address);
                         reason = NodeError::Stopping;
                     }
-                    Ok(Ok(Err(error @ (NodeError::NoLeader | NodeError::Busy | NodeError::Removed)))) => {
-                        reason = error
-                    }
+                    Ok(Ok(Err(
+                        error @ (NodeError::NoLeader | NodeError::Busy | NodeError::Removed),
+                    ))) => reason = error,
                     Ok(Ok(Err(error))) => return Err(error),
                     // The request was never sent.
                     Ok(Err(RpcError::Send(_))) => {}
@@ -201,8 +206,8 @@ impl Cluster {
         }
     }
 
-    /// Returns every cluster member with an address that this program can reach. Configured addresses take precedence
-    /// over those reported by servers.
+    /// Returns every cluster member with an address that this program can reach. Configured
+    /// addresses take precedence over those reported by servers.
     ///
     /// # Errors
     /// Returns an error if no server responds.
@@ -210,8 +215,8 @@ impl Cluster {
         Ok(self.discover().await?.1)
     }
 
-    /// Sends a request to all the given servers concurrently and returns each response or error. Stops waiting one
-    /// second after the most recent response.
+    /// Sends a request to all the given servers concurrently and returns each response or error.
+    /// Stops waiting one second after the most recent response.
     pub async fn broadcast<T>(
         &self,
         members: &BTreeMap<Server, String>,
@@ -226,7 +231,8 @@ impl Cluster {
         });
         let mut requests = requests.collect::<FuturesUnordered<_>>();
         let no_response = || Err("no response (other servers did respond)".to_owned());
-        let mut results: BTreeMap<_, _> = members.keys().map(|server| (*server, no_response())).collect();
+        let mut results: BTreeMap<_, _> =
+            members.keys().map(|server| (*server, no_response())).collect();
         results.extend(requests.next().await);
         while let Ok(Some(next)) = timeout(Duration::from_secs(1), requests.next()).await {
             results.extend([next]);
@@ -234,7 +240,8 @@ impl Cluster {
         results
     }
 
-    /// Returns the status of one server that knows the leader, and the members as in [`members`](Cluster::members).
+    /// Returns the status of one server that knows the leader, and the members as in
+    /// [`members`](Cluster::members).
     ///
     /// # Errors
     /// Returns an error if no server responds.
@@ -244,29 +251,36 @@ impl Cluster {
         // A removed or isolated server may list members that no longer exist.
         let has_leader = |status: &NodeStatus| status.leader.is_some() && !status.removed;
         let result = self.request(async |node| {
-            status(node)
-                .await
-                .map(|status| if has_leader(&status) { Ok(status) } else { Err(NodeError::NoLeader) })
+            status(node).await.map(|status| {
+                if has_leader(&status) { Ok(status) } else { Err(NodeError::NoLeader) }
+            })
         });
         let status = match result.await? {
             Ok(status) => status,
             Err(_) => self.ask(status).await?,
         };
-        // An address that takes noticeably longer than the first response is considered unresponsive.
+        // An address that takes noticeably longer than the first response is considered
+        // unresponsive.
         let members = self.locate(&status, started.elapsed() + STATUS_TIMEOUT).await;
         Ok((status, members))
     }
 
-    /// Returns the members in a status, at their configured addresses if they respond there in time.
+    /// Returns the members in a status, at their configured addresses if they respond there in
+    /// time.
     pub(crate) async fn locate(
         &self,
         node_status: &NodeStatus,
         max_wait: Duration,
     ) -> BTreeMap<Server, String> {
-        let mut members: BTreeMap<_, _> =
-            node_status.members.iter().map(|member| (member.server, member.address.clone())).collect();
-        let unknown_nodes =
-            self.nodes().iter().filter(|(address, _)| !members.values().any(|member| member == address));
+        let mut members: BTreeMap<_, _> = node_status
+            .members
+            .iter()
+            .map(|member| (member.server, member.address.clone()))
+            .collect();
+        let unknown_nodes = self
+            .nodes()
+            .iter()
+            .filter(|(address, _)| !members.values().any(|member| member == address));
         let statuses = join_all(unknown_nodes.map(async |(address, node)| {
             let status = timeout(max_wait, node.status(context())).await.ok()?.ok()?;
             (status.cluster == node_status.cluster).then(|| (status.server, address.clone()))
@@ -276,7 +290,8 @@ impl Cluster {
         members
     }
 
-    /// Returns a client with its own ID. Each of its operations is applied at most once, regardless of failures.
+    /// Returns a client with its own ID. Each of its operations is applied at most once, regardless
+    /// of failures.
     ///
     /// # Errors
     /// Returns an error if no server responds.
@@ -291,7 +306,8 @@ impl Cluster {
         Ok(self.client_for(&status, lease, members, timeouts)?)
     }
 
-    /// Returns a client of the cluster that this status describes. It tries the servers in the given order.
+    /// Returns a client of the cluster that this status describes. It tries the servers in the
+    /// given order.
     pub(crate) fn client_for(
         &self,
         status: &NodeStatus,
@@ -299,28 +315,36 @@ impl Cluster {
         members: Vec<(&Server, &String)>,
         timeouts: Patience,
     ) -> io::Result<KvClient> {
-        let host = RealHost::without_disk(Node::Client(lease.client_id), 1, HostOptions::default(), false)?;
-        // A member's address may since have been reused by a server in another cluster, which must not receive the
-        // writes. A cluster that has not been bootstrapped yet has no fixed name, because it may be restored from a
-        // backup.
+        let host = RealHost::without_disk(
+            Node::Client(lease.client_id),
+            1,
+            HostOptions::default(),
+            false,
+        )?;
+        // A member's address may since have been reused by a server in another cluster, which must
+        // not receive the writes. A cluster that has not been bootstrapped yet has no fixed name,
+        // because it may be restored from a backup.
         let is_new = status.last_index == 0;
-        let cluster = if is_new { self.options.cluster.clone() } else { Some(status.cluster.clone()) };
+        let cluster =
+            if is_new { self.options.cluster.clone() } else { Some(status.cluster.clone()) };
         let options = Options { cluster, ..self.options.clone() };
         Ok(client_on(host, lease, members, timeouts, &options))
     }
 
-    /// Stops a client whose operations have all succeeded, and releases its ID and server-side session. Otherwise,
-    /// every program that makes a single write would leak a session.
+    /// Stops a client whose operations have all succeeded, and releases its ID and server-side
+    /// session. Otherwise, every program that makes a single write would leak a session.
     pub async fn release_client(&self, client: KvClient) {
         let Op { client_id, op_id: last_op } = client.last();
         client.stop();
-        // If the request is lost or reaches a server that did not assign the ID, the ID is simply not reused.
+        // If the request is lost or reaches a server that did not assign the ID, the ID is simply
+        // not reused.
         let _ = self
             .ask(async |node| node.give_back(context(), ClientIdLease { client_id, last_op }).await)
             .await;
     }
 
-    /// Returns a client on the given host, which may record a trace. The client tries the servers in the given order.
+    /// Returns a client on the given host, which may record a trace. The client tries the servers
+    /// in the given order.
     pub fn client_on<'a>(
         &self,
         host: Rc<dyn Host>,

@@ -1,10 +1,11 @@
-//! The handshake at the start of every connection: who is connecting, to which cluster, and for what purpose. Nothing
-//! is read before the handshake, and nothing is sent after a rejection.
+//! The handshake at the start of every connection: who is connecting, to which cluster, and for
+//! what purpose. Nothing is read before the handshake, and nothing is sent after a rejection.
 //!
-//! The client (the side that opens the connection, often another server) sends a hello: 8 magic bytes ("raftlab"), a
-//! 4-byte protocol version, a 2-byte big-endian length, and a postcard-encoded body. The response is a 2-byte length
-//! and a `Result`. This framing never changes, so that any two versions can reject each other with an error message.
-//! Both messages may end with an extension, which is ignored by versions that do not understand it.
+//! The client (the side that opens the connection, often another server) sends a hello: 8 magic
+//! bytes ("raftlab"), a 4-byte protocol version, a 2-byte big-endian length, and a postcard-encoded
+//! body. The response is a 2-byte length and a `Result`. This framing never changes, so that any
+//! two versions can reject each other with an error message. Both messages may end with an
+//! extension, which is ignored by versions that do not understand it.
 
 use crate::auth::Credentials;
 use crate::tls::{ANY_SERVER, PeerCertificate, Tls, explain_tls_error, server_name, warn_limited};
@@ -23,11 +24,11 @@ const MAGIC: [u8; 8] = *b"raftlab\n";
 pub const PROTOCOL: u32 = 1;
 /// Maximum length of a hello.
 const MAX_HELLO_BYTES: u16 = 4096;
-/// Maximum length of a response, which contains at most an error message with two cluster names. The first two bytes of
-/// an HTTP response decode to a larger length.
+/// Maximum length of a response, which contains at most an error message with two cluster names.
+/// The first two bytes of an HTTP response decode to a larger length.
 const MAX_REPLY_BYTES: u16 = 4 * MAX_HELLO_BYTES;
-/// The first bytes of a TLS client's hello, and of a TLS server's response to a plaintext client. Interpreted as a
-/// length, the latter is larger than any response with a realistic cluster name.
+/// The first bytes of a TLS client's hello, and of a TLS server's response to a plaintext client.
+/// Interpreted as a length, the latter is larger than any response with a realistic cluster name.
 const TLS_PREFIXES: [[u8; 2]; 2] = [[0x16, 0x03], [0x15, 0x03]];
 
 /// The purpose of a connection.
@@ -41,16 +42,18 @@ pub enum Purpose {
     Node,
     /// Other requests between servers.
     Peer,
-    /// Server-to-server requests about the cluster itself. A server can send these even before it has joined a cluster.
+    /// Server-to-server requests about the cluster itself. A server can send these even before it
+    /// has joined a cluster.
     Control,
     /// Client requests that servers forward to the leader.
     Replica,
     /// Lease requests from servers to the leader.
     Store,
-    /// Raft messages between servers that run the store. Servers that run the lab service would be unable to read the
-    /// store's log.
+    /// Raft messages between servers that run the store. Servers that run the lab service would be
+    /// unable to read the store's log.
     StoreRaft,
-    /// A new machine presents its [join token](crate::join). The extensions carry the request and the response.
+    /// A new machine presents its [join token](crate::join). The extensions carry the request and
+    /// the response.
     Enroll,
 }
 
@@ -74,11 +77,13 @@ pub struct Hello {
     pub to: Option<Server>,
     /// The purpose of the connection.
     pub purpose: Purpose,
-    /// The sender's identity, if it is a server. The field keeps its original name because external programs use it.
+    /// The sender's identity, if it is a server. The field keeps its original name because external
+    /// programs use it.
     pub card: Option<ServerIdentity>,
 }
 
-/// The identity of a server and its disk, which other servers use to decide whether it may participate.
+/// The identity of a server and its disk, which other servers use to decide whether it may
+/// participate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerIdentity {
     /// The ID of the disk.
@@ -105,8 +110,8 @@ pub struct Welcome {
 /// Validates a server's response. Returns an error message to reject the server.
 pub type Check = Rc<dyn Fn(&Welcome) -> Result<(), String>>;
 
-/// The client's side of the handshake on each new connection. If either side rejects the other, the result is an error
-/// of kind `PermissionDenied` with a message.
+/// The client's side of the handshake on each new connection. If either side rejects the other, the
+/// result is an error of kind `PermissionDenied` with a message.
 pub struct Handshake {
     /// The hello to send.
     pub hello: Hello,
@@ -126,25 +131,35 @@ impl Handshake {
 
     /// Identifies the caller as a client, which may log in with these credentials.
     pub fn for_client(self, credentials: Option<Credentials>) -> Handshake {
-        Handshake { extension: encode(&ClientExtension { credentials, wants_client_id: false }), ..self }
+        Handshake {
+            extension: encode(&ClientExtension { credentials, wants_client_id: false }),
+            ..self
+        }
     }
 
     /// Performs the handshake on a new connection.
-    pub fn perform(&self, socket: Box<dyn Stream>) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>> {
+    pub fn perform(
+        &self,
+        socket: Box<dyn Stream>,
+    ) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>> {
         let hello = self.hello.clone();
         let check = self.check.clone();
         let tls = self.tls.clone();
         let extension = self.extension.clone();
         Box::pin(async move {
             let (stream, reply) = call(socket, &hello, &extension, tls.as_ref()).await?;
-            check(&reply.answer.map_err(permission_denied_error)?).map_err(permission_denied_error)?;
+            check(&reply.answer.map_err(permission_denied_error)?)
+                .map_err(permission_denied_error)?;
             Ok(stream)
         })
     }
 }
 
 impl Connector for Handshake {
-    fn open(self: Rc<Self>, address: String) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>> {
+    fn open(
+        self: Rc<Self>,
+        address: String,
+    ) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>> {
         Box::pin(async move { self.perform(system::connect(&address).await?.0).await })
     }
 
@@ -188,13 +203,15 @@ pub async fn call_with_certificate(
 ) -> io::Result<(Box<dyn Stream>, Reply, Option<PeerCertificate>)> {
     let (mut stream, certificate): (Box<dyn Stream>, _) = match tls {
         Some(tls) => {
-            let stream = tls.connect(socket, &hello.to.map_or(ANY_SERVER.to_owned(), server_name)).await?;
+            let stream =
+                tls.connect(socket, &hello.to.map_or(ANY_SERVER.to_owned(), server_name)).await?;
             let certificate = PeerCertificate::of(stream.get_ref().1);
             (Box::new(stream), certificate)
         }
         None => (Box::new(socket), None),
     };
-    // The client learns that the server rejected its certificate only after its own TLS handshake has succeeded.
+    // The client learns that the server rejected its certificate only after its own TLS handshake
+    // has succeeded.
     let reply = exchange(&mut *stream, hello, extension).await.map_err(explain_tls_error)?;
     Ok((stream, reply, certificate))
 }
@@ -221,28 +238,29 @@ pub async fn exchange(
     extension: &[u8],
 ) -> io::Result<Reply> {
     let payload = [&encode(hello), extension].concat();
-    let length =
-        u16::try_from(payload.len()).map_err(|_| invalid_data_error("the cluster name is too long"))?;
+    let length = u16::try_from(payload.len())
+        .map_err(|_| invalid_data_error("the cluster name is too long"))?;
     let message = [&MAGIC[..], &PROTOCOL.to_be_bytes(), &length.to_be_bytes(), &payload].concat();
     stream.write_all(&message).await?;
     let length = stream.read_u16().await.map_err(|error| match error.kind() {
         ErrorKind::UnexpectedEof => io::Error::new(
             ErrorKind::ConnectionAborted,
-            "the server closed the connection during the handshake. Make sure this is the port used by servers and \
-             `kv` rather than the HTTP port, and check whether the server requires TLS",
+            "the server closed the connection during the handshake. Make sure this is the port \
+             used by servers and `kv` rather than the HTTP port, and check whether the server \
+             requires TLS",
         ),
         _ => error,
     })?;
     if length.to_be_bytes() == TLS_PREFIXES[1] {
         return Err(invalid_data_error(
-            "the server requires TLS, but no certificate is configured. For `kv`, set --tls; for a server, \
-             set --security-authority, --security-certificate and --security-key",
+            "the server requires TLS, but no certificate is configured. For `kv`, set --tls; for a \
+             server, set --security-authority, --security-certificate and --security-key",
         ));
     }
     let protocol_error = || {
         invalid_data_error(
-            "unexpected response: not a raftlab server, or an incompatible version. Check the address; it \
-             may be the HTTP port",
+            "unexpected response: not a raftlab server, or an incompatible version. Check the \
+             address; it may be the HTTP port",
         )
     };
     if length > MAX_REPLY_BYTES {
@@ -262,8 +280,8 @@ fn split<T: DeserializeOwned>(bytes: &[u8]) -> postcard::Result<(T, Vec<u8>)> {
 /// Reads a client's hello.
 ///
 /// # Errors
-/// Returns an error if the data is not a hello, in which case no response should be sent, or if the version is not
-/// supported, in which case a response has already been sent.
+/// Returns an error if the data is not a hello, in which case no response should be sent, or if the
+/// version is not supported, in which case a response has already been sent.
 pub async fn read_hello(stream: &mut (impl Stream + ?Sized)) -> io::Result<Hello> {
     read_extended_hello(stream).await.map(|(hello, _)| hello)
 }
@@ -272,12 +290,14 @@ pub async fn read_hello(stream: &mut (impl Stream + ?Sized)) -> io::Result<Hello
 ///
 /// # Errors
 /// Fails in the same cases as [`read_hello`].
-pub async fn read_extended_hello(stream: &mut (impl Stream + ?Sized)) -> io::Result<(Hello, Vec<u8>)> {
+pub async fn read_extended_hello(
+    stream: &mut (impl Stream + ?Sized),
+) -> io::Result<(Hello, Vec<u8>)> {
     let mut magic = [0; MAGIC.len()];
     stream.read_exact(&mut magic).await?;
     if magic.starts_with(&TLS_PREFIXES[0]) {
-        let reason = "rejected a TLS connection: no certificate is configured on this server. Either all servers and \
-            clients must use TLS, or none";
+        let reason = "rejected a TLS connection: no certificate is configured on this server. \
+                      Either all servers and clients must use TLS, or none";
         warn_limited(reason);
         return Err(invalid_data_error(reason));
     }
@@ -295,13 +315,14 @@ pub async fn read_extended_hello(stream: &mut (impl Stream + ?Sized)) -> io::Res
     stream.read_exact(&mut payload).await?;
     if version != PROTOCOL {
         let reason = format!(
-            "protocol version mismatch: this server uses version {PROTOCOL}, but the client uses version {version}. \
-             Run the same release on both sides"
+            "protocol version mismatch: this server uses version {PROTOCOL}, but the client uses \
+             version {version}. Run the same release on both sides"
         );
         refuse(stream, &reason).await?;
         return Err(invalid_data_error(&reason));
     }
-    split(&payload).map_err(|error| invalid_data_error(&format!("cannot parse the handshake: {error}")))
+    split(&payload)
+        .map_err(|error| invalid_data_error(&format!("cannot parse the handshake: {error}")))
 }
 
 /// Accepts the client.
@@ -326,7 +347,8 @@ pub async fn refuse(stream: &mut (impl Stream + ?Sized), reason: &str) -> io::Re
 /// Returns an error if the connection breaks.
 pub async fn reply(stream: &mut (impl Stream + ?Sized), reply: Reply) -> io::Result<()> {
     let answer = [encode(&reply.answer), reply.extension].concat();
-    let length = u16::try_from(answer.len()).map_err(|_| invalid_data_error("the response is too long"))?;
+    let length =
+        u16::try_from(answer.len()).map_err(|_| invalid_data_error("the response is too long"))?;
     stream.write_all(&[&length.to_be_bytes()[..], &answer].concat()).await?;
     stream.flush().await
 }

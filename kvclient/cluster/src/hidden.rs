@@ -1,5 +1,5 @@
-//! Finds the pairs that [`list`](crate::NodeClient::list) omits: non-text keys or values, and empty values. Older
-//! servers have no call that lists every pair.
+//! Finds the pairs that [`list`](crate::NodeClient::list) omits: non-text keys or values, and empty
+//! values. Older servers have no call that lists every pair.
 
 use kv_store::{Bytes, Keys, Pair, Read, ReadResult};
 

@@ -1,12 +1,13 @@
 //! Join tokens: how a new machine gets its identity from a running cluster.
 //!
-//! A token contains a secret and the public key of the cluster's certificate authority. The machine verifies the
-//! server with the key, and only then sends the secret. It receives the authority's private key, so it can issue and renew
-//! its own certificate, and admit further servers.
+//! A token contains a secret and the public key of the cluster's certificate authority. The machine
+//! verifies the server with the key, and only then sends the secret. It receives the authority's
+//! private key, so it can issue and renew its own certificate, and admit further servers.
 //!
-//! Decision: every server holds the authority's key. Reason: any server can already read and change all data, and no
-//! single machine becomes indispensable. The price is a [rotation](crate::tls::rotation) after a machine has left.
-//! Clusters that keep the key elsewhere, or use a company's authority, issue their certificates by hand.
+//! Decision: every server holds the authority's key. Reason: any server can already read and change
+//! all data, and no single machine becomes indispensable. The price is a
+//! [rotation](crate::tls::rotation) after a machine has left. Clusters that keep the key elsewhere,
+//! or use a company's authority, issue their certificates by hand.
 
 use crate::handshake::{Hello, Purpose, exchange};
 use crate::tls::{Anchor, explain_tls_error};
@@ -37,7 +38,8 @@ pub struct JoinToken {
 pub struct EnrollmentRequest {
     /// The token's secret.
     pub secret: Secret<[u8; 16]>,
-    /// A random number. After a lost response, only a request with the same number may use the token again.
+    /// A random number. After a lost response, only a request with the same number may use the
+    /// token again.
     pub attempt: Secret<[u8; 16]>,
     /// The ID that the machine asks for. By default, the cluster assigns the next unused one.
     pub server: Option<Server>,
@@ -64,7 +66,8 @@ impl JoinToken {
         format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode([&checksum[..], &bytes].concat()))
     }
 
-    /// Presents the token to a server. Also returns this machine's address on the route to that server.
+    /// Presents the token to a server. Also returns this machine's address on the route to that
+    /// server.
     ///
     /// # Errors
     /// Returns an error of kind `PermissionDenied` if retrying is pointless.
@@ -76,10 +79,17 @@ impl JoinToken {
     ) -> io::Result<(Enrollment, IpAddr)> {
         let (socket, local_address) = system::connect(address).await?;
         let mut stream = self.authority.connect(socket).await?;
-        let hello =
-            Hello { cluster: None, from: Node::Client(0), to: None, purpose: Purpose::Enroll, card: None };
-        let request = EnrollmentRequest { secret: self.secret.clone(), attempt: Secret(attempt), server };
-        let reply = exchange(&mut stream, &hello, &encode(&request)).await.map_err(explain_tls_error)?;
+        let hello = Hello {
+            cluster: None,
+            from: Node::Client(0),
+            to: None,
+            purpose: Purpose::Enroll,
+            card: None,
+        };
+        let request =
+            EnrollmentRequest { secret: self.secret.clone(), attempt: Secret(attempt), server };
+        let reply =
+            exchange(&mut stream, &hello, &encode(&request)).await.map_err(explain_tls_error)?;
         if let Err(reason) = reply.answer {
             // The extension says whether the refusal is final.
             let kind = if decode(&reply.extension) == Ok(true) {
@@ -101,11 +111,11 @@ impl FromStr for JoinToken {
         let text: String = text.split_whitespace().collect();
         let bytes = text.strip_prefix(PREFIX).and_then(|rest| URL_SAFE_NO_PAD.decode(rest).ok());
         let checksum_and_payload = bytes.as_ref().and_then(|bytes| bytes.split_first_chunk());
-        let checksum_and_payload =
-            checksum_and_payload.filter(|(checksum, rest)| crc32fast::hash(rest).to_be_bytes() == **checksum);
-        checksum_and_payload
-            .and_then(|(_, rest)| decode(rest).ok())
-            .ok_or("the join token is incomplete or mistyped. Copy the whole output of `kv cluster token`")
+        let checksum_and_payload = checksum_and_payload
+            .filter(|(checksum, rest)| crc32fast::hash(rest).to_be_bytes() == **checksum);
+        checksum_and_payload.and_then(|(_, rest)| decode(rest).ok()).ok_or(
+            "the join token is incomplete or mistyped. Copy the whole output of `kv cluster token`",
+        )
     }
 }
 
@@ -118,7 +128,8 @@ mod tests {
     fn only_an_intact_token_is_accepted() {
         let mut random = rand_pcg::Pcg32::seed_from_u64(1);
         for _ in 0..500 {
-            let mut random_bytes = || (0..random.random_range(0..100)).map(|_| random.random()).collect();
+            let mut random_bytes =
+                || (0..random.random_range(0..100)).map(|_| random.random()).collect();
             let authority = Anchor { subject: random_bytes(), public_key: random_bytes() };
             let token = JoinToken { secret: Secret(random.random()), authority };
             let text = token.to_text();

@@ -1,13 +1,13 @@
 //! JSON encoding of store requests and responses, for `kv` and the HTTP API.
 //!
-//! Non-text keys and values are base64-encoded in separate fields, `keyBase64` and `valueBase64`. Lease IDs are
-//! hexadecimal strings, because many JSON parsers cannot represent 64-bit integers.
+//! Non-text keys and values are base64-encoded in separate fields, `keyBase64` and `valueBase64`.
+//! Lease IDs are hexadecimal strings, because many JSON parsers cannot represent 64-bit integers.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use kv_store::{
-    Answer, Bytes, Compare, Delete, Done, Event, Keys, LeaseId, Operand, Operation, Pair, Put, Read,
-    Relation, Revision, Txn,
+    Answer, Bytes, Compare, Delete, Done, Event, Keys, LeaseId, Operand, Operation, Pair, Put,
+    Read, Relation, Revision, Txn,
 };
 use serde::{Deserialize, Serialize};
 
@@ -36,7 +36,10 @@ pub fn format_lease_id(lease: LeaseId) -> String {
 /// Returns an error message if the ID is invalid.
 pub fn parse_lease_id(text: &str) -> Result<LeaseId, String> {
     LeaseId::from_str_radix(text.trim(), 16).ok().filter(|lease| *lease != 0).ok_or_else(|| {
-        format!("invalid lease ID `{}`; expected a non-zero hexadecimal number", text.escape_debug())
+        format!(
+            "invalid lease ID `{}`; expected a non-zero hexadecimal number",
+            text.escape_debug()
+        )
     })
 }
 
@@ -70,7 +73,9 @@ struct Transaction {
 
 impl Transaction {
     fn into_txn(self) -> Result<Txn, TransactionError> {
-        let steps = |steps: Vec<Step>| steps.into_iter().map(Step::into_operation).collect::<Result<_, _>>();
+        let steps = |steps: Vec<Step>| {
+            steps.into_iter().map(Step::into_operation).collect::<Result<_, _>>()
+        };
         Ok(Txn {
             compare: self.compare.into_iter().map(Condition::compare).collect::<Result<_, _>>()?,
             success: steps(self.success)?,
@@ -116,7 +121,8 @@ impl Condition {
         operands.extend(self.version.map(Operand::Version));
         operands.extend(self.created.map(Operand::Created));
         operands.extend(self.revision.map(Operand::Modified));
-        operands.extend(self.lease.map(|text| parse_lease_id(&text)).transpose()?.map(Operand::Lease));
+        operands
+            .extend(self.lease.map(|text| parse_lease_id(&text)).transpose()?.map(Operand::Lease));
         let relation = match self.is {
             Comparison::Equal => Relation::Equal,
             Comparison::NotEqual => Relation::NotEqual,
@@ -182,14 +188,19 @@ impl Step {
                 let keys = keys(key, key_base64, prefix)?;
                 Operation::Read(Read { revision, limit, ..Read::of(keys) })
             }
-            Step::Put(Write { key, key_base64, value, value_base64, lease: lease_id, previous }) => {
-                Operation::Put(Put {
-                    key: bytes("key", key, key_base64)?,
-                    value: Some(bytes("value", value, value_base64)?),
-                    lease: Some(lease_id.map_or(Ok(0), |text| parse_lease_id(&text))?),
-                    previous,
-                })
-            }
+            Step::Put(Write {
+                key,
+                key_base64,
+                value,
+                value_base64,
+                lease: lease_id,
+                previous,
+            }) => Operation::Put(Put {
+                key: bytes("key", key, key_base64)?,
+                value: Some(bytes("value", value, value_base64)?),
+                lease: Some(lease_id.map_or(Ok(0), |text| parse_lease_id(&text))?),
+                previous,
+            }),
             Step::Delete(Remove { key, key_base64, prefix, previous }) => {
                 Operation::Delete(Delete { keys: keys(key, key_base64, prefix)?, previous })
             }
@@ -215,7 +226,8 @@ fn keys(
 /// Returns the bytes of a field that is given either as text or as base64.
 ///
 /// # Errors
-/// Returns an error message if the field is missing, is given in both forms, or contains invalid base64.
+/// Returns an error message if the field is missing, is given in both forms, or contains invalid
+/// base64.
 pub fn bytes(name: &str, text: Option<String>, base64: Option<String>) -> Result<Bytes, String> {
     match (text, base64) {
         (Some(text), None) => Ok(text.as_bytes().into()),
@@ -227,7 +239,8 @@ pub fn bytes(name: &str, text: Option<String>, base64: Option<String>) -> Result
     }
 }
 
-/// A key and its value: `{"key":"a","value":"1"}`. Non-text data goes in `keyBase64` and `valueBase64`.
+/// A key and its value: `{"key":"a","value":"1"}`. Non-text data goes in `keyBase64` and
+/// `valueBase64`.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct KeyValue {
@@ -253,7 +266,8 @@ pub fn key_value(key: Option<&[u8]>, value: Option<&[u8]>) -> KeyValue {
     }
 }
 
-/// A pair: `{"key":"a","value":"1","revision":5,"created":2,"version":3}`, and its `lease` if it has one.
+/// A pair: `{"key":"a","value":"1","revision":5,"created":2,"version":3}`, and its `lease` if it
+/// has one.
 #[derive(Serialize)]
 pub struct JsonPair {
     #[serde(flatten)]
@@ -267,8 +281,8 @@ pub struct JsonPair {
     lease: Option<String>,
 }
 
-/// An event: a pair with `"event":"put"`, or `{"event":"delete","key":"a","revision":6}`. Either may contain the
-/// previous pair as `previous`.
+/// An event: a pair with `"event":"put"`, or `{"event":"delete","key":"a","revision":6}`. Either
+/// may contain the previous pair as `previous`.
 #[derive(Serialize)]
 pub struct JsonEvent {
     event: &'static str,
@@ -312,11 +326,18 @@ pub fn pair(pair: &Pair) -> JsonPair {
 /// Converts an event for JSON output.
 pub fn event(event: &Event) -> JsonEvent {
     match event {
-        Event::Put(new, old) => JsonEvent { event: "put", pair: pair(new), previous: old.as_ref().map(pair) },
+        Event::Put(new, old) => {
+            JsonEvent { event: "put", pair: pair(new), previous: old.as_ref().map(pair) }
+        }
         Event::Delete(key, revision, old) => {
             let deleted = key_value(Some(key), None);
-            let deleted =
-                JsonPair { pair: deleted, revision: *revision, created: None, version: None, lease: None };
+            let deleted = JsonPair {
+                pair: deleted,
+                revision: *revision,
+                created: None,
+                version: None,
+                lease: None,
+            };
             JsonEvent { event: "delete", pair: deleted, previous: old.as_ref().map(pair) }
         }
     }
@@ -370,10 +391,17 @@ mod tests {
             Compare { keys: Keys::One("a".into()), is: Relation::Equal, to: Operand::Version(0) };
         assert_eq!(txn.compare[0], key_is_absent);
         assert_eq!(txn.compare[1].keys, Keys::Range("b/".into(), "b0".into()));
-        let put =
-            Put { key: "a".into(), value: Some([255].as_slice().into()), lease: Some(31), previous: false };
+        let put = Put {
+            key: "a".into(),
+            value: Some([255].as_slice().into()),
+            lease: Some(31),
+            previous: false,
+        };
         assert_eq!(txn.success[0], Operation::Put(put));
-        assert_eq!(txn.success[1], Operation::Delete(Delete { keys: Keys::all(), previous: false }));
+        assert_eq!(
+            txn.success[1],
+            Operation::Delete(Delete { keys: Keys::all(), previous: false })
+        );
     }
 
     #[test]

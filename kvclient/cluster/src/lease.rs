@@ -7,8 +7,8 @@ use portable_tokio::time::{Instant, sleep, timeout_at};
 use std::cell::Cell;
 use std::time::Duration;
 
-/// A lease that is renewed six times per TTL period. It counts as lost if it cannot be renewed for half of its TTL, which
-/// leaves the other half for ending the work.
+/// A lease that is renewed six times per TTL period. It counts as lost if it cannot be renewed for
+/// half of its TTL, which leaves the other half for ending the work.
 pub struct HeldLease {
     /// The lease's ID.
     pub id: LeaseId,
@@ -59,8 +59,8 @@ impl HeldLease {
     }
 }
 
-/// Runs `work` with a lease that is kept alive until it finishes. `subject` describes what is attached to the lease,
-/// for example a lock.
+/// Runs `work` with a lease that is kept alive until it finishes. `subject` describes what is
+/// attached to the lease, for example a lock.
 ///
 /// # Errors
 /// Returns an error if the lease cannot be granted or is lost, in which case `work` is dropped.
@@ -72,10 +72,15 @@ pub async fn with_lease<T>(
 ) -> Result<T, Failure> {
     let renewed_at = Cell::new(Instant::now());
     let id = client.grant(seconds).await?;
-    let lease =
-        HeldLease { id, ttl: Duration::from_secs(seconds.into()), renewed_at, renewal: Notify::new() };
+    let lease = HeldLease {
+        id,
+        ttl: Duration::from_secs(seconds.into()),
+        renewed_at,
+        renewal: Notify::new(),
+    };
     let result = portable_tokio::select! {
-        // Check this first: a command that was terminated because the lease was lost must not count as successful.
+        // Check this first: a command that was terminated because the lease was lost must not count
+        // as successful.
         biased;
         failure = lease.keep_alive(client, subject) => return Err(failure),
         result = work(&lease) => result,

@@ -1,9 +1,9 @@
-//! Connects programs to a running cluster. [`Cluster`] manages the connections to its servers and creates clients whose
-//! writes are applied at most once.
+//! Connects programs to a running cluster. [`Cluster`] manages the connections to its servers and
+//! creates clients whose writes are applied at most once.
 //!
 //! Invariants
-//! - Every connection starts with a [`handshake`], so a server that belongs to another cluster or runs an incompatible
-//!   version rejects it with an error message.
+//! - Every connection starts with a [`handshake`], so a server that belongs to another cluster or
+//!   runs an incompatible version rejects it with an error message.
 //! - Servers assign client IDs, and reuse an ID only after assigning millions of others.
 //!
 //! Contains no server logic.

@@ -1,15 +1,15 @@
 //! Locks and elections: mutual exclusion that survives failures.
 //!
-//! Each waiting client creates a leased key under the lock's name. The client whose key was created first holds the
-//! lock. If it fails, its lease expires and the next client takes over. The scheme is compatible with etcd's own tools,
-//! so both can contend for the same lock.
+//! Each waiting client creates a leased key under the lock's name. The client whose key was created
+//! first holds the lock. If it fails, its lease expires and the next client takes over. The scheme
+//! is compatible with etcd's own tools, so both can contend for the same lock.
 
 use crate::lease::{HeldLease, with_lease};
 use crate::protocol::Consistency;
 use crate::store_client::{Failure, RESPONSE_TIMEOUT, StoreClient};
 use kv_store::{
-    Answer, Bytes, Command, Compare, Done, Field, Keys, LeaseId, Operand, Operation, Pair, Put, Read,
-    Relation, Revision, Txn,
+    Answer, Bytes, Command, Compare, Done, Field, Keys, LeaseId, Operand, Operation, Pair, Put,
+    Read, Relation, Revision, Txn,
 };
 use portable_tokio::time::{Instant, timeout_at};
 use std::mem::replace;
@@ -19,8 +19,8 @@ use std::time::Duration;
 pub struct QueuePosition {
     /// The key that represents it.
     pub key: Bytes,
-    /// The revision at which the key was created. It increases with each holder, so a protected resource can use it as
-    /// a fencing token.
+    /// The revision at which the key was created. It increases with each holder, so a protected
+    /// resource can use it as a fencing token.
     pub created: Revision,
 }
 
@@ -32,15 +32,19 @@ async fn join_queue(
     value: &str,
 ) -> Result<QueuePosition, Failure> {
     let key: Bytes = (&format!("{name}/{lease:x}")).into();
-    let compare = Compare { keys: Keys::One(key.clone()), is: Relation::Equal, to: Operand::Created(0) };
-    let put = Put { key: key.clone(), value: Some(value.into()), lease: Some(lease), previous: false };
-    let txn = Txn { compare: vec![compare], success: vec![Operation::Put(put)], failure: Vec::new() };
+    let compare =
+        Compare { keys: Keys::One(key.clone()), is: Relation::Equal, to: Operand::Created(0) };
+    let put =
+        Put { key: key.clone(), value: Some(value.into()), lease: Some(lease), previous: false };
+    let txn =
+        Txn { compare: vec![compare], success: vec![Operation::Put(put)], failure: Vec::new() };
     let Answer { revision, .. } = client.execute(&Command::Do(Operation::Txn(txn))).await?;
     Ok(QueuePosition { key, created: revision })
 }
 
 impl QueuePosition {
-    /// Whether this is the position's pair. A key that was deleted and put again has lost its position.
+    /// Whether this is the position's pair. A key that was deleted and put again has lost its
+    /// position.
     fn is_held_by(&self, pair: &Pair) -> bool {
         pair.key == self.key && pair.created == self.created
     }
@@ -48,7 +52,8 @@ impl QueuePosition {
 
 /// Returns the pairs that match a read, and the revision of the read.
 async fn read_pairs(client: &StoreClient, read: &Read) -> Result<(Vec<Pair>, Revision), Failure> {
-    let answer = client.retry_forever(async || client.find(read, Consistency::Strong).await).await?;
+    let answer =
+        client.retry_forever(async || client.find(read, Consistency::Strong).await).await?;
     let Done::Read(result) = answer.done else { unreachable!("a read returns pairs") };
     Ok((result.pairs, answer.revision))
 }
@@ -56,14 +61,15 @@ async fn read_pairs(client: &StoreClient, read: &Read) -> Result<(Vec<Pair>, Rev
 /// Waits until the key changes after the given revision, giving up after a few seconds.
 async fn wait_for_change(client: &StoreClient, key: Bytes, after: Revision) -> Result<(), Failure> {
     match client.next_events(&Keys::One(key), after + 1).await {
-        // The history may have been compacted during an outage. The next read returns the key's current state.
+        // The history may have been compacted during an outage. The next read returns the key's
+        // current state.
         Ok(_) | Err(Failure::No(_)) => Ok(()),
         Err(error) => Err(error),
     }
 }
 
-/// Waits until this client reaches the front of the queue. `subject` names the resource being waited for, for example a
-/// lock.
+/// Waits until this client reaches the front of the queue. `subject` names the resource being
+/// waited for, for example a lock.
 async fn wait_for_turn(
     client: &StoreClient,
     LockRequest { name, timeout, .. }: LockRequest<'_>,
@@ -83,11 +89,12 @@ async fn wait_for_turn(
         let read = read_pairs(client, &read_own_and_previous);
         let (pairs, revision) = match end {
             None => read.await?,
-            // Even with a short timeout, allow time for a response: only the servers know who holds the lock.
+            // Even with a short timeout, allow time for a response: only the servers know who holds
+            // the lock.
             Some((_, end)) => timeout_at(end.max(Instant::now() + RESPONSE_TIMEOUT), read).await.unwrap_or_else(|_| {
                 Err(Failure::Cluster(format!(
-                    "cannot determine who holds {subject}: no server responded in time. Check the servers with \
-                     `kv status`"
+                    "cannot determine who holds {subject}: no server responded in time. Check the \
+                     servers with `kv status`"
                 )))
             })?,
         };
@@ -99,8 +106,8 @@ async fn wait_for_turn(
         let key = String::from_utf8_lossy(&last.key).into_owned();
         if let Some((timeout, _)) = end.filter(|(_, end)| Instant::now() >= *end) {
             return Err(Failure::No(format!(
-                "{subject} is still held by another client after {}. The next client ahead in the queue has key \
-                 {key:?}. Try again later, or increase --timeout",
+                "{subject} is still held by another client after {}. The next client ahead in the \
+                 queue has key {key:?}. Try again later, or increase --timeout",
                 humantime::format_duration(timeout)
             )));
         }
@@ -126,9 +133,8 @@ async fn wait_for_turn(
 fn left_queue_error(subject: &str, position: &QueuePosition) -> Failure {
     let key = String::from_utf8_lossy(&position.key);
     Failure::No(format!(
-        "stopped waiting for {subject}: this client's key {key:?} was deleted, or its lease has expired. Run \
-         the command \
-         again"
+        "stopped waiting for {subject}: this client's key {key:?} was deleted, or its lease has \
+         expired. Run the command again"
     ))
 }
 
@@ -155,10 +161,12 @@ pub struct LockRequest<'a> {
     pub timeout: Option<Duration>,
 }
 
-/// Waits in the queue, runs `work`, and leaves the queue. `kind` describes what is held, for example a lock.
+/// Waits in the queue, runs `work`, and leaves the queue. `kind` describes what is held, for
+/// example a lock.
 ///
 /// # Errors
-/// Returns an error if the wait times out or is `interrupted`, or if the lock is lost, in which case `work` is dropped.
+/// Returns an error if the wait times out or is `interrupted`, or if the lock is lost, in which
+/// case `work` is dropped.
 pub async fn with_lock<T>(
     client: &StoreClient,
     request: LockRequest<'_>,

@@ -1,7 +1,9 @@
-//! The RPCs that production servers provide in addition to the key/value protocol that students implement.
+//! The RPCs that production servers provide in addition to the key/value protocol that students
+//! implement.
 //!
-//! The HTTP API, `kv` and the servers themselves all use these calls, so each operation is implemented once. Operations
-//! sent this way need no client session: the receiving server acts as the client.
+//! The HTTP API, `kv` and the servers themselves all use these calls, so each operation is
+//! implemented once. Operations sent this way need no client session: the receiving server acts as
+//! the client.
 
 use crate::auth::{AuthRequest, AuthResponse};
 use crate::join::JoinToken;
@@ -21,12 +23,13 @@ pub use crate::deprecated::{Done, Held, HowRead, Refused, Told, id, named};
 
 /// Parses a server name: `s1`, `1` and `node1` all mean server s1.
 pub fn parse_server_id(text: &str) -> Option<Server> {
-    let number = text.trim_start_matches(|c: char| c.is_ascii_alphabetic() || matches!(c, '-' | '_'));
+    let number =
+        text.trim_start_matches(|c: char| c.is_ascii_alphabetic() || matches!(c, '-' | '_'));
     number.parse().ok().filter(|number| *number > 0 && text.len() < 64).map(Server)
 }
 
-/// Resolves a server name against the given members. Names can be zero-based, like the pods of a StatefulSet: if the
-/// members' host names follow that pattern, `kv-0` means s1.
+/// Resolves a server name against the given members. Names can be zero-based, like the pods of a
+/// StatefulSet: if the members' host names follow that pattern, `kv-0` means s1.
 pub fn resolve_server_name(name: &str, members: &[Member]) -> Option<Server> {
     let prefix = name.trim_end_matches(|c: char| c.is_ascii_digit());
     let offset = members.iter().find_map(|member| {
@@ -48,9 +51,11 @@ pub enum Consistency {
     /// Linearizable: the leader confirms its leadership with a majority before it responds.
     #[default]
     Strong,
-    /// Served by the leader without a round trip. After a leader change, the result may briefly miss recent writes.
+    /// Served by the leader without a round trip. After a leader change, the result may briefly
+    /// miss recent writes.
     Leader,
-    /// Served by any server from its local data, even without a leader. The result may be arbitrarily stale.
+    /// Served by any server from its local data, even without a leader. The result may be
+    /// arbitrarily stale.
     Stale,
 }
 
@@ -62,7 +67,9 @@ impl FromStr for Consistency {
             "strong" => Ok(Consistency::Strong),
             "leader" => Ok(Consistency::Leader),
             "stale" => Ok(Consistency::Stale),
-            _ => Err(format!("unknown consistency level `{text}`; expected strong, leader or stale")),
+            _ => {
+                Err(format!("unknown consistency level `{text}`; expected strong, leader or stale"))
+            }
         }
     }
 }
@@ -72,7 +79,8 @@ impl FromStr for Consistency {
 pub struct OperationResult {
     /// The outcome; never failed or unknown.
     pub outcome: KvOutcome,
-    /// The applied index at the time of the response. Any server that has applied this index has applied the operation.
+    /// The applied index at the time of the response. Any server that has applied this index has
+    /// applied the operation.
     pub index: Index,
 }
 
@@ -92,17 +100,18 @@ pub struct ReadInfo {
     pub consistency: Consistency,
     /// The applied index when the key was read.
     pub index: Index,
-    /// The maximum age of the result in milliseconds. `None` if the server has not heard from a leader since it
-    /// started.
+    /// The maximum age of the result in milliseconds. `None` if the server has not heard from a
+    /// leader since it started.
     pub age_ms: Option<u64>,
 }
 
 impl ReadInfo {
-    /// Returns whether the result may be missing committed writes because leader heartbeats are overdue. If so, an
-    /// export must not be presented as complete.
+    /// Returns whether the result may be missing committed writes because leader heartbeats are
+    /// overdue. If so, an export must not be presented as complete.
     pub fn may_miss_writes(&self) -> bool {
         const MAX_FRESH_AGE_MS: u64 = 1_000;
-        self.consistency == Consistency::Stale && self.age_ms.is_none_or(|age| age > MAX_FRESH_AGE_MS)
+        self.consistency == Consistency::Stale
+            && self.age_ms.is_none_or(|age| age > MAX_FRESH_AGE_MS)
     }
 }
 
@@ -145,8 +154,9 @@ impl From<Page> for Pairs {
 pub const MAX_REQUEST_BYTES: usize = 3 << 19;
 
 /// The error for binary or empty values in a cluster that has not migrated to the store.
-pub const TEXT_ONLY_MESSAGE: &str = "this cluster still runs the key/value service of earlier versions, which \
-    accepts only non-empty text of up to 1 MiB. To migrate to the store, run `kv cluster finalize-upgrade`";
+pub const TEXT_ONLY_MESSAGE: &str = "this cluster still runs the key/value service of earlier \
+                                     versions, which accepts only non-empty text of up to 1 MiB. \
+                                     To migrate to the store, run `kv cluster finalize-upgrade`";
 
 /// Why a server did not execute a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -155,7 +165,10 @@ pub enum NodeError {
     #[error("no leader with a quorum accepted the request in time. It was not applied; retry it")]
     NoLeader,
     /// The outcome of the operation is unknown.
-    #[error("the leader failed before it replied, so the outcome is unknown. Read the key before you retry")]
+    #[error(
+        "the leader failed before it replied, so the outcome is unknown. Read the key before you \
+         retry"
+    )]
     Unknown,
     /// The request is invalid. Contains the message.
     #[error("{0}")]
@@ -164,15 +177,18 @@ pub enum NodeError {
     #[error("{0}")]
     TooLarge(String),
     /// The leader's disk is nearly full.
-    #[error("the server's disk is nearly full. Writes are rejected until space is freed; reads still work")]
+    #[error(
+        "the server's disk is nearly full. Writes are rejected until space is freed; reads still \
+         work"
+    )]
     NoSpace,
     /// The server is overloaded.
     #[error("too many requests in flight on this server. Retry in a moment")]
     Busy,
     /// A membership change is in progress. Repeat the request to learn its outcome.
     #[error(
-        "a membership change is in progress: a new server is still receiving the log, or another change has \
-         not finished. Retry later"
+        "a membership change is in progress: a new server is still receiving the log, or another \
+         change has not finished. Retry later"
     )]
     UnderWay,
     /// The server was removed from its cluster.
@@ -181,7 +197,8 @@ pub enum NodeError {
     /// The server is shutting down.
     #[error("this server is shutting down. Use another server")]
     Stopping,
-    /// The caller lacks a permission, or a change to users or roles is invalid. Earlier clients receive `Invalid`.
+    /// The caller lacks a permission, or a change to users or roles is invalid. Earlier clients
+    /// receive `Invalid`.
     #[error(transparent)]
     Auth(#[from] AuthError),
 }
@@ -205,8 +222,8 @@ pub struct NodeStatus {
     pub term: Term,
     /// The leader, if the server knows it.
     pub leader: Option<Server>,
-    /// Whether the server can serve requests that need a quorum: it knows the leader and has caught up since it
-    /// started.
+    /// Whether the server can serve requests that need a quorum: it knows the leader and has caught
+    /// up since it started.
     pub ready: bool,
     /// The index of the last log entry.
     pub last_index: Index,
@@ -242,7 +259,8 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// Minimum free space required to accept entries. A server whose log fills the disk would have to stop.
+    /// Minimum free space required to accept entries. A server whose log fills the disk would have
+    /// to stop.
     pub const MIN_FREE_BYTES: u64 = 32 << 20;
 }
 
@@ -257,10 +275,11 @@ pub struct Member {
     pub http: Option<String>,
     /// Whether it is a voter. New servers are learners until they have caught up.
     pub votes: bool,
-    /// Milliseconds since the member was last heard from. `None` if it has not been heard from since this server
-    /// started; 0 for this server itself.
+    /// Milliseconds since the member was last heard from. `None` if it has not been heard from
+    /// since this server started; 0 for this server itself.
     pub heard_ms: Option<u64>,
-    /// The highest index known to be replicated to it. Only the leader knows this for other servers.
+    /// The highest index known to be replicated to it. Only the leader knows this for other
+    /// servers.
     pub matched: Option<Index>,
     /// The reason for the rejection, if either server is rejecting the other.
     pub refused: Option<String>,
@@ -269,8 +288,9 @@ pub struct Member {
 #[doc(hidden)]
 pub use ClientIdLease as Lease; // the released name
 
-/// An ID for a [`KvClient`](kvclient::KvClient). Unless it is released, it is reused only after millions of other IDs
-/// have been assigned; the previous client's operations then fail with an unknown outcome.
+/// An ID for a [`KvClient`](kvclient::KvClient). Unless it is released, it is reused only after
+/// millions of other IDs have been assigned; the previous client's operations then fail with an
+/// unknown outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClientIdLease {
     /// The client ID.
@@ -298,7 +318,8 @@ pub type StoreResult<T> = Result<Result<T, CommandError>, NodeError>;
 /// An ordered batch of events for the watched keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Events {
-    /// The events; empty if none occurred before the timeout. A revision is never split across responses.
+    /// The events; empty if none occurred before the timeout. A revision is never split across
+    /// responses.
     pub events: Vec<Event>,
     /// The revision from which to resume.
     pub next: Revision,
@@ -317,14 +338,16 @@ pub struct BackupPart {
 
 /// The RPCs that a production server provides in addition to the key/value protocol.
 ///
-/// Released calls keep their order and encoding. Older servers close the connection when they receive an unknown call.
+/// Released calls keep their order and encoding. Older servers close the connection when they
+/// receive an unknown call.
 #[tarpc::service]
 pub trait NodeRpc {
     /// Executes an operation, regardless of which server is the leader. A get is linearizable.
     async fn operate(call: KvCall) -> Result<OperationResult, NodeError>;
     /// Reads a key.
     async fn read(key: String, consistency: Consistency) -> Result<ReadValue, NodeError>;
-    /// Reads the keys that start with `prefix` and come after `after`: at most `most` keys, and about one megabyte.
+    /// Reads the keys that start with `prefix` and come after `after`: at most `most` keys, and
+    /// about one megabyte.
     async fn list(
         prefix: String,
         after: Option<String>,
@@ -337,12 +360,14 @@ pub trait NodeRpc {
     async fn lease() -> ClientIdLease;
     /// Takes a snapshot now. Once the snapshot is on disk, returns the last index that it covers.
     async fn snapshot() -> Result<Index, NodeError>;
-    /// Releases the ID of a stopped client. All its operations up to the lease's `last_op` must have succeeded.
+    /// Releases the ID of a stopped client. All its operations up to the lease's `last_op` must
+    /// have succeeded.
     async fn give_back(lease: ClientIdLease);
-    /// Transfers leadership to a server, by default to the most up-to-date one. Returns the new leader.
+    /// Transfers leadership to a server, by default to the most up-to-date one. Returns the new
+    /// leader.
     async fn transfer(to: Option<Server>) -> Result<Server, NodeError>;
-    /// Adds a server at the given address, or at its previous address, and waits a limited time for it to be promoted
-    /// to voter. The new server can replace an existing one.
+    /// Adds a server at the given address, or at its previous address, and waits a limited time for
+    /// it to be promoted to voter. The new server can replace an existing one.
     async fn join(
         server: Server,
         address: Option<String>,
@@ -352,52 +377,59 @@ pub trait NodeRpc {
     async fn leave(server: Server) -> Result<(), NodeError>;
     /// Returns the results of the server's health checks.
     async fn checks() -> Vec<Check>;
-    /// Grants a server permission to stop if the others would still have a quorum and no other server is about to stop.
-    /// Otherwise, returns the reason for refusing.
+    /// Grants a server permission to stop if the others would still have a quorum and no other
+    /// server is about to stop. Otherwise, returns the reason for refusing.
     async fn may_stop(server: Server) -> Result<Option<String>, NodeError>;
-    /// Bootstraps the cluster without the given unresponsive servers. Only a server that is waiting for them can do
-    /// this.
+    /// Bootstraps the cluster without the given unresponsive servers. Only a server that is waiting
+    /// for them can do this.
     async fn bootstrap(without: Vec<Server>) -> Result<(), NodeError>;
     /// Reads pairs from the store.
     async fn find(read: Read, consistency: Consistency) -> StoreResult<Answer>;
     /// Executes a command on the store, regardless of which server is the leader.
     async fn execute(command: Command) -> StoreResult<Answer>;
-    /// Returns the next events for these keys, or no events after `within_ms`. Without `from`, starts after the latest
-    /// write.
+    /// Returns the next events for these keys, or no events after `within_ms`. Without `from`,
+    /// starts after the latest write.
     async fn events(keys: Keys, from: Option<Revision>, within_ms: u64) -> StoreResult<Events>;
-    /// Renews leases. Returns the remaining TTL of each in seconds, measured from the time of the call; 0 for an
-    /// expired lease.
+    /// Renews leases. Returns the remaining TTL of each in seconds, measured from the time of the
+    /// call; 0 for an expired lease.
     async fn renew(leases: Vec<LeaseId>) -> Result<Vec<i64>, NodeError>;
-    /// Returns the next part of a backup, or `None` at the end. `next` is the backup ID and the number of parts
-    /// received so far; without it, the server starts a new backup. A client that pauses for a minute or loses a part
-    /// must start over.
+    /// Returns the next part of a backup, or `None` at the end. `next` is the backup ID and the
+    /// number of parts received so far; without it, the server starts a new backup. A client that
+    /// pauses for a minute or loses a part must start over.
     async fn backup(next: Option<(u64, u64)>) -> Result<Option<BackupPart>, NodeError>;
-    /// Returns the remaining and granted TTL of a lease in seconds, or `None` if the lease does not exist.
+    /// Returns the remaining and granted TTL of a lease in seconds, or `None` if the lease does not
+    /// exist.
     async fn remaining(lease: LeaseId) -> Result<Option<(i64, i64)>, NodeError>;
     /// Returns the server's address for etcd clients, or `None` if it does not serve them.
     async fn etcd_address() -> Option<String>;
-    /// Irreversibly migrates a cluster from an earlier version to the store. Returns true if the migration is complete,
-    /// and false if it is still in progress.
+    /// Irreversibly migrates a cluster from an earlier version to the store. Returns true if the
+    /// migration is complete, and false if it is still in progress.
     async fn finalize_upgrade() -> Result<bool, NodeError>;
     /// Returns all leases with their granted TTL in seconds.
     async fn leases() -> Result<Vec<(LeaseId, i64)>, NodeError>;
-    /// Reads the pairs whose keys start with `prefix` and come after `after`: at most `limit` pairs and about one
-    /// megabyte, but at least one pair if any match.
+    /// Reads the pairs whose keys start with `prefix` and come after `after`: at most `limit` pairs
+    /// and about one megabyte, but at least one pair if any match.
     async fn pairs(
         prefix: Bytes,
         after: Option<Bytes>,
         limit: u32,
         consistency: Consistency,
     ) -> Result<Pairs, NodeError>;
-    /// Returns how many [`Command`] variants this server can decode. Later versions only append new variants.
+    /// Returns how many [`Command`] variants this server can decode. Later versions only append new
+    /// variants.
     async fn known_commands() -> u32;
     /// Like `pairs`, as of an earlier revision.
-    async fn pairs_at(prefix: Bytes, after: Option<Bytes>, revision: Revision) -> StoreResult<Pairs>;
+    async fn pairs_at(
+        prefix: Bytes,
+        after: Option<Bytes>,
+        revision: Revision,
+    ) -> StoreResult<Pairs>;
     /// Logs in, or reads or changes users and roles.
     async fn auth(request: AuthRequest) -> Result<AuthResponse, NodeError>;
     /// Creates a token with which one machine can join within this many seconds.
     async fn join_token(seconds: u64) -> Result<JoinToken, NodeError>;
-    /// Executes an operation with the ID that was [reserved](crate::Reservation) for this connection.
+    /// Executes an operation with the ID that was [reserved](crate::Reservation) for this
+    /// connection.
     async fn operate_reserved(call: KvCall) -> kvclient::protocol::Response;
     /// Replaces the cluster's certificate authority.
     async fn rotation(request: RotationRequest) -> Result<RotationStatus, NodeError>;

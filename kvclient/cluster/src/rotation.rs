@@ -1,9 +1,11 @@
 //! Sends a request to each server in turn without waiting for unresponsive ones.
 //!
 //! Invariants
-//! - The next server is tried only when the previous one has failed, has no leader, or does not even answer a status
-//!   probe. A slow request, such as a snapshot, therefore goes to only one server.
-//! - A skipped server may still respond: the first successful response wins, whichever server sends it.
+//! - The next server is tried only when the previous one has failed, has no leader, or does not
+//!   even answer a status probe. A slow request, such as a snapshot, therefore goes to only one
+//!   server.
+//! - A skipped server may still respond: the first successful response wins, whichever server sends
+//!   it.
 
 use crate::protocol::NodeClient;
 use futures::StreamExt;
@@ -17,11 +19,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tarpc::client::RpcError;
 
-/// How long to wait for a response before probing the server's status, and also the timeout for that probe. A healthy
-/// server answers the probe immediately.
+/// How long to wait for a response before probing the server's status, and also the timeout for
+/// that probe. A healthy server answers the probe immediately.
 pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// How long writes avoid a server that is shutting down. By then, it has usually closed its connections.
+/// How long writes avoid a server that is shutting down. By then, it has usually closed its
+/// connections.
 const SHUTDOWN_PERIOD: Duration = Duration::from_secs(1);
 
 /// The servers, and whether each failed to respond last time. Unresponsive servers are tried last.
@@ -49,10 +52,9 @@ impl Rotation {
 
     /// Returns whether the server at this address failed to respond last time.
     pub(crate) fn is_unresponsive(&self, address: &str) -> bool {
-        self.nodes
-            .iter()
-            .zip(&self.unresponsive)
-            .any(|((node_address, _), is_unresponsive)| node_address == address && is_unresponsive.get())
+        self.nodes.iter().zip(&self.unresponsive).any(|((node_address, _), is_unresponsive)| {
+            node_address == address && is_unresponsive.get()
+        })
     }
 
     /// Tries the server at this address last, until it responds again.

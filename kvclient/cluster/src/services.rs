@@ -1,5 +1,5 @@
-//! Service discovery on top of the store. Each address is a key, `services/NAME/ADDRESS`, attached to a lease, so
-//! clients can watch these keys to see addresses appear and disappear.
+//! Service discovery on top of the store. Each address is a key, `services/NAME/ADDRESS`, attached
+//! to a lease, so clients can watch these keys to see addresses appear and disappear.
 
 use kv_store::{Command, Delete, Keys, LeaseId, MAX_OPERATIONS, Operation, Put, Txn};
 use std::collections::BTreeSet;
@@ -42,8 +42,12 @@ pub fn register(name: &str, addresses: &[String], lease: LeaseId) -> Vec<Command
         let value = Some(address.as_str().into());
         Operation::Put(Put { key, value, lease: Some(lease), previous: false })
     };
-    let to_txn = |chunk: &[&String]| Txn { success: chunk.iter().map(put).collect(), ..Txn::default() };
-    addresses.chunks(MAX_OPERATIONS).map(|chunk| Command::Do(Operation::Txn(to_txn(chunk)))).collect()
+    let to_txn =
+        |chunk: &[&String]| Txn { success: chunk.iter().map(put).collect(), ..Txn::default() };
+    addresses
+        .chunks(MAX_OPERATIONS)
+        .map(|chunk| Command::Do(Operation::Txn(to_txn(chunk))))
+        .collect()
 }
 
 /// Returns the command that deregisters an address.
@@ -54,5 +58,7 @@ pub fn deregister(name: &str, address: &str) -> Command {
 
 /// Returns the error message for an address that is not registered.
 pub fn not_registered_message(name: &str, address: &str) -> String {
-    format!("{name} is not registered at {address}, or its registration has expired. Register it again")
+    format!(
+        "{name} is not registered at {address}, or its registration has expired. Register it again"
+    )
 }

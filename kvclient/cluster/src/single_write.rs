@@ -1,7 +1,8 @@
 //! A single write in one round trip, for programs that make only one.
 //!
-//! The server reserves a client ID during the handshake, so the write can follow immediately. If its response is lost,
-//! an ordinary client retries it with the same ID, and it still takes effect at most once.
+//! The server reserves a client ID during the handshake, so the write can follow immediately. If
+//! its response is lost, an ordinary client retries it with the same ID, and it still takes effect
+//! at most once.
 
 use crate::cluster::{Cluster, ClusterError, client_hello, describe_rpc_error, tcp_options};
 use crate::handshake::{self, ClientExtension, Purpose};
@@ -23,10 +24,12 @@ use std::rc::Rc;
 /// Distinguishes a reservation from the extension that earlier versions send to every caller.
 const MAGIC: &[u8] = b"reserved";
 
-/// The extension of a server's response to a client that [wants an ID](ClientExtension::wants_client_id).
+/// The extension of a server's response to a client that [wants an
+/// ID](ClientExtension::wants_client_id).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reservation {
-    /// The ID for [`operate_reserved`](crate::protocol::NodeRpc::operate_reserved) on this connection.
+    /// The ID for [`operate_reserved`](crate::protocol::NodeRpc::operate_reserved) on this
+    /// connection.
     pub lease: ClientIdLease,
     /// The server's status, which says where to retry if the server fails.
     pub status: NodeStatus,
@@ -44,7 +47,8 @@ impl Reservation {
     }
 }
 
-/// A handshake that fails unless the server reserves an ID, so that no write is ever sent without one.
+/// A handshake that fails unless the server reserves an ID, so that no write is ever sent without
+/// one.
 struct ReservingHandshake {
     hello: handshake::Hello,
     extension: Vec<u8>,
@@ -53,13 +57,17 @@ struct ReservingHandshake {
 }
 
 impl Connector for ReservingHandshake {
-    fn open(self: Rc<Self>, address: String) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>> {
+    fn open(
+        self: Rc<Self>,
+        address: String,
+    ) -> LocalBoxFuture<'static, io::Result<Box<dyn Stream>>> {
         Box::pin(async move {
             let ReservingHandshake { hello, extension, tls, reservation } = &*self;
             let (socket, _) = system::connect(&address).await?;
             let (stream, reply) = handshake::call(socket, hello, extension, tls.as_ref()).await?;
             let received = reply.extension.strip_prefix(MAGIC).and_then(|rest| decode(rest).ok());
-            let refusal = || reply.answer.err().unwrap_or_else(|| "the server is not ready".to_owned());
+            let refusal =
+                || reply.answer.err().unwrap_or_else(|| "the server is not ready".to_owned());
             reservation.set(Some(received.ok_or_else(|| io::Error::other(refusal()))?));
             Ok(stream)
         })
@@ -70,14 +78,16 @@ impl Cluster {
     /// Applies a write at most once, usually in one round trip.
     ///
     /// # Errors
-    /// Returns the outer error without sending the write if the first server is unavailable or runs an earlier version.
-    /// Use a [client](Cluster::client) then.
+    /// Returns the outer error without sending the write if the first server is unavailable or runs
+    /// an earlier version. Use a [client](Cluster::client) then.
     pub async fn write_once(
         &self,
         call: &KvCall,
         timeouts: Patience,
     ) -> Result<Result<KvOutcome, KvError>, ClusterError> {
-        if let Err(error) = (Request { op: Op { client_id: 0, op_id: 0 }, call: call.clone() }).check_size() {
+        if let Err(error) =
+            (Request { op: Op { client_id: 0, op_id: 0 }, call: call.clone() }).check_size()
+        {
             return Ok(Err(error.into()));
         }
         let start = Instant::now();
@@ -86,7 +96,8 @@ impl Cluster {
         let address = addresses
             .min_by_key(|address| self.rotation.is_unresponsive(address))
             .ok_or(ClusterError::NoAddress)?;
-        let extension = ClientExtension { credentials: options.credentials.clone(), wants_client_id: true };
+        let extension =
+            ClientExtension { credentials: options.credentials.clone(), wants_client_id: true };
         let handshake = Rc::new(ReservingHandshake {
             hello: client_hello(Node::Client(0), Purpose::Node, options),
             extension: encode(&extension),
@@ -95,9 +106,14 @@ impl Cluster {
         });
         // As long as any other request waits before it turns to the next server.
         let connect_timeout = 2 * STATUS_TIMEOUT;
-        let limits = tcp::Options { connect_timeout, call_timeout: timeouts.attempt, ..tcp_options(options) };
+        let limits = tcp::Options {
+            connect_timeout,
+            call_timeout: timeouts.attempt,
+            ..tcp_options(options)
+        };
         let connection = Connection::through(address, limits, handshake.clone());
-        let node = NodeRpcClient::from(End::over_tcp(Node::Client(0), Rc::new(|| None), connection));
+        let node =
+            NodeRpcClient::from(End::over_tcp(Node::Client(0), Rc::new(|| None), connection));
         let response = node.operate_reserved(context(), call.clone()).await;
         if !matches!(response, Ok(Response::Done(_))) {
             self.rotation.deprioritize(address);
@@ -109,8 +125,10 @@ impl Cluster {
         let may_be_applied = match response {
             Ok(Response::Done(outcome)) => {
                 if outcome != (KvOutcome::Unknown {}) {
-                    // Nothing depends on the response, so only give the connection a turn to send the request.
-                    let used_lease = ClientIdLease { last_op: reservation.op().op_id, ..reservation.lease };
+                    // Nothing depends on the response, so only give the connection a turn to send
+                    // the request.
+                    let used_lease =
+                        ClientIdLease { last_op: reservation.op().op_id, ..reservation.lease };
                     node.give_back(context(), used_lease).now_or_never();
                     portable_tokio::task::yield_now().await;
                 }
@@ -122,7 +140,9 @@ impl Cluster {
         let timeout = timeouts.operation;
         let remaining = Patience { operation: timeout.saturating_sub(start.elapsed()), ..timeouts };
         Ok(match self.retry(reservation, call, remaining).await {
-            Err(KvError::NoQuorum { .. }) if !may_be_applied => Err(KvError::NoQuorum { within: timeout }),
+            Err(KvError::NoQuorum { .. }) if !may_be_applied => {
+                Err(KvError::NoQuorum { within: timeout })
+            }
             Err(KvError::NoQuorum { .. } | KvError::Unknown { .. }) => {
                 Err(KvError::Unknown { within: timeout })
             }

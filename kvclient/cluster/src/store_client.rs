@@ -1,4 +1,5 @@
-//! A client of the store that tries the servers until one executes a request or the timeout expires.
+//! A client of the store that tries the servers until one executes a request or the timeout
+//! expires.
 
 use crate::cluster::{Cluster, Options, describe_rpc_error};
 use crate::protocol::{Consistency, Events, NodeClient, NodeError};
@@ -49,7 +50,9 @@ impl From<KvError> for Failure {
     fn from(error: KvError) -> Failure {
         match error {
             KvError::TooLarge(_) => Failure::Usage(error.to_string()),
-            KvError::Nonsense { got: outcome, .. } if outcome == (KvOutcome::Failed {}).to_string() => {
+            KvError::Nonsense { got: outcome, .. }
+                if outcome == (KvOutcome::Failed {}).to_string() =>
+            {
                 Failure::Usage(AuthError::PermissionDenied.to_string())
             }
             _ => Failure::Cluster(error.to_string()),
@@ -70,34 +73,45 @@ pub struct StoreClient {
 }
 
 impl StoreClient {
-    /// Connects to the cluster at these addresses. The timeout in the options applies to a request with all its retries.
+    /// Connects to the cluster at these addresses. The timeout in the options applies to a request
+    /// with all its retries.
     pub fn new(servers: Vec<String>, options: Options) -> StoreClient {
         let timeout = options.timeout;
         // Leave time for the other servers if one does not respond.
         let options = Options { timeout: timeout.min(RESPONSE_TIMEOUT), ..options };
-        StoreClient { cluster: Cluster::new(servers, options.clone()), options, timeout, notify: |_| {} }
+        StoreClient {
+            cluster: Cluster::new(servers, options.clone()),
+            options,
+            timeout,
+            notify: |_| {},
+        }
     }
 
-    /// Sends an idempotent request to each server in turn, for as many rounds as needed, until one executes it.
+    /// Sends an idempotent request to each server in turn, for as many rounds as needed, until one
+    /// executes it.
     pub async fn ask<T>(
         &self,
         request: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
     ) -> Result<T, Failure> {
-        Ok(self.request_with_retries(request, usize::MAX).await?.expect("retry rounds are unlimited"))
+        Ok(self
+            .request_with_retries(request, usize::MAX)
+            .await?
+            .expect("retry rounds are unlimited"))
     }
 
-    /// Like [`ask`](Self::ask), for calls that older servers do not support. Those servers close the connection
-    /// instead. Returns `None` if only older servers respond.
+    /// Like [`ask`](Self::ask), for calls that older servers do not support. Those servers close
+    /// the connection instead. Returns `None` if only older servers respond.
     pub async fn ask_if_supported<T>(
         &self,
         request: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
     ) -> Result<Option<T>, Failure> {
-        // A restarting server also closes the connection, but it would not do so in two separate rounds.
+        // A restarting server also closes the connection, but it would not do so in two separate
+        // rounds.
         self.request_with_retries(request, 2).await
     }
 
-    /// Retries the request until a server executes it, or until `max_closed_rounds` rounds have failed because servers
-    /// closed the connection.
+    /// Retries the request until a server executes it, or until `max_closed_rounds` rounds have
+    /// failed because servers closed the connection.
     async fn request_with_retries<T>(
         &self,
         request: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
@@ -115,11 +129,15 @@ impl StoreClient {
                 let error = match answer {
                     Ok(Ok(answer)) => return Ok(Some(answer)),
                     Ok(Err(
-                        error @ (NodeError::Invalid(_) | NodeError::TooLarge(_) | NodeError::Auth(_)),
+                        error @ (NodeError::Invalid(_)
+                        | NodeError::TooLarge(_)
+                        | NodeError::Auth(_)),
                     )) => {
                         return Err(Failure::Usage(error.to_string()));
                     }
-                    Ok(Err(error @ NodeError::NoSpace)) => return Err(Failure::Cluster(error.to_string())),
+                    Ok(Err(error @ NodeError::NoSpace)) => {
+                        return Err(Failure::Cluster(error.to_string()));
+                    }
                     Ok(Err(error)) => {
                         refused = true;
                         error.to_string()
@@ -137,7 +155,8 @@ impl StoreClient {
             }
             if Instant::now() + RETRY_DELAY >= deadline {
                 let reason = |(address, _): &(String, _)| {
-                    let reason = reasons.get(address.as_str()).map_or("request timed out", String::as_str);
+                    let reason =
+                        reasons.get(address.as_str()).map_or("request timed out", String::as_str);
                     format!("{address}: {reason}")
                 };
                 let reasons: Vec<_> = self.cluster.nodes().iter().map(reason).collect();
@@ -150,8 +169,8 @@ impl StoreClient {
         }
     }
 
-    /// Retries a request until the cluster responds, no matter how long it is unavailable. Intended for resumable
-    /// requests.
+    /// Retries a request until the cluster responds, no matter how long it is unavailable. Intended
+    /// for resumable requests.
     pub async fn retry_forever<T>(
         &self,
         request: impl AsyncFn() -> Result<T, Failure>,
@@ -172,11 +191,13 @@ impl StoreClient {
 
     /// Reads from the store.
     pub async fn find(&self, read: &Read, consistency: Consistency) -> Result<Answer, Failure> {
-        let answer = self.ask(async |node| node.find(context(), read.clone(), consistency).await).await?;
+        let answer =
+            self.ask(async |node| node.find(context(), read.clone(), consistency).await).await?;
         answer.map_err(Failure::from)
     }
 
-    /// Executes a command on the store at most once. Does not fail over once a server may have executed the command.
+    /// Executes a command on the store at most once. Does not fail over once a server may have
+    /// executed the command.
     pub async fn execute(&self, command: &Command) -> Result<Answer, Failure> {
         self.send_once(async |node: &NodeClient| node.execute(context(), command.clone()).await)
             .await?
@@ -197,18 +218,21 @@ impl StoreClient {
         }
     }
 
-    /// Returns the events for these keys starting at a revision, or an empty result if none occur within `within_ms`.
+    /// Returns the events for these keys starting at a revision, or an empty result if none occur
+    /// within `within_ms`.
     pub async fn events(
         &self,
         keys: &Keys,
         from: Option<Revision>,
         within_ms: u64,
     ) -> Result<Events, Failure> {
-        let result = self.ask(async |node| node.events(context(), keys.clone(), from, within_ms).await);
+        let result =
+            self.ask(async |node| node.events(context(), keys.clone(), from, within_ms).await);
         result.await?.map_err(Failure::from)
     }
 
-    /// Returns the next events, or an empty result if none occur within a few seconds. Retries until a server responds.
+    /// Returns the next events, or an empty result if none occur within a few seconds. Retries
+    /// until a server responds.
     pub async fn next_events(&self, keys: &Keys, from: Revision) -> Result<Events, Failure> {
         // The response must arrive before the server is considered unresponsive.
         let within_ms = WATCH_TIMEOUT_MS.min(self.timeout.as_millis() as u64 / 2);

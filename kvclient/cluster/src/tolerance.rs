@@ -1,7 +1,7 @@
 //! Calculates how many servers can fail before the cluster can no longer write.
 //!
-//! It is not enough for a majority of the servers to be running. Two servers that reject each other cannot replicate to
-//! each other, and either of them may have to become the leader.
+//! It is not enough for a majority of the servers to be running. Two servers that reject each other
+//! cannot replicate to each other, and either of them may have to become the leader.
 
 use raftlab_types::Server;
 use std::collections::BTreeSet;
@@ -16,8 +16,9 @@ pub struct ClusterHealth {
 }
 
 impl ClusterHealth {
-    /// Returns how many servers can fail, in any combination, while the rest can still accept writes. `None` if the
-    /// cluster already cannot accept writes. `voters` is the total number of voters.
+    /// Returns how many servers can fail, in any combination, while the rest can still accept
+    /// writes. `None` if the cluster already cannot accept writes. `voters` is the total number of
+    /// voters.
     pub fn tolerance(&self, voters: usize) -> Option<usize> {
         let majority = voters / 2 + 1;
         (0..voters)
@@ -25,13 +26,14 @@ impl ClusterHealth {
             .last()
     }
 
-    /// Returns whether a quorum of mutually accepting servers remains once the given servers are gone.
+    /// Returns whether a quorum of mutually accepting servers remains once the given servers are
+    /// gone.
     pub fn can_write_without(&self, failed: &BTreeSet<Server>, voters: usize) -> bool {
         self.has_quorum(&self.up - failed, voters / 2 + 1)
     }
 
-    /// Returns whether a quorum remains after any combination of `failures` further failures. Servers fail in ID order,
-    /// after `last`, so each combination is checked once.
+    /// Returns whether a quorum remains after any combination of `failures` further failures.
+    /// Servers fail in ID order, after `last`, so each combination is checked once.
     fn survives_failures(
         &self,
         running: &BTreeSet<Server>,
@@ -44,19 +46,22 @@ impl ClusterHealth {
         };
         running.len() >= majority
             && running.iter().filter(|failing| **failing > last).all(|failing| {
-                let survivors = running.iter().filter(|server| *server != failing).copied().collect();
+                let survivors =
+                    running.iter().filter(|server| *server != failing).copied().collect();
                 self.survives_failures(&survivors, remaining, *failing, majority)
             })
     }
 
-    /// Returns whether these servers include a majority whose members all accept each other. If two servers reject each
-    /// other, only one of them counts.
+    /// Returns whether these servers include a majority whose members all accept each other. If two
+    /// servers reject each other, only one of them counts.
     fn has_quorum(&self, running: BTreeSet<Server>, majority: usize) -> bool {
         if running.len() < majority {
             return false;
         }
-        let Some((first, second)) =
-            self.conflicts.iter().find(|(first, second)| running.contains(first) && running.contains(second))
+        let Some((first, second)) = self
+            .conflicts
+            .iter()
+            .find(|(first, second)| running.contains(first) && running.contains(second))
         else {
             return true;
         };
@@ -73,7 +78,8 @@ mod tests {
 
     fn tolerance(running: &[u8], conflicts: &[(u8, u8)], voters: usize) -> Option<usize> {
         let running = running.iter().copied().map(Server).collect();
-        let conflicts = conflicts.iter().map(|(first, second)| (Server(*first), Server(*second))).collect();
+        let conflicts =
+            conflicts.iter().map(|(first, second)| (Server(*first), Server(*second))).collect();
         ClusterHealth { up: running, conflicts }.tolerance(voters)
     }
 

@@ -18,7 +18,8 @@ fn main() -> ExitCode {
 /// Runs a command line, which must succeed, and returns its output.
 fn openssl(folder: &Path, line: &str) -> String {
     let mut command = Command::new(testkit::program("openssl"));
-    let output = command.args(line.split_whitespace()).current_dir(folder).output().expect("openssl starts");
+    let output =
+        command.args(line.split_whitespace()).current_dir(folder).output().expect("openssl starts");
     assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
@@ -31,11 +32,13 @@ fn external_ca_folder(create_key: &str, extension: &str) -> TempDir {
     for line in [
         &create_key.replace("FILE", "ca-key.pem"),
         &format!(
-            "req -x509 -key ca-key.pem -out ca.pem -subj /DC=example/DC=corp/OU=a/OU=b/CN=Issuer {extension}"
+            "req -x509 -key ca-key.pem -out ca.pem -subj /DC=example/DC=corp/OU=a/OU=b/CN=Issuer \
+             {extension}"
         ),
         &create_key.replace("FILE", "node-key.pem"),
         "req -new -key node-key.pem -subj /CN=ann -out request",
-        "x509 -req -in request -CA ca.pem -CAkey ca-key.pem -set_serial 2 -extfile names -out node.pem",
+        "x509 -req -in request -CA ca.pem -CAkey ca-key.pem -set_serial 2 -extfile names -out \
+         node.pem",
     ] {
         openssl(folder.path(), line);
     }
@@ -45,15 +48,18 @@ fn external_ca_folder(create_key: &str, extension: &str) -> TempDir {
 const CREATE_SEC1_KEY: &str = "ecparam -genkey -name secp384r1 -out FILE";
 
 fn an_external_ca_issues_and_renews_with_a_key_in_any_format() {
-    for create_key in
-        ["genrsa -traditional -out FILE 2048", CREATE_SEC1_KEY, "genpkey -algorithm ed25519 -out FILE"]
-    {
+    for create_key in [
+        "genrsa -traditional -out FILE 2048",
+        CREATE_SEC1_KEY,
+        "genpkey -algorithm ed25519 -out FILE",
+    ] {
         let folder = external_ca_folder(create_key, "");
         let year = current_year();
         let path = folder.path();
         let path_of = |name| folder.path().join(name);
         let authority = fs::read(path_of("ca.pem")).expect("the file exists");
-        renew(path, &holders(path).expect("the files are readable"), year).expect("the key is usable");
+        renew(path, &holders(path).expect("the files are readable"), year)
+            .expect("the key is usable");
         let client = [Holder { name: "bob".to_owned(), server: false, hosts: Vec::new() }];
         make(path, &client, year).expect("the key is usable");
         openssl(path, "verify -CAfile ca.pem -purpose sslclient node.pem bob.pem");
@@ -67,7 +73,8 @@ fn an_external_ca_issues_and_renews_with_a_key_in_any_format() {
 
         keep_current(path, &client, year).expect("the files are usable");
         assert_eq!(fs::read(path_of("ca.pem")).expect("the file exists"), authority);
-        let authority = Authority::open(&path_of("ca.pem"), &path_of("ca-key.pem")).expect("the files match");
+        let authority =
+            Authority::open(&path_of("ca.pem"), &path_of("ca-key.pem")).expect("the files match");
         assert!(authority.shareable_key().is_none());
     }
 }
@@ -76,14 +83,22 @@ fn a_ca_that_cannot_issue_a_valid_certificate_replaces_nothing() {
     let mismatched_ca = external_ca_folder(CREATE_SEC1_KEY, "");
     fs::copy(mismatched_ca.path().join("node-key.pem"), mismatched_ca.path().join("ca-key.pem"))
         .expect("the file exists");
-    let constrained_ca =
-        external_ca_folder(CREATE_SEC1_KEY, "-addext nameConstraints=critical,permitted;DNS:corp.example");
+    let constrained_ca = external_ca_folder(
+        CREATE_SEC1_KEY,
+        "-addext nameConstraints=critical,permitted;DNS:corp.example",
+    );
     let encrypted_ca = external_ca_folder(CREATE_SEC1_KEY, "");
-    openssl(encrypted_ca.path(), "pkey -in node-key.pem -aes128 -passout pass:secret -out ca-key.pem");
-    for (folder, cause) in
-        [(mismatched_ca, "not the key of"), (constrained_ca, "NameConstraint"), (encrypted_ca, "passphrase")]
-    {
-        let read_certificate = || fs::read(folder.path().join("node.pem")).expect("the file exists");
+    openssl(
+        encrypted_ca.path(),
+        "pkey -in node-key.pem -aes128 -passout pass:secret -out ca-key.pem",
+    );
+    for (folder, cause) in [
+        (mismatched_ca, "not the key of"),
+        (constrained_ca, "NameConstraint"),
+        (encrypted_ca, "passphrase"),
+    ] {
+        let read_certificate =
+            || fs::read(folder.path().join("node.pem")).expect("the file exists");
         let before = read_certificate();
         let servers = holders(folder.path()).expect("the files are readable");
         let error = renew(folder.path(), &servers, current_year()).expect_err(cause).to_string();

@@ -15,8 +15,8 @@ pub(crate) async fn backup(requester: &Requester, file: &Path) -> Result<(), Fai
     let mut last_error = Failure::Cluster("no server address given".to_owned());
     for (address, node) in requester.cluster.nodes() {
         let with_address = |error| Failure::Cluster(format!("{address}: {error}"));
-        // Once data has been written to a pipe, the backup cannot be retried on another server, so write nothing until
-        // the first part has arrived.
+        // Once data has been written to a pipe, the backup cannot be retried on another server, so
+        // write nothing until the first part has arrived.
         let first = match next_part(node, None).await {
             Ok(first) => first,
             Err(error) => {
@@ -54,14 +54,23 @@ impl From<io::Error> for BackupError {
     }
 }
 
-async fn next_part(node: &NodeClient, position: Option<(u64, u64)>) -> anyhow::Result<Option<BackupPart>> {
-    let response =
-        node.backup(context(), position).await.map_err(|error| anyhow!(describe_rpc_error(&error)))?;
+async fn next_part(
+    node: &NodeClient,
+    position: Option<(u64, u64)>,
+) -> anyhow::Result<Option<BackupPart>> {
+    let response = node
+        .backup(context(), position)
+        .await
+        .map_err(|error| anyhow!(describe_rpc_error(&error)))?;
     Ok(response?)
 }
 
 /// Writes the backup that starts with the given part. Returns its revision.
-async fn fetch(node: &NodeClient, first: Option<BackupPart>, out: &mut Output) -> Result<i64, BackupError> {
+async fn fetch(
+    node: &NodeClient,
+    first: Option<BackupPart>,
+    out: &mut Output,
+) -> Result<i64, BackupError> {
     let mut writer = Writer::begin(out)?;
     let mut part = first;
     let mut received = 0;

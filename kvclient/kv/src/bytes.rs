@@ -15,8 +15,8 @@ pub(crate) fn quoted(key: &[u8]) -> String {
         .map_or_else(|_| format!("\"{}\"", key.escape_ascii()), |text| format!("{text:?}"))
 }
 
-/// Returns the key and value if the session-based client can write them: non-empty text of up to one megabyte. Such
-/// writes are preferred because they can be retried safely.
+/// Returns the key and value if the session-based client can write them: non-empty text of up to
+/// one megabyte. Such writes are preferred because they can be retried safely.
 pub(crate) fn as_text_pair<'a>(key: &'a [u8], value: &'a [u8]) -> Option<(&'a str, &'a str)> {
     let fits = !value.is_empty() && key.len() + value.len() <= MAX_OPERATION_BYTES;
     Some((std::str::from_utf8(key).ok()?, std::str::from_utf8(value).ok()?)).filter(|_| fits)

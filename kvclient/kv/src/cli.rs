@@ -9,8 +9,8 @@ use crate::store::KeySelection;
 use crate::subcommands::{ClusterCommand, LeaseCommand, TlsCommand};
 use crate::users::{self, AuthCommand, RoleCommand, UserCommand};
 use crate::{
-    Failure, backup, cluster, keys, load, lock, login, restart, rotation, servers, service, show, status,
-    store, tls, transfer,
+    Failure, backup, cluster, keys, load, lock, login, restart, rotation, servers, service, show,
+    status, store, tls, transfer,
 };
 use clap::{CommandFactory, Parser, Subcommand};
 use kv_cluster::Options;
@@ -21,41 +21,44 @@ use std::env;
 use std::path::PathBuf;
 use std::time::Duration;
 
-const EXIT_CODES: &str = "Exit codes: 0 success; 1 negative result, for example a missing key; 2 usage error or access denied; 3 the cluster \
-     could not execute the command.";
+const EXIT_CODES: &str = "Exit codes: 0 success; 1 negative result, for example a missing key; 2 \
+                          usage error or access denied; 3 the cluster could not execute the \
+                          command.";
 
 /// The default timeout.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long to wait for a server to confirm that a command failed because the client is not logged in.
+/// How long to wait for a server to confirm that a command failed because the client is not logged
+/// in.
 const LOGIN_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Read and write keys in a cluster.
 #[derive(Parser)]
 #[command(name = "kv", version, after_help = EXIT_CODES, arg_required_else_help = true)]
 pub(crate) struct Arguments {
-    /// Server addresses: `host:port,host:port`. One is enough. Defaults to KV_SERVERS, or to the cluster started by
-    /// `kvserver dev` in this directory.
+    /// Server addresses: `host:port,host:port`. One is enough. Defaults to KV_SERVERS, or to the
+    /// cluster started by `kvserver dev` in this directory.
     #[arg(long, global = true, value_name = "ADDRESSES")]
     servers: Option<String>,
     /// Expected cluster name. Servers from any other cluster are rejected.
     #[arg(long, global = true, value_name = "NAME")]
     cluster: Option<String>,
-    /// TLS certificate directory: the one created by `kv tls init`, or one containing copies of its `ca.pem`, `kv.pem`
-    /// and `kv-key.pem`. Defaults to KV_TLS.
+    /// TLS certificate directory: the one created by `kv tls init`, or one containing copies of its
+    /// `ca.pem`, `kv.pem` and `kv-key.pem`. Defaults to KV_TLS.
     #[arg(long, global = true, value_name = "DIR")]
     tls: Option<PathBuf>,
-    /// Log in as this user: with the password in KV_PASSWORD, with the user's certificate in the TLS directory, or with a
-    /// password that you type. Defaults to KV_USER. To log in with a token instead, set KV_TOKEN.
+    /// Log in as this user: with the password in KV_PASSWORD, with the user's certificate in the
+    /// TLS directory, or with a password that you type. Defaults to KV_USER. To log in with a token
+    /// instead, set KV_TOKEN.
     #[arg(long = "user", id = "login", global = true, value_name = "NAME")]
     user: Option<String>,
-    /// How long to keep trying (10s by default). For `lock` and `elect`: how long to wait for the lock or for
-    /// leadership (no limit by default; `0s` tries once). For `cluster restart`: how long to wait for each server (5m by
-    /// default).
+    /// How long to keep trying (10s by default). For `lock` and `elect`: how long to wait for the
+    /// lock or for leadership (no limit by default; `0s` tries once). For `cluster restart`: how
+    /// long to wait for each server (5m by default).
     #[arg(long, global = true, value_name = "TIME", value_parser = humantime::parse_duration)]
     timeout: Option<Duration>,
-    /// Read consistency: `strong` is linearizable, `leader` may be briefly stale after a leader change, `stale` reads
-    /// any server's local data.
+    /// Read consistency: `strong` is linearizable, `leader` may be briefly stale after a leader
+    /// change, `stale` reads any server's local data.
     #[arg(long, global = true, value_name = "LEVEL", default_value = "strong")]
     consistency: Consistency,
     #[command(subcommand)]
@@ -108,7 +111,8 @@ enum Command {
         #[command(flatten)]
         value: Value,
     },
-    /// Set a key only if it has the expected value (compare-and-swap). An empty FROM means that the key must not exist.
+    /// Set a key only if it has the expected value (compare-and-swap). An empty FROM means that the
+    /// key must not exist.
     Cas {
         /// The key.
         #[arg(value_parser = bytes_parser())]
@@ -143,17 +147,17 @@ enum Command {
         #[arg(long, visible_alias = "rev", value_name = "REVISION")]
         revision: Option<i64>,
     },
-    /// Back up the whole store to a file at a single revision, including leases and history. Use `kvserver restore` to
-    /// create a new cluster from the backup.
+    /// Back up the whole store to a file at a single revision, including leases and history. Use
+    /// `kvserver restore` to create a new cluster from the backup.
     Backup {
         /// The output file; `-` is standard output.
         file: PathBuf,
     },
-    /// Import keys from a file: an export, JSON such as {"key":"value"}, JSON lines, or CSV. The command is safe to
-    /// rerun.
+    /// Import keys from a file: an export, JSON such as {"key":"value"}, JSON lines, or CSV. The
+    /// command is safe to rerun.
     ///
-    /// CSV is recognized by a `key,value` header or a `.csv` extension. The JSON output of `consul kv export` and
-    /// `etcdctl get "" --prefix -w json` is also accepted.
+    /// CSV is recognized by a `key,value` header or a `.csv` extension. The JSON output of
+    /// `consul kv export` and `etcdctl get "" --prefix -w json` is also accepted.
     Import {
         /// The input file; `-` is standard input.
         file: PathBuf,
@@ -183,20 +187,21 @@ enum Command {
     /// Create, renew and revoke leases. When a lease expires, its keys are deleted.
     #[command(subcommand)]
     Lease(LeaseCommand),
-    /// Run a command while holding a lock, and exit with its status. When the lock is released or lost, all processes
-    /// started by the command are terminated.
+    /// Run a command while holding a lock, and exit with its status. When the lock is released or
+    /// lost, all processes started by the command are terminated.
     Lock {
         /// Name of the lock.
         name: String,
         /// Time until other clients can acquire the lock if this machine fails.
         #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = clap::value_parser!(u32).range(3..))]
         ttl: u32,
-        /// The command to run. It receives KV_LOCK_REVISION, a fencing token that increases with each holder. Without a
-        /// command, hold the lock until Ctrl-C.
+        /// The command to run. It receives KV_LOCK_REVISION, a fencing token that increases with
+        /// each holder. Without a command, hold the lock until Ctrl-C.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         command: Vec<String>,
     },
-    /// Campaign for leadership, then hold it until Ctrl-C. Without a value, print the current leader.
+    /// Campaign for leadership, then hold it until Ctrl-C. Without a value, print the current
+    /// leader.
     Elect {
         /// Name of the election.
         name: String,
@@ -260,8 +265,12 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             return tls::init(&folder, &servers, owner);
         }
         #[cfg(not(unix))]
-        Command::Tls(TlsCommand::Init { folder, servers }) => return tls::init(&folder, &servers, None),
-        Command::Tls(TlsCommand::Renew { folder, servers }) => return tls::renew(&folder, &servers),
+        Command::Tls(TlsCommand::Init { folder, servers }) => {
+            return tls::init(&folder, &servers, None);
+        }
+        Command::Tls(TlsCommand::Renew { folder, servers }) => {
+            return tls::renew(&folder, &servers);
+        }
         Command::Tls(TlsCommand::Client { folder, user }) => return tls::client(&folder, &user),
         Command::Completion { shell } => {
             let mut script = Vec::new();
@@ -270,7 +279,10 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         Command::Man { folder } => {
             return clap_mangen::generate_to(Arguments::command(), &folder).map_err(|error| {
-                Failure::Usage(format!("cannot write manual pages to {}: {error}", folder.display()))
+                Failure::Usage(format!(
+                    "cannot write manual pages to {}: {error}",
+                    folder.display()
+                ))
             });
         }
         _ => {}
@@ -289,16 +301,25 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     if requester.options.credentials.is_some()
         && let Err(refusal) = requester.check_login().await
     {
-        requester =
-            Requester::new(servers, Options { credentials: Some(fallback.ok_or(refusal)?), ..options });
+        requester = Requester::new(
+            servers,
+            Options { credentials: Some(fallback.ok_or(refusal)?), ..options },
+        );
         requester.check_login().await?;
     }
     let is_status_command = matches!(command, Command::Status { .. });
     let result = match command {
         Command::Cluster(command) => match command {
             ClusterCommand::Join { server, address, instead_of } => {
-                let replaced = requester.resolve_servers(instead_of.as_slice()).await?.first().copied();
-                cluster::join(&requester, requester.resolve_server(&server).await?, address, replaced).await
+                let replaced =
+                    requester.resolve_servers(instead_of.as_slice()).await?.first().copied();
+                cluster::join(
+                    &requester,
+                    requester.resolve_server(&server).await?,
+                    address,
+                    replaced,
+                )
+                .await
             }
             ClusterCommand::Leave { server } => {
                 cluster::leave(&requester, requester.resolve_server(&server).await?).await
@@ -344,21 +365,27 @@ async fn run_store_command(
     let lock_request = |name, seconds| kv_cluster::lock::LockRequest { name, seconds, timeout };
     match command {
         Command::Put { key, value, lease } => keys::put(requester, key, value, lease).await,
-        Command::Get { key: prefix, json, rev, prefix: true, .. } | Command::List { prefix, json, rev } => {
-            keys::list(requester, Selection { prefix: &prefix, consistency, revision: rev }, json).await
+        Command::Get { key: prefix, json, rev, prefix: true, .. }
+        | Command::List { prefix, json, rev } => {
+            keys::list(requester, Selection { prefix: &prefix, consistency, revision: rev }, json)
+                .await
         }
         Command::Get { key, json, raw, rev: Some(revision), .. } => {
             keys::get_at(requester, key, revision, keys::OutputFormat::new(json, raw)).await
         }
         Command::Txn { json } => store::txn(requester, json).await,
-        Command::Watch { selection, rev, json } => store::watch(requester, &selection, rev, json).await,
+        Command::Watch { selection, rev, json } => {
+            store::watch(requester, &selection, rev, json).await
+        }
         Command::Lease(LeaseCommand::Grant { seconds }) => {
             show::print(&format!("{:x}\n", requester.grant(seconds).await?))
         }
         Command::Lease(LeaseCommand::Renew { lease }) => {
             show::print(&format!("{} s\n", requester.renew(lease).await?))
         }
-        Command::Lease(LeaseCommand::KeepAlive { lease }) => store::keep_alive(requester, lease).await,
+        Command::Lease(LeaseCommand::KeepAlive { lease }) => {
+            store::keep_alive(requester, lease).await
+        }
         Command::Lease(LeaseCommand::List { json }) => store::leases(requester, json).await,
         Command::Lease(LeaseCommand::Revoke { lease }) => requester.revoke(lease).await,
         Command::Lease(LeaseCommand::Show { lease }) => store::remaining(requester, lease).await,
@@ -380,13 +407,19 @@ async fn run_store_command(
             keys::get(requester, key, consistency, keys::OutputFormat::new(json, raw)).await
         }
         Command::Compact { revision } => store::compact(requester, revision).await,
-        Command::Delete { selection } if selection.prefix => store::delete_all(requester, &selection).await,
+        Command::Delete { selection } if selection.prefix => {
+            store::delete_all(requester, &selection).await
+        }
         Command::Delete { selection } => keys::delete(requester, selection.key).await,
         Command::Append { key, value } => keys::append(requester, key, value).await,
         Command::Cas { key, from, to } => keys::cas(requester, key, from, to).await,
         Command::Export { file, prefix, revision } => {
-            transfer::export(requester, file.as_deref(), Selection { prefix: &prefix, consistency, revision })
-                .await
+            transfer::export(
+                requester,
+                file.as_deref(),
+                Selection { prefix: &prefix, consistency, revision },
+            )
+            .await
         }
         Command::Backup { file } => backup::backup(requester, &file).await,
         Command::Import { file, delimiter } => transfer::import(requester, &file, delimiter).await,
@@ -396,7 +429,10 @@ async fn run_store_command(
         Command::Auth(command) => users::auth(requester, command).await,
         Command::Snapshot => status::snapshot(requester).await,
         Command::Load(load) => load::main(requester, &load).await,
-        Command::Cluster(_) | Command::Tls(_) | Command::Completion { .. } | Command::Man { .. } => {
+        Command::Cluster(_)
+        | Command::Tls(_)
+        | Command::Completion { .. }
+        | Command::Man { .. } => {
             unreachable!("`run` handles these commands")
         }
     }

@@ -32,8 +32,10 @@ pub(crate) async fn join(
     address: Option<String>,
     replaced: Option<Server>,
 ) -> Result<(), Failure> {
-    change_membership(requester, async |node| node.join(context(), server, address.clone(), replaced).await)
-        .await?;
+    change_membership(requester, async |node| {
+        node.join(context(), server, address.clone(), replaced).await
+    })
+    .await?;
     match replaced {
         Some(replaced) => print(&format!(
             "added {server} and removed {replaced}\n{}",
@@ -44,8 +46,9 @@ pub(crate) async fn join(
 }
 
 pub(crate) async fn token(requester: &Requester, ttl: Duration) -> Result<(), Failure> {
-    let token =
-        requester.ask_if_supported(async |node| node.join_token(context(), ttl.as_secs()).await).await?;
+    let token = requester
+        .ask_if_supported(async |node| node.join_token(context(), ttl.as_secs()).await)
+        .await?;
     let upgrade_message =
         "cannot create a join token: the servers run an earlier version. Upgrade all of them";
     print(&(token.ok_or_else(|| Failure::Cluster(upgrade_message.to_owned()))?.to_text() + "\n"))?;
@@ -53,7 +56,8 @@ pub(crate) async fn token(requester: &Requester, ttl: Duration) -> Result<(), Fa
         let ttl = humantime::format_duration(ttl);
         let address = &requester.cluster.nodes()[0].0;
         eprintln!(
-            "Within {ttl}, run this on one new machine:\n  kvserver run --cluster-join {address} --cluster-token TOKEN"
+            "Within {ttl}, run this on one new machine:\n  kvserver run --cluster-join {address} \
+             --cluster-token TOKEN"
         );
     }
     Ok(())
@@ -84,8 +88,8 @@ pub(crate) async fn bootstrap(requester: &Requester, missing: Vec<Server>) -> Re
     print("cluster created\n")
 }
 
-/// Retries a membership change until it is complete. A new server may need a long time to receive all data; the leader
-/// aborts the change if there is no progress.
+/// Retries a membership change until it is complete. A new server may need a long time to receive
+/// all data; the leader aborts the change if there is no progress.
 async fn change_membership(
     requester: &Requester,
     request: impl AsyncFn(&NodeClient) -> Result<Result<(), NodeError>, RpcError>,
@@ -110,8 +114,8 @@ async fn change_membership(
             Ok(true) => may_be_applied.set(true),
             Err(Failure::Cluster(_)) if may_be_applied.get() => {
                 return Err(Failure::Cluster(
-                    "the leader failed before it replied, so the outcome of the membership change is \
-                     unknown. Check the members with `kv cluster peers`"
+                    "the leader failed before it replied, so the outcome of the membership change \
+                     is unknown. Check the members with `kv cluster peers`"
                         .to_owned(),
                 ));
             }
@@ -133,7 +137,8 @@ pub(crate) async fn peers(requester: &Requester, as_json: bool) -> Result<(), Fa
             true => "follower",
             false => "learner",
         };
-        let lag = member.matched.map(|matched| status.last_index.saturating_sub(matched).to_string());
+        let lag =
+            member.matched.map(|matched| status.last_index.saturating_sub(matched).to_string());
         let last_contact = member.heard_ms.map(|ms| format!("{ms} ms ago"));
         vec![
             member.server.to_string(),
@@ -143,19 +148,30 @@ pub(crate) async fn peers(requester: &Requester, as_json: bool) -> Result<(), Fa
             escape_line(&member.address),
         ]
     };
-    print(&table(&std::iter::once(headers).chain(status.members.iter().map(row_of)).collect::<Vec<_>>()))
+    print(&table(
+        &std::iter::once(headers).chain(status.members.iter().map(row_of)).collect::<Vec<_>>(),
+    ))
 }
 
-pub(crate) async fn may_stop(requester: &Requester, server: Server, wait: bool) -> Result<(), Failure> {
-    match request_stop_permit(requester, server, if wait { requester.timeout } else { Duration::ZERO })
-        .await?
+pub(crate) async fn may_stop(
+    requester: &Requester,
+    server: Server,
+    wait: bool,
+) -> Result<(), Failure> {
+    match request_stop_permit(
+        requester,
+        server,
+        if wait { requester.timeout } else { Duration::ZERO },
+    )
+    .await?
     {
         None => print(&format!("yes: the other servers still form a quorum without {server}\n")),
         Some(reason) => Err(Failure::No(format!("no: {reason}"))),
     }
 }
 
-/// Asks for permission to stop a server until it is granted or time is up. Returns the last reason for refusing it.
+/// Asks for permission to stop a server until it is granted or time is up. Returns the last reason
+/// for refusing it.
 pub(crate) async fn request_stop_permit(
     requester: &Requester,
     server: Server,
@@ -163,13 +179,15 @@ pub(crate) async fn request_stop_permit(
 ) -> Result<Option<String>, Failure> {
     let deadline = Instant::now() + max_wait;
     loop {
-        let result = requester.cluster.request(async |node| node.may_stop(context(), server).await).await;
+        let result =
+            requester.cluster.request(async |node| node.may_stop(context(), server).await).await;
         let reason = match result {
             Ok(Ok(reason)) => reason,
             Ok(Err(error @ (NodeError::Invalid(_) | NodeError::Auth(_)))) => {
                 return Err(Failure::Usage(error.to_string()));
             }
-            // Either there is no leader yet, or the leader runs an earlier version that lacks this call.
+            // Either there is no leader yet, or the leader runs an earlier version that lacks this
+            // call.
             _ => reason_not_to_stop(&leader_status(requester).await?, server)?,
         };
         if reason.is_none() || Instant::now() >= deadline {
@@ -179,13 +197,16 @@ pub(crate) async fn request_stop_permit(
     }
 }
 
-/// Returns why the cluster would lose its quorum without `server`, according to the leader, or `None` if it would not.
+/// Returns why the cluster would lose its quorum without `server`, according to the leader, or
+/// `None` if it would not.
 fn reason_not_to_stop(leader: &NodeStatus, server: Server) -> Result<Option<String>, Failure> {
     let Some(target) = leader.members.iter().find(|member| member.server == server) else {
         return Err(Failure::Usage(format!("{server} is not a member of this cluster")));
     };
     if leader.changing {
-        return Ok(Some("a membership change is in progress. Retry when it has finished".to_owned()));
+        return Ok(Some(
+            "a membership change is in progress. Retry when it has finished".to_owned(),
+        ));
     }
     if !target.votes {
         return Ok(None);
@@ -209,7 +230,10 @@ fn reason_not_to_stop(leader: &NodeStatus, server: Server) -> Result<Option<Stri
     }
     let problems: Vec<String> = others.into_iter().flatten().collect();
     Ok(Some(if problems.is_empty() {
-        format!("the cluster needs {} of its {voter_count} servers for a quorum", voter_count / 2 + 1)
+        format!(
+            "the cluster needs {} of its {voter_count} servers for a quorum",
+            voter_count / 2 + 1
+        )
     } else {
         format!("{}, so the cluster would lose its quorum without {server}", problems.join(", "))
     }))
@@ -223,7 +247,8 @@ pub(crate) async fn leader_status(requester: &Requester) -> Result<NodeStatus, F
             if status.role == Role::Leader {
                 return Ok(Ok(status));
             }
-            let member = status.members.into_iter().find(|member| Some(member.server) == status.leader);
+            let member =
+                status.members.into_iter().find(|member| Some(member.server) == status.leader);
             let Some(member) = member else { return Ok(Err(NodeError::NoLeader)) };
             let connection = Cluster::new(vec![member.address], requester.options.clone());
             let (_, node) = &connection.nodes()[0];

@@ -1,16 +1,18 @@
-//! Runs a command and ensures that every process it starts, directly or indirectly, is terminated when the lease ends.
+//! Runs a command and ensures that every process it starts, directly or indirectly, is terminated
+//! when the lease ends.
 //!
 //! ```text
 //! kv lock ──orders──▶ guard ──▶ the command ──▶ its child processes
 //! ```
 //!
-//! The guard is a second instance of this program. It adopts orphaned descendants, so it can find them all. It
-//! terminates them when `kv` tells it to, when `kv` exits, or when `kv` fails to renew the lease in time. If the guard
-//! is killed, `kv` terminates them itself.
+//! The guard is a second instance of this program. It adopts orphaned descendants, so it can find
+//! them all. It terminates them when `kv` tells it to, when `kv` exits, or when `kv` fails to renew
+//! the lease in time. If the guard is killed, `kv` terminates them itself.
 //!
-//! Decision: the command stays in the process group of `kv`, so an interactive command keeps its terminal, Ctrl-C and
-//! Ctrl-Z. Only the guard has its own session, so that it survives a signal to the whole group. Rejected: signalling a
-//! separate process group or session for the command, because shells and daemons leave the group.
+//! Decision: the command stays in the process group of `kv`, so an interactive command keeps its
+//! terminal, Ctrl-C and Ctrl-Z. Only the guard has its own session, so that it survives a signal to
+//! the whole group. Rejected: signalling a separate process group or session for the command,
+//! because shells and daemons leave the group.
 
 use crate::signals::{self, stat};
 use crate::terminal::Terminal;
@@ -33,8 +35,8 @@ use std::thread::{JoinHandle, sleep, spawn};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
-/// The name under which this program runs as a guard. Its command line contains neither `kv` nor the command, so
-/// killing those by name does not kill the guard.
+/// The name under which this program runs as a guard. Its command line contains neither `kv` nor
+/// the command, so killing those by name does not kill the guard.
 const GUARD_NAME: &str = "lock-guard";
 /// The name under which this program waits for the guard and then becomes the command.
 const LAUNCHER_NAME: &str = "lock-launcher";
@@ -48,9 +50,11 @@ const SIGNAL_EXIT_CODE: i32 = 128;
 /// Messages from `kv` to the guard, one JSON object per line.
 #[derive(Serialize, Deserialize)]
 enum GuardMessage {
-    /// Run this command. Always the first message. If the lock is lost, the command's processes have `grace` to exit.
+    /// Run this command. Always the first message. If the lock is lost, the command's processes
+    /// have `grace` to exit.
     Run { command: Vec<String>, grace: Duration },
-    /// The lease was renewed. Unless this message is repeated within the given time, the lock is lost.
+    /// The lease was renewed. Unless this message is repeated within the given time, the lock is
+    /// lost.
     Renewed(Duration),
     /// Terminate the command: `kv` is stopping, but still holds the lock.
     End,
@@ -81,7 +85,8 @@ impl RunningCommand {
         // The executable on disk may have been replaced by another version.
         let mut guard = Command::new("/proc/self/exe");
         guard.arg0(GUARD_NAME).arg(reader.as_raw_fd().to_string());
-        let mut guard = guard.envs(environment.iter().map(|(name, value)| (name, value))).spawn()?;
+        let mut guard =
+            guard.envs(environment.iter().map(|(name, value)| (name, value))).spawn()?;
         drop(reader);
         let (sender, exit_code) = watch::channel(None);
         let waiter = spawn(move || {
@@ -90,17 +95,22 @@ impl RunningCommand {
                 eprintln!("the guard process was killed; terminating the command");
                 let mut children = Children::default();
                 children.terminate(grace);
-                status.ok().and_then(|status| status.signal()).map_or(1, |signal| SIGNAL_EXIT_CODE + signal)
+                status
+                    .ok()
+                    .and_then(|status| status.signal())
+                    .map_or(1, |signal| SIGNAL_EXIT_CODE + signal)
             });
             sender.send_replace(Some(code));
         });
-        let running = RunningCommand { messages: Some(messages), waiter: Some(waiter), exit_code, terminal };
+        let running =
+            RunningCommand { messages: Some(messages), waiter: Some(waiter), exit_code, terminal };
         running.send_to_guard(&GuardMessage::Run { command: command.to_vec(), grace });
         Ok(running)
     }
 
     fn send_to_guard(&self, message: &GuardMessage) {
-        let line = serde_json::to_string(message).expect("guard messages are always serializable") + "\n";
+        let line =
+            serde_json::to_string(message).expect("guard messages are always serializable") + "\n";
         if let Some(mut messages) = self.messages.as_ref() {
             // The write fails if the guard has exited, which is harmless.
             let _ = messages.write_all(line.as_bytes());
@@ -131,8 +141,8 @@ impl Drop for RunningCommand {
         if let Some(waiter) = self.waiter.take() {
             let _ = waiter.join();
         }
-        // Restore the terminal only if the command was killed, as shells do. A command that exits normally may have
-        // changed the settings on purpose.
+        // Restore the terminal only if the command was killed, as shells do. A command that exits
+        // normally may have changed the settings on purpose.
         let killed = self.exit_code.borrow().is_none_or(|code| code > SIGNAL_EXIT_CODE);
         if let Some(terminal) = self.terminal.as_ref().filter(|_| killed) {
             terminal.restore();
@@ -140,13 +150,17 @@ impl Drop for RunningCommand {
     }
 }
 
-/// Runs as a guard if this process was started as one. Returns when all supervised processes have exited.
+/// Runs as a guard if this process was started as one. Returns when all supervised processes have
+/// exited.
 pub(crate) fn main() -> Option<ExitCode> {
     let mut arguments = std::env::args_os();
     let name = arguments.next().filter(|name| name == GUARD_NAME || name == LAUNCHER_NAME)?;
     let number = arguments.next()?.to_str()?.parse().ok()?;
-    let result =
-        if name == GUARD_NAME { guard(number) } else { Err(launch(Pid::from_raw(number), arguments)) };
+    let result = if name == GUARD_NAME {
+        guard(number)
+    } else {
+        Err(launch(Pid::from_raw(number), arguments))
+    };
     Some(match result {
         Ok(code) => ExitCode::from(code as u8),
         Err(error) => {
@@ -165,19 +179,20 @@ fn guard(messages: RawFd) -> anyhow::Result<i32> {
     set_child_subreaper(true).context("cannot adopt the command's processes")?;
     let Ok(GuardMessage::Run { command, grace }) = messages.recv() else { return Ok(1) };
     let mut launcher = Command::new("/proc/self/exe");
-    let started = launcher.arg0(LAUNCHER_NAME).arg(std::process::id().to_string()).args(command).spawn();
+    let started =
+        launcher.arg0(LAUNCHER_NAME).arg(std::process::id().to_string()).args(command).spawn();
     let main_pid = started.context("cannot start a process for the command")?.id();
     let mut children = Children { main_pid: Some(Pid::from_raw(main_pid as i32)), exit_code: None };
-    // Called after the launcher has started, so that the command stays in the session of `kv`. This fails only for a
-    // process group leader, which the guard never is.
+    // Called after the launcher has started, so that the command stays in the session of `kv`. This
+    // fails only for a process group leader, which the guard never is.
     let _ = setsid();
     supervise(&mut children, &messages, grace);
     Ok(children.exit_code.unwrap_or(1))
 }
 
-/// Replaces this process with the command, once the guard has its own session. Until then, a signal to the process group
-/// of `kv` would kill the guard too, and a command that had already left the group would outlive its lock. Returns only
-/// on failure.
+/// Replaces this process with the command, once the guard has its own session. Until then, a signal
+/// to the process group of `kv` would kill the guard too, and a command that had already left the
+/// group would outlive its lock. Returns only on failure.
 fn launch(guard: Pid, mut command: impl Iterator<Item = OsString>) -> anyhow::Error {
     while getsid(Some(guard)) != Ok(guard) {
         if getppid() != guard {
@@ -204,9 +219,13 @@ fn listen(messages: File) -> Receiver<GuardMessage> {
     receiver
 }
 
-/// Returns when all descendants have exited, either on their own or because the command has finished or the lock was
-/// lost.
-fn supervise(children: &mut Children, messages: &Receiver<GuardMessage>, lock_loss_grace: Duration) {
+/// Returns when all descendants have exited, either on their own or because the command has
+/// finished or the lock was lost.
+fn supervise(
+    children: &mut Children,
+    messages: &Receiver<GuardMessage>,
+    lock_loss_grace: Duration,
+) {
     let mut lost_at = None;
     let mut kill_at = None;
     while children.reap() && kill_at.is_none_or(|deadline| Instant::now() < deadline) {
@@ -293,7 +312,8 @@ fn terminate_all() {
     signal_all(Signal::SIGCONT);
 }
 
-/// Sends a signal to every descendant. Returns how many received it, and the PIDs for which permission was denied.
+/// Sends a signal to every descendant. Returns how many received it, and the PIDs for which
+/// permission was denied.
 fn signal_all(signal: Signal) -> (usize, Vec<Pid>) {
     let mut signaled = 0;
     let mut refused = Vec::new();
@@ -310,13 +330,17 @@ fn signal_all(signal: Signal) -> (usize, Vec<Pid>) {
 
 /// Returns all descendants of a process.
 fn descendants(root: Pid) -> Vec<Pid> {
-    let names = fs::read_dir("/proc").into_iter().flatten().flatten().map(|entry| entry.file_name());
+    let names =
+        fs::read_dir("/proc").into_iter().flatten().flatten().map(|entry| entry.file_name());
     let pids = names.filter_map(|name| name.to_str()?.parse::<i32>().ok());
-    let processes: Vec<(i32, i32)> = pids.filter_map(|pid| Some((pid, stat(pid)?.parent))).collect();
+    let processes: Vec<(i32, i32)> =
+        pids.filter_map(|pid| Some((pid, stat(pid)?.parent))).collect();
     let mut pids = vec![root.as_raw()];
     let mut index = 0;
     while let Some(parent) = pids.get(index).copied() {
-        pids.extend(processes.iter().filter(|(_, parent_pid)| *parent_pid == parent).map(|(pid, _)| *pid));
+        pids.extend(
+            processes.iter().filter(|(_, parent_pid)| *parent_pid == parent).map(|(pid, _)| *pid),
+        );
         index += 1;
     }
     pids.into_iter().skip(1).map(Pid::from_raw).collect()

@@ -10,7 +10,8 @@ use clap::Args;
 use kv_cluster::json::{KeyValue, key_value, pair};
 use kv_cluster::protocol::{Consistency, MAX_REQUEST_BYTES, ReadInfo, TEXT_ONLY_MESSAGE};
 use kv_store::{
-    Bytes, Command, Compare, Delete, Done, Keys, LeaseId, Operand, Operation, Pair, Put, Read, Relation, Txn,
+    Bytes, Command, Compare, Delete, Done, Keys, LeaseId, Operand, Operation, Pair, Put, Read,
+    Relation, Txn,
 };
 use raftlab_types::KvCall;
 use serde::Serialize;
@@ -65,7 +66,9 @@ pub(crate) async fn get(
     let value = value.ok_or_else(|| Failure::No(format!("key not found: {}", quoted(&key))))?;
     match format {
         OutputFormat::Text => value_bytes(&value),
-        OutputFormat::Json => json(&GetOutput { pair: key_value(Some(&key), Some(&value)), read_info }),
+        OutputFormat::Json => {
+            json(&GetOutput { pair: key_value(Some(&key), Some(&value)), read_info })
+        }
         OutputFormat::Raw => print_bytes(&value),
     }
 }
@@ -86,17 +89,27 @@ pub(crate) async fn get_at(
 
 impl Requester {
     /// Sets a key to arbitrary bytes, which requires the store.
-    pub(crate) async fn put_bytes(&self, key: Bytes, value: Bytes, lease: LeaseId) -> Result<(), Failure> {
+    pub(crate) async fn put_bytes(
+        &self,
+        key: Bytes,
+        value: Bytes,
+        lease: LeaseId,
+    ) -> Result<(), Failure> {
         check_size(&key, &value)?;
         let put = Put { key, value: Some(value), lease: Some(lease), previous: false };
         self.execute(&Command::Do(Operation::Put(put))).await.map(drop)
     }
 
     async fn require_store(&self) -> Result<(), Failure> {
-        if self.runs_store().await? { Ok(()) } else { Err(Failure::Usage(TEXT_ONLY_MESSAGE.to_owned())) }
+        if self.runs_store().await? {
+            Ok(())
+        } else {
+            Err(Failure::Usage(TEXT_ONLY_MESSAGE.to_owned()))
+        }
     }
 
-    /// Sets a key to the value that `change` computes from its current one. Returns false if `change` returns `None`.
+    /// Sets a key to the value that `change` computes from its current one. Returns false if
+    /// `change` returns `None`.
     async fn update(
         &self,
         key: &Bytes,
@@ -114,8 +127,10 @@ impl Requester {
             let compare = vec![Compare { keys: Keys::One(key.clone()), is: Relation::Equal, to }];
             let put = Put { key: key.clone(), value: Some(value), lease: Some(0), previous: false };
             let txn = Txn { compare, success: vec![Operation::Put(put)], failure: Vec::new() };
-            // If the comparison fails, another client has changed the key in the meantime, so retry.
-            if let Done::Txn(true, _) = self.execute(&Command::Do(Operation::Txn(txn))).await?.done {
+            // If the comparison fails, another client has changed the key in the meantime, so
+            // retry.
+            if let Done::Txn(true, _) = self.execute(&Command::Do(Operation::Txn(txn))).await?.done
+            {
                 return Ok(true);
             }
         }
@@ -132,7 +147,8 @@ pub(crate) fn validate_pair(key: &[u8], value: &[u8]) -> anyhow::Result<()> {
     ensure!(!key.is_empty(), "the key must not be empty");
     ensure!(
         bytes <= MAX_REQUEST_BYTES,
-        "{} and its value total {bytes} bytes, but the limit is {MAX_REQUEST_BYTES}. Split the value",
+        "{} and its value total {bytes} bytes, but the limit is {MAX_REQUEST_BYTES}. Split the \
+         value",
         quoted(key)
     );
     Ok(())
@@ -162,8 +178,9 @@ pub(crate) async fn append(requester: &Requester, key: Bytes, value: Value) -> R
         return Ok(());
     }
     // Only the store supports bytes, and values of more than one megabyte.
-    let append_suffix =
-        |value: Option<&Bytes>| Some([value.map_or(&[][..], |value| value), &suffix].concat().into());
+    let append_suffix = |value: Option<&Bytes>| {
+        Some([value.map_or(&[][..], |value| value), &suffix].concat().into())
+    };
     requester.update(&key, append_suffix).await.map(drop)
 }
 
@@ -176,7 +193,12 @@ pub(crate) async fn delete(requester: &Requester, key: Bytes) -> Result<(), Fail
     requester.write(KvCall::Delete { key: text.to_owned() }).await.map(drop)
 }
 
-pub(crate) async fn cas(requester: &Requester, key: Bytes, from: Bytes, to: Bytes) -> Result<(), Failure> {
+pub(crate) async fn cas(
+    requester: &Requester,
+    key: Bytes,
+    from: Bytes,
+    to: Bytes,
+) -> Result<(), Failure> {
     check_size(&key, &to)?;
     let swapped = match (as_text_pair(&key, &to), std::str::from_utf8(&from)) {
         // The session-based client treats an empty value as a missing key.
@@ -185,7 +207,11 @@ pub(crate) async fn cas(requester: &Requester, key: Bytes, from: Bytes, to: Byte
             if key.len() + from.len() + to.len() <= kvclient::protocol::MAX_OPERATION_BYTES =>
         {
             requester
-                .write(KvCall::Cas { key: key.to_owned(), from: from.to_owned(), to: to.to_owned() })
+                .write(KvCall::Cas {
+                    key: key.to_owned(),
+                    from: from.to_owned(),
+                    to: to.to_owned(),
+                })
                 .await?
         }
         _ => {

@@ -4,7 +4,9 @@ use crate::Failure;
 use crate::output::{Output, is_stdout};
 use crate::requester::Requester;
 use clap::Args;
-use kv_load::{Http, KeyDistribution, Length, LoadError, Mix, Native, Plan, Report, Store, Workload};
+use kv_load::{
+    Http, KeyDistribution, Length, LoadError, Mix, Native, Plan, Report, Store, Workload,
+};
 use labrpc::context;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -33,11 +35,12 @@ pub(crate) struct Load {
     /// Number of keys.
     #[arg(long, value_name = "COUNT", default_value_t = 10_000)]
     keys: u64,
-    /// Key distribution: `uniform` picks keys at random, `skewed` sends 80% of operations to 20% of the keys, `each`
-    /// cycles through them in order.
+    /// Key distribution: `uniform` picks keys at random, `skewed` sends 80% of operations to 20% of
+    /// the keys, `each` cycles through them in order.
     #[arg(long, value_name = "DISTRIBUTION", default_value = "uniform")]
     choice: KeyDistribution,
-    /// Key prefix. Defaults to `load/`, plus a timestamp when recording a history, which requires unused keys.
+    /// Key prefix. Defaults to `load/`, plus a timestamp when recording a history, which requires
+    /// unused keys.
     #[arg(long, value_name = "TEXT")]
     prefix: Option<String>,
     /// Size of each value in bytes.
@@ -52,7 +55,8 @@ pub(crate) struct Load {
     /// Use the HTTP API, with one connection per client.
     #[arg(long)]
     http: bool,
-    /// Write a history of all operations to a file. To check it, run `cargo tracecheck linearizable FILE`.
+    /// Write a history of all operations to a file. To check it, run
+    /// `cargo tracecheck linearizable FILE`.
     #[arg(long, value_name = "FILE")]
     history: Option<PathBuf>,
     /// Write the results as JSON.
@@ -113,13 +117,17 @@ pub(crate) async fn main(requester: &Requester, load: &Load) -> Result<(), Failu
     }
     let report = if load.http {
         let status = requester.ask(async |node| node.status(context()).await.map(Ok)).await?;
-        let servers: Vec<String> = status.members.into_iter().filter_map(|member| member.http).collect();
+        let servers: Vec<String> =
+            status.members.into_iter().filter_map(|member| member.http).collect();
         if servers.is_empty() {
-            return Err(Failure::Cluster("no server reports an address for its HTTP API".to_owned()));
+            return Err(Failure::Cluster(
+                "no server reports an address for its HTTP API".to_owned(),
+            ));
         }
         run(load, &Http { servers, timeout: requester.timeout }, &plan)?
     } else {
-        let servers = requester.cluster.nodes().iter().map(|(address, _)| address.clone()).collect();
+        let servers =
+            requester.cluster.nodes().iter().map(|(address, _)| address.clone()).collect();
         let options = requester.options.clone();
         let timeout = requester.timeout;
         // All clients on a thread share one connection to each server.
@@ -128,21 +136,30 @@ pub(crate) async fn main(requester: &Requester, load: &Load) -> Result<(), Failu
     };
     load.print_message(&format!("\n{report}"));
     if let Some(path) = &load.json {
-        let json =
-            serde_json::to_string_pretty(&report).map_err(|error| Failure::Cluster(error.to_string()))?;
+        let json = serde_json::to_string_pretty(&report)
+            .map_err(|error| Failure::Cluster(error.to_string()))?;
         write(path, &(json + "\n"))?;
     }
     if let Some(path) = &load.svg {
-        write(path, &kv_load::draw(&report).map_err(|error| Failure::Cluster(format!("{error:#}")))?)?;
+        write(
+            path,
+            &kv_load::draw(&report).map_err(|error| Failure::Cluster(format!("{error:#}")))?,
+        )?;
     }
-    if report.operations == 0 { Err(Failure::Cluster("no operation succeeded".to_owned())) } else { Ok(()) }
+    if report.operations == 0 {
+        Err(Failure::Cluster("no operation succeeded".to_owned()))
+    } else {
+        Ok(())
+    }
 }
 
 fn run(load: &Load, store: &impl Store, plan: &Plan) -> Result<Report, Failure> {
     load.print_message(&plan.summary());
-    kv_load::run(store, plan, |second| load.print_message(&second.to_string())).map_err(|error| match error {
-        LoadError::Plan(_) | LoadError::History { .. } => Failure::Usage(error.to_string()),
-        LoadError::Connect(_) | LoadError::Thread(_) => Failure::Cluster(error.to_string()),
+    kv_load::run(store, plan, |second| load.print_message(&second.to_string())).map_err(|error| {
+        match error {
+            LoadError::Plan(_) | LoadError::History { .. } => Failure::Usage(error.to_string()),
+            LoadError::Connect(_) | LoadError::Thread(_) => Failure::Cluster(error.to_string()),
+        }
     })
 }
 

@@ -19,8 +19,13 @@ pub(crate) async fn lock(
         if command.is_empty() {
             print(&format!("{}\n", String::from_utf8_lossy(&position.key)))?;
         }
-        leased_command::run(lease, &stop, command, &[("KV_LOCK_REVISION", position.created.to_string())])
-            .await
+        leased_command::run(
+            lease,
+            &stop,
+            command,
+            &[("KV_LOCK_REVISION", position.created.to_string())],
+        )
+        .await
     })
     .await
 }
@@ -32,11 +37,17 @@ pub(crate) async fn elect(
     value: &str,
 ) -> Result<(), Failure> {
     let stop = leased_command::stop_signal()?;
-    with_lock(requester, request, ("the leadership of", value), stop.requested(), async |position, _| {
-        print(&format!("elected at revision {}\n", position.created))?;
-        stop.requested().await;
-        Ok(())
-    })
+    with_lock(
+        requester,
+        request,
+        ("the leadership of", value),
+        stop.requested(),
+        async |position, _| {
+            print(&format!("elected at revision {}\n", position.created))?;
+            stop.requested().await;
+            Ok(())
+        },
+    )
     .await
 }
 
@@ -49,6 +60,7 @@ pub(crate) async fn leader(requester: &Requester, name: &str) -> Result<(), Fail
     };
     let answer = requester.find(&read_first, Consistency::Strong).await?;
     let Done::Read(result) = answer.done else { unreachable!("a read returns pairs") };
-    let leader = result.pairs.first().ok_or_else(|| Failure::No(format!("no leader for {name:?}")))?;
+    let leader =
+        result.pairs.first().ok_or_else(|| Failure::No(format!("no leader for {name:?}")))?;
     crate::show::value(&String::from_utf8_lossy(&leader.value))
 }

@@ -27,14 +27,16 @@ fn env_var(name: &str) -> Option<String> {
     env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-/// Returns the TLS configuration and the credentials. A user whose certificate is in `folder` needs no password.
+/// Returns the TLS configuration and the credentials. A user whose certificate is in `folder` needs
+/// no password.
 pub(crate) fn identity(folder: Option<&Path>, user: Option<String>) -> Result<Identity, Failure> {
     let has_certificate =
         |name: &str| folder.is_some_and(|folder| folder.join(format!("{name}-key.pem")).exists());
     let token = env_var("KV_TOKEN").filter(|_| user.is_none());
     let user = user.or_else(|| env_var("KV_USER"));
-    let with_password =
-        |name: &str, with_password| Some(Credentials::Password(name.to_owned(), Secret(with_password)));
+    let with_password = |name: &str, with_password| {
+        Some(Credentials::Password(name.to_owned(), Secret(with_password)))
+    };
     let mut certificate = DEFAULT_CLIENTS.into_iter().find(|name| has_certificate(name));
     let credentials = match (token, user.as_deref()) {
         (Some(token), _) => Some(Credentials::Token(Secret(token.trim().to_owned()))),
@@ -59,11 +61,12 @@ pub(crate) fn identity(folder: Option<&Path>, user: Option<String>) -> Result<Id
             key: path_with("-key"),
         })
     };
-    if let Some(folder) = folder
-        .filter(|folder| certificate.is_none() && credentials.is_none() && folder.join("ca.pem").exists())
-    {
+    if let Some(folder) = folder.filter(|folder| {
+        certificate.is_none() && credentials.is_none() && folder.join("ca.pem").exists()
+    }) {
         return Err(Failure::Usage(format!(
-            "cannot connect: {} has no kv.pem with its key. Log in with --user, or create a certificate with `kv tls init`",
+            "cannot connect: {} has no kv.pem with its key. Log in with --user, or create a \
+             certificate with `kv tls init`",
             folder.display()
         )));
     }
@@ -84,10 +87,13 @@ fn prompt(text: &str) -> Result<String, Failure> {
         ));
     }
     let input = terminal.write_str(text).and_then(|()| terminal.read_secure_line());
-    input.map_err(|error| Failure::Usage(format!("cannot read the password: {error}. Set KV_PASSWORD")))
+    input.map_err(|error| {
+        Failure::Usage(format!("cannot read the password: {error}. Set KV_PASSWORD"))
+    })
 }
 
-/// Asks for a new password twice, or reads it from the first line of standard input if that is not a terminal.
+/// Asks for a new password twice, or reads it from the first line of standard input if that is not
+/// a terminal.
 pub(crate) fn new_password(user: &str) -> Result<Secret<String>, Failure> {
     let mut password = String::new();
     if io::stdin().is_terminal() {
@@ -101,13 +107,16 @@ pub(crate) fn new_password(user: &str) -> Result<Secret<String>, Failure> {
             .map_err(|error| Failure::Usage(format!("cannot read the password: {error}")))?;
     }
     match password.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']) {
-        "" => Err(Failure::Usage("the password is empty. Type one, or pass it on standard input".to_owned())),
+        "" => Err(Failure::Usage(
+            "the password is empty. Type one, or pass it on standard input".to_owned(),
+        )),
         password => Ok(Secret(password.to_owned())),
     }
 }
 
 impl Requester {
-    /// Fails if a server rejects this client's login, so that a wrong password is not retried until the timeout.
+    /// Fails if a server rejects this client's login, so that a wrong password is not retried until
+    /// the timeout.
     pub(crate) async fn check_login(&self) -> Result<(), Failure> {
         let whoami = async |node: &NodeClient| node.auth(context(), AuthRequest::WhoAmI).await;
         let mut answers = self.cluster.answers(&whoami);
@@ -117,11 +126,13 @@ impl Requester {
                 Ok(Err(NodeError::Auth(error))) => return Err(Failure::Usage(error.to_string())),
                 // A client without a certificate is refused during the handshake.
                 Err(RpcError::Send(error)) if self.options.credentials.is_some() => {
-                    let refusal = error.downcast_ref::<Unreachable>().map(|unreachable| &unreachable.why);
+                    let refusal =
+                        error.downcast_ref::<Unreachable>().map(|unreachable| &unreachable.why);
                     let refusal = refusal
                         .filter(|error| error.kind() == ErrorKind::PermissionDenied)
                         .map(ToString::to_string);
-                    if let Some(reason) = refusal.filter(|reason| *reason != NodeError::NoLeader.to_string())
+                    if let Some(reason) =
+                        refusal.filter(|reason| *reason != NodeError::NoLeader.to_string())
                     {
                         return Err(Failure::Usage(reason));
                     }

@@ -1,11 +1,13 @@
 //! The `kv` command: reads and writes keys in a cluster, and manages its servers.
 //!
 //! Invariants
-//! - A write is applied at most once, regardless of failures. If the outcome is unknown, the command says so.
-//! - Keys and values never send control sequences to a terminal. Pipes and files receive the exact bytes.
+//! - A write is applied at most once, regardless of failures. If the outcome is unknown, the
+//!   command says so.
+//! - Keys and values never send control sequences to a terminal. Pipes and files receive the exact
+//!   bytes.
 //!
-//! Exit codes: 0 success, 1 negative result (for example a missing key), 2 usage error or access denied, 3 the cluster could not execute
-//! the command.
+//! Exit codes: 0 success, 1 negative result (for example a missing key), 2 usage error or access
+//! denied, 3 the cluster could not execute the command.
 
 mod backup;
 mod bytes;

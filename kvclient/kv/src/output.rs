@@ -108,7 +108,8 @@ fn open(path: &Path) -> io::Result<Destination> {
     #[cfg(unix)]
     if let Ok(old_metadata) = fs::metadata(&target) {
         use std::os::unix::fs::PermissionsExt;
-        // A file that everybody can read was most likely created that way by default. Any other mode was chosen.
+        // A file that everybody can read was most likely created that way by default. Any other
+        // mode was chosen.
         if old_metadata.permissions().mode() & 0o004 == 0 {
             file.set_permissions(old_metadata.permissions())?;
         }

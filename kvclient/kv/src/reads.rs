@@ -18,8 +18,9 @@ impl Requester {
         consistency: Consistency,
     ) -> Result<(Option<Bytes>, ReadInfo), Failure> {
         // The key itself is the first key with this prefix.
-        let read_first =
-            async |node: &NodeClient| node.pairs(context(), key.clone(), None, 1, consistency).await;
+        let read_first = async |node: &NodeClient| {
+            node.pairs(context(), key.clone(), None, 1, consistency).await
+        };
         match self.ask_if_supported(read_first).await? {
             Some(page) => {
                 let pair = page.pairs.into_iter().next().filter(|pair| pair.key == *key);
@@ -29,22 +30,25 @@ impl Requester {
         }
     }
 
-    /// Like [`read`](Self::read), for older servers. They respond with text, which is empty if the key does not exist;
-    /// if the response is ambiguous, the store is queried.
+    /// Like [`read`](Self::read), for older servers. They respond with text, which is empty if the
+    /// key does not exist; if the response is ambiguous, the store is queried.
     async fn read_legacy(
         &self,
         key: &Bytes,
         consistency: Consistency,
     ) -> Result<(Option<Bytes>, ReadInfo), Failure> {
         let text = String::from_utf8_lossy(key).into_owned();
-        let stored = self.ask(async |node| node.read(context(), text.clone(), consistency).await).await?;
-        let is_lossy = [&text, &stored.value].iter().any(|text| text.contains(char::REPLACEMENT_CHARACTER));
+        let stored =
+            self.ask(async |node| node.read(context(), text.clone(), consistency).await).await?;
+        let is_lossy =
+            [&text, &stored.value].iter().any(|text| text.contains(char::REPLACEMENT_CHARACTER));
         let value = Some(Bytes::from(&stored.value)).filter(|value| !value.is_empty());
         if value.is_some() && !is_lossy {
             return Ok((value, stored.how));
         }
         let result = self.find_in_store(&Read::of(Keys::One(key.clone())), consistency).await?;
-        let exact_value = result.map(|result| result.pairs.into_iter().next().map(|pair| pair.value));
+        let exact_value =
+            result.map(|result| result.pairs.into_iter().next().map(|pair| pair.value));
         Ok((exact_value.unwrap_or(value), stored.how))
     }
 
@@ -54,11 +58,13 @@ impl Requester {
         read: &Read,
         consistency: Consistency,
     ) -> Result<Option<ReadResult>, Failure> {
-        let find = async |node: &NodeClient| match node.find(context(), read.clone(), consistency).await {
-            Ok(Err(NodeError::Invalid(_))) => Ok(Ok(None)),
-            answer => answer.map(|value| value.map(Some)),
-        };
-        let answer = self.ask_if_supported(find).await?.flatten().transpose().map_err(Failure::from)?;
+        let find =
+            async |node: &NodeClient| match node.find(context(), read.clone(), consistency).await {
+                Ok(Err(NodeError::Invalid(_))) => Ok(Ok(None)),
+                answer => answer.map(|value| value.map(Some)),
+            };
+        let answer =
+            self.ask_if_supported(find).await?.flatten().transpose().map_err(Failure::from)?;
         Ok(answer.and_then(|answer| match answer.done {
             Done::Read(result) => Some(result),
             _ => None,
@@ -103,8 +109,8 @@ enum NextRequest {
     Pairs(Option<Bytes>),
     /// The pairs after this key at an earlier revision.
     PairsAt(Option<Bytes>, Revision),
-    /// The next page of text pairs from older servers, which can list only text. Holds the number of keys so far and
-    /// the last key.
+    /// The next page of text pairs from older servers, which can list only text. Holds the number
+    /// of keys so far and the last key.
     TextPairs(u64, Option<String>),
     /// The pairs that older servers omit from their listing.
     Hidden(HiddenPairs),
@@ -116,7 +122,8 @@ impl<'a> Pages<'a> {
         requester: &'a Requester,
         Selection { prefix, consistency, revision }: Selection<'a>,
     ) -> Pages<'a> {
-        let next = revision.map_or(NextRequest::Pairs(None), |revision| NextRequest::PairsAt(None, revision));
+        let next = revision
+            .map_or(NextRequest::Pairs(None), |revision| NextRequest::PairsAt(None, revision));
         Pages { requester, prefix, consistency, next }
     }
 
@@ -124,8 +131,12 @@ impl<'a> Pages<'a> {
         loop {
             let page = match std::mem::replace(&mut self.next, NextRequest::End) {
                 NextRequest::Pairs(after) => self.fetch_pairs(after).await?,
-                NextRequest::PairsAt(after, revision) => Some(self.fetch_pairs_at(after, revision).await?),
-                NextRequest::TextPairs(count, after) => Some(self.fetch_text_pairs(count, after).await?),
+                NextRequest::PairsAt(after, revision) => {
+                    Some(self.fetch_pairs_at(after, revision).await?)
+                }
+                NextRequest::TextPairs(count, after) => {
+                    Some(self.fetch_text_pairs(count, after).await?)
+                }
                 NextRequest::Hidden(pairs) => self.fetch_hidden_pairs(pairs).await?,
                 NextRequest::End => return Ok(None),
             };
@@ -155,15 +166,22 @@ impl<'a> Pages<'a> {
         Ok(page)
     }
 
-    async fn fetch_pairs_at(&mut self, after: Option<Bytes>, revision: Revision) -> Result<Pairs, Failure> {
+    async fn fetch_pairs_at(
+        &mut self,
+        after: Option<Bytes>,
+        revision: Revision,
+    ) -> Result<Pairs, Failure> {
         if revision < 1 {
-            return Err(Failure::Usage(format!("invalid revision {revision}; the first revision is 1")));
+            return Err(Failure::Usage(format!(
+                "invalid revision {revision}; the first revision is 1"
+            )));
         }
         let prefix = self.prefix;
-        let request =
-            async |node: &NodeClient| node.pairs_at(context(), prefix.clone(), after.clone(), revision).await;
-        let upgrade_message =
-            "cannot list an earlier revision: the servers run an earlier version. Upgrade one of them";
+        let request = async |node: &NodeClient| {
+            node.pairs_at(context(), prefix.clone(), after.clone(), revision).await
+        };
+        let upgrade_message = "cannot list an earlier revision: the servers run an earlier \
+                               version. Upgrade one of them";
         let page = self
             .requester
             .ask_if_supported(request)
@@ -176,11 +194,16 @@ impl<'a> Pages<'a> {
         Ok(page)
     }
 
-    async fn fetch_text_pairs(&mut self, count: u64, after: Option<String>) -> Result<Pairs, Failure> {
+    async fn fetch_text_pairs(
+        &mut self,
+        count: u64,
+        after: Option<String>,
+    ) -> Result<Pairs, Failure> {
         let consistency = self.consistency;
         let prefix = String::from_utf8_lossy(self.prefix);
         let list = async |node: &NodeClient| {
-            node.list(context(), prefix.clone().into_owned(), after.clone(), PAGE_SIZE, consistency).await
+            node.list(context(), prefix.clone().into_owned(), after.clone(), PAGE_SIZE, consistency)
+                .await
         };
         let page = self.requester.ask(list).await?;
         let count = count + page.keys.len() as u64;
@@ -189,7 +212,9 @@ impl<'a> Pages<'a> {
             _ => {
                 let hidden = HiddenPairs::with_prefix(self.prefix);
                 let total = match hidden.count_read() {
-                    Some(count_read) => self.requester.find_in_store(&count_read, consistency).await?,
+                    Some(count_read) => {
+                        self.requester.find_in_store(&count_read, consistency).await?
+                    }
                     None => None,
                 };
                 if total.is_some_and(|total| total.count > count) {
@@ -202,7 +227,10 @@ impl<'a> Pages<'a> {
         Ok(page.into())
     }
 
-    async fn fetch_hidden_pairs(&mut self, mut hidden: HiddenPairs) -> Result<Option<Pairs>, Failure> {
+    async fn fetch_hidden_pairs(
+        &mut self,
+        mut hidden: HiddenPairs,
+    ) -> Result<Option<Pairs>, Failure> {
         let Some(read) = hidden.next_read() else { return Ok(None) };
         let Some(result) = self.requester.find_in_store(&read, self.consistency).await? else {
             return Ok(None);

@@ -34,11 +34,13 @@ impl Requester {
         })
     }
 
-    /// Returns whether a majority of the servers is available. If not, a stale read may miss committed writes.
+    /// Returns whether a majority of the servers is available. If not, a stale read may miss
+    /// committed writes.
     pub(crate) async fn has_majority(&self) -> bool {
         // A denial is also confirmed by a majority.
-        let strong_read =
-            async |node: &NodeClient| node.read(context(), "any".to_owned(), Consistency::Strong).await;
+        let strong_read = async |node: &NodeClient| {
+            node.read(context(), "any".to_owned(), Consistency::Strong).await
+        };
         timeout(ELECTION_TIMEOUT, self.cluster.request(strong_read))
             .await
             .is_ok_and(|read| matches!(read, Ok(Ok(_) | Err(NodeError::Auth(_)))))
@@ -48,7 +50,12 @@ impl Requester {
     pub(crate) async fn resolve_server(&self, name: &str) -> Result<Server, Failure> {
         // Only names that contain a separator, such as `kv-0`, can use zero-based numbering.
         let members = if name.contains(['-', '_']) {
-            self.cluster.discover().await.map_err(|error| Failure::Cluster(error.to_string()))?.0.members
+            self.cluster
+                .discover()
+                .await
+                .map_err(|error| Failure::Cluster(error.to_string()))?
+                .0
+                .members
         } else {
             Vec::new()
         };
@@ -73,8 +80,8 @@ impl Requester {
         Patience { attempt, operation: self.timeout, ..Patience::default() }
     }
 
-    /// Applies a write at most once. Returns false if it changed nothing: a comparison failed, or an appended value
-    /// would exceed one megabyte.
+    /// Applies a write at most once. Returns false if it changed nothing: a comparison failed, or
+    /// an appended value would exceed one megabyte.
     pub(crate) async fn write(&self, call: KvCall) -> Result<bool, Failure> {
         let deadline = Instant::now() + self.timeout;
         let outcome = match self.cluster.write_once(&call, self.timeouts()).await {
@@ -91,7 +98,9 @@ impl Requester {
         match outcome {
             KvOutcome::Done {} => Ok(true),
             KvOutcome::Swapped { swapped } => Ok(swapped),
-            actual => Err(KvError::Nonsense { call: call.to_string(), got: actual.to_string() }.into()),
+            actual => {
+                Err(KvError::Nonsense { call: call.to_string(), got: actual.to_string() }.into())
+            }
         }
     }
 
@@ -113,7 +122,9 @@ impl Requester {
                 Ok(Err(error)) if Instant::now() + RETRY_DELAY >= deadline => {
                     // An attempt that used up the time says less than an earlier error.
                     let earlier_error = last_error.filter(|_| Instant::now() >= deadline);
-                    return Err(Failure::Cluster(earlier_error.unwrap_or_else(|| error.to_string())));
+                    return Err(Failure::Cluster(
+                        earlier_error.unwrap_or_else(|| error.to_string()),
+                    ));
                 }
                 Ok(Err(error)) => {
                     last_error = Some(error.to_string());

@@ -1,7 +1,8 @@
 //! `kv cluster restart`: restarts or upgrades all servers, one at a time.
 //!
-//! Decision: the user's command restarts a server. Rejected: a call that makes a server replace its own process, which
-//! could not install a new version, and which the versions to be upgraded do not have.
+//! Decision: the user's command restarts a server. Rejected: a call that makes a server replace its
+//! own process, which could not install a new version, and which the versions to be upgraded do not
+//! have.
 
 use crate::Failure;
 use crate::cluster::{POLL_INTERVAL, leader_status, request_stop_permit};
@@ -26,14 +27,18 @@ pub(crate) async fn restart(
 ) -> Result<(), Failure> {
     let leader = leader_status(requester).await?;
     let mut members = leader.members.clone();
-    if members.len() > 1 && !command.iter().any(|word| word.contains("{server}") || word.contains("{host}")) {
+    if members.len() > 1
+        && !command.iter().any(|word| word.contains("{server}") || word.contains("{host}"))
+    {
         return Err(Failure::Usage(
-            "the command does not say which server to restart. Add {server} or {host} to it".to_owned(),
+            "the command does not say which server to restart. Add {server} or {host} to it"
+                .to_owned(),
         ));
     }
     let needs_downtime = members.iter().filter(|member| member.votes).count() < 3;
     if needs_downtime && !allow_downtime {
-        let reason = "a cluster with fewer than three servers is unavailable during a restart. To accept that, add --allow-downtime";
+        let reason = "a cluster with fewer than three servers is unavailable during a restart. To \
+                      accept that, add --allow-downtime";
         return Err(Failure::Usage(reason.to_owned()));
     }
     // The given address may be that of the server being restarted.
@@ -49,15 +54,23 @@ pub(crate) async fn restart(
         let restart = Restart { requester, member, timeout: timeout.unwrap_or(DEFAULT_TIMEOUT) };
         let version = restart.run(command, needs_downtime).await.map_err(|error| {
             let (Failure::No(reason) | Failure::Usage(reason) | Failure::Cluster(reason)) = error;
-            let rest: Vec<_> = members[index + 1..].iter().map(|member| member.server.to_string()).collect();
-            let rest =
-                if rest.is_empty() { String::new() } else { format!(" Not restarted: {}.", rest.join(", ")) };
+            let rest: Vec<_> =
+                members[index + 1..].iter().map(|member| member.server.to_string()).collect();
+            let rest = if rest.is_empty() {
+                String::new()
+            } else {
+                format!(" Not restarted: {}.", rest.join(", "))
+            };
             Failure::Cluster(format!(
                 "cannot restart {}: {reason}.{rest} Fix the cause and run the command again",
                 member.server
             ))
         })?;
-        print(&format!("restarted {}, which runs version {}\n", member.server, escape_line(&version)))?;
+        print(&format!(
+            "restarted {}, which runs version {}\n",
+            member.server,
+            escape_line(&version)
+        ))?;
     }
     Ok(())
 }
@@ -76,10 +89,14 @@ impl Restart<'_> {
         let server = self.member.server;
         let command = self.expand(command)?;
         let before = self.status().await.map_err(|error| Failure::Cluster(error.to_string()))?;
-        if !needs_downtime && let Some(reason) = request_stop_permit(requester, server, self.timeout).await? {
+        if !needs_downtime
+            && let Some(reason) = request_stop_permit(requester, server, self.timeout).await?
+        {
             return Err(Failure::No(reason));
         }
-        if before.leader == Some(server) && before.members.iter().filter(|member| member.votes).count() > 1 {
+        if before.leader == Some(server)
+            && before.members.iter().filter(|member| member.votes).count() > 1
+        {
             requester.ask(async |node| node.transfer(context(), None).await).await?;
         }
         execute(command).await.map_err(|error| Failure::Usage(error.to_string()))?;
@@ -110,7 +127,11 @@ impl Restart<'_> {
         let connection = Cluster::new(vec![address.clone()], self.requester.options.clone());
         let status = connection.nodes()[0].1.status(context()).await;
         status.map_err(|error| {
-            anyhow!("it is not responding at {} ({})", escape_line(address), describe_rpc_error(&error))
+            anyhow!(
+                "it is not responding at {} ({})",
+                escape_line(address),
+                describe_rpc_error(&error)
+            )
         })
     }
 
@@ -118,7 +139,9 @@ impl Restart<'_> {
         let address = &self.member.address;
         let host = address.rsplit_once(':').map_or("", |(host, _)| host).trim_matches(['[', ']']);
         // The host comes from a server, and the command may pass it to a shell.
-        if host.starts_with('-') || !host.chars().all(|c| c.is_ascii_alphanumeric() || "-._:".contains(c)) {
+        if host.starts_with('-')
+            || !host.chars().all(|c| c.is_ascii_alphanumeric() || "-._:".contains(c))
+        {
             return Err(Failure::Cluster(format!(
                 "its address {} has no valid host name",
                 escape_line(address)
@@ -126,7 +149,9 @@ impl Restart<'_> {
         }
         Ok(command
             .iter()
-            .map(|word| word.replace("{server}", &self.member.server.to_string()).replace("{host}", host))
+            .map(|word| {
+                word.replace("{server}", &self.member.server.to_string()).replace("{host}", host)
+            })
             .collect())
     }
 }
@@ -134,7 +159,8 @@ impl Restart<'_> {
 async fn execute(command: Vec<String>) -> anyhow::Result<()> {
     let command_line = command.join(" ");
     let result =
-        tokio::task::spawn_blocking(move || Command::new(&command[0]).args(&command[1..]).status()).await;
+        tokio::task::spawn_blocking(move || Command::new(&command[0]).args(&command[1..]).status())
+            .await;
     match result.map_err(std::io::Error::other).and_then(|status| status) {
         Ok(status) if status.success() => Ok(()),
         Ok(status) => bail!("`{command_line}` failed ({status})"),

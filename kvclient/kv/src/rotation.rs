@@ -14,8 +14,10 @@ const STEPS_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 async fn send(requester: &Requester, request: RotationRequest) -> Result<RotationStatus, Failure> {
-    let status = requester.ask_if_supported(async |node| node.rotation(context(), request).await).await?;
-    let upgrade_message = "cannot replace the CA: the servers run an earlier version. Upgrade all of them";
+    let status =
+        requester.ask_if_supported(async |node| node.rotation(context(), request).await).await?;
+    let upgrade_message =
+        "cannot replace the CA: the servers run an earlier version. Upgrade all of them";
     status.ok_or_else(|| Failure::Cluster(upgrade_message.to_owned()))
 }
 
@@ -31,8 +33,8 @@ pub(crate) async fn rotate(requester: &Requester, finish: bool) -> Result<(), Fa
     };
     if finish && send(requester, RotationRequest::Status).await?.would_lock_out(tls.files()) {
         return Err(Failure::Usage(format!(
-            "cannot finish: {} or the certificate next to it is from the old CA, so you would be locked out. Replace \
-             both first",
+            "cannot finish: {} or the certificate next to it is from the old CA, so you would be \
+             locked out. Replace both first",
             tls.files().authority.display()
         )));
     }
@@ -44,15 +46,18 @@ pub(crate) async fn rotate(requester: &Requester, finish: bool) -> Result<(), Fa
     let deadline = Instant::now() + requester.timeout + STEPS_TIMEOUT;
     let (status, lagging) = loop {
         let status = send(requester, request).await?;
-        let lagging = status.steps.iter().filter(|(_, step)| **step < target).map(|(server, _)| *server);
+        let lagging =
+            status.steps.iter().filter(|(_, step)| **step < target).map(|(server, _)| *server);
         let lagging: Vec<Server> = lagging.collect();
-        if lagging.iter().all(|server| status.down.contains(server)) && 2 * lagging.len() < status.steps.len()
+        if lagging.iter().all(|server| status.down.contains(server))
+            && 2 * lagging.len() < status.steps.len()
         {
             break (status, lagging);
         }
         if Instant::now() >= deadline {
             return Err(Failure::Cluster(format!(
-                "the CA has not been replaced in time: waiting for {}. Check their logs, then run the command again",
+                "the CA has not been replaced in time: waiting for {}. Check their logs, then run \
+                 the command again",
                 join_names(&lagging)
             )));
         }
@@ -64,26 +69,33 @@ pub(crate) async fn rotate(requester: &Requester, finish: bool) -> Result<(), Fa
         if finish { "only the new CA is trusted" } else { "both CAs are trusted" }
     ))?;
     if !lagging.is_empty() {
-        print(&format!("not responding: {}. A server catches up when it starts\n", join_names(&lagging)))?;
+        print(&format!(
+            "not responding: {}. A server catches up when it starts\n",
+            join_names(&lagging)
+        ))?;
     }
     if !finish {
         eprintln!(
-            "Give every client a server's new ca.pem, and a new certificate: kv tls client DIR NAME\nThen run: kv cluster rotate-ca --finish"
+            "Give every client a server's new ca.pem, and a new certificate: kv tls client DIR \
+             NAME\nThen run: kv cluster rotate-ca --finish"
         );
     }
     Ok(())
 }
 
-/// Returns a line that says what else it takes to lock this server out; empty if its removal is enough.
+/// Returns a line that says what else it takes to lock this server out; empty if its removal is
+/// enough.
 pub(crate) async fn removal_advice(requester: &Requester, server: Server) -> String {
-    let status =
-        requester.cluster.request(async |node| node.rotation(context(), RotationRequest::Status).await);
+    let status = requester
+        .cluster
+        .request(async |node| node.rotation(context(), RotationRequest::Status).await);
     if requester.options.tls.is_some()
-        && let Ok(Ok(Ok(RotationStatus { has_key: true, .. }))) = timeout(2 * POLL_INTERVAL, status).await
+        && let Ok(Ok(Ok(RotationStatus { has_key: true, .. }))) =
+            timeout(2 * POLL_INTERVAL, status).await
     {
         return format!(
-            "{server} has had the CA's key, with which it can get back in. Unless you erase its disk, run `kv cluster \
-             rotate-ca`\n"
+            "{server} has had the CA's key, with which it can get back in. Unless you erase its \
+             disk, run `kv cluster rotate-ca`\n"
         );
     }
     String::new()

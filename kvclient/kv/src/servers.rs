@@ -7,20 +7,22 @@ use std::io::ErrorKind;
 use std::net::TcpStream;
 use std::path::PathBuf;
 
-/// File in which `kvserver dev` stores the addresses of its servers, one per line. So does a server that manages its
-/// own certificates.
+/// File in which `kvserver dev` stores the addresses of its servers, one per line. So does a server
+/// that manages its own certificates.
 const DEV_SERVERS_FILE: &str = "kv-data/servers";
 /// The default addresses of `kvserver dev`.
 const DEFAULT_ADDRESSES: [&str; 3] = ["127.0.0.1:7001", "127.0.0.1:7002", "127.0.0.1:7003"];
 
-/// Returns the server addresses from the command line, from KV_SERVERS, or from the development cluster running in this
-/// directory or one of its parents.
+/// Returns the server addresses from the command line, from KV_SERVERS, or from the development
+/// cluster running in this directory or one of its parents.
 pub(crate) fn find(explicit_servers: Option<String>) -> Result<Vec<String>, Failure> {
     if let Some(explicit_servers) = explicit_servers.or_else(|| env::var("KV_SERVERS").ok()) {
         return parse_addresses(&explicit_servers);
     }
-    let addresses = dev_servers()
-        .map_or_else(|| Ok(DEFAULT_ADDRESSES.map(str::to_owned).to_vec()), |list| parse_addresses(&list))?;
+    let addresses = dev_servers().map_or_else(
+        || Ok(DEFAULT_ADDRESSES.map(str::to_owned).to_vec()),
+        |list| parse_addresses(&list),
+    )?;
     // Fail immediately if no cluster is running.
     let is_refused = |address: &String| {
         TcpStream::connect(address).is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
@@ -29,7 +31,8 @@ pub(crate) fn find(explicit_servers: Option<String>) -> Result<Vec<String>, Fail
         let start_command =
             if env::var_os("CARGO").is_some() { "cargo kvserver dev" } else { "kvserver dev" };
         return Err(Failure::Cluster(format!(
-            "no cluster is running here. Start one with `{start_command}`, or specify the servers with --servers"
+            "no cluster is running here. Start one with `{start_command}`, or specify the servers \
+             with --servers"
         )));
     }
     Ok(addresses)
@@ -38,17 +41,19 @@ pub(crate) fn find(explicit_servers: Option<String>) -> Result<Vec<String>, Fail
 /// Parses a list of addresses.
 fn parse_addresses(text: &str) -> Result<Vec<String>, Failure> {
     let addresses = text.split(|c: char| c == ',' || c.is_whitespace());
-    let addresses: Vec<String> = addresses.filter(|address| !address.is_empty()).map(str::to_owned).collect();
-    let has_port =
-        |address: &str| address.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
+    let addresses: Vec<String> =
+        addresses.filter(|address| !address.is_empty()).map(str::to_owned).collect();
+    let has_port = |address: &str| {
+        address.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok())
+    };
     match addresses.iter().find(|address| !has_port(address)) {
         Some(invalid) => Err(Failure::Usage(format!(
             "invalid server address `{}`; expected host and port, for example 127.0.0.1:7001",
             invalid.escape_debug()
         ))),
-        None if addresses.is_empty() => {
-            Err(Failure::Usage("no server address given; specify one, for example 127.0.0.1:7001".to_owned()))
-        }
+        None if addresses.is_empty() => Err(Failure::Usage(
+            "no server address given; specify one, for example 127.0.0.1:7001".to_owned(),
+        )),
         None => Ok(addresses),
     }
 }
@@ -65,7 +70,8 @@ fn dev_servers() -> Option<String> {
     fs::read_to_string(servers_file()?).ok()
 }
 
-/// Returns the certificates of a server that runs here and manages them itself, if [`find`] would choose that server.
+/// Returns the certificates of a server that runs here and manages them itself, if [`find`] would
+/// choose that server.
 pub(crate) fn local_certificates(explicit_servers: Option<&str>) -> Option<PathBuf> {
     let folder = servers_file()
         .filter(|_| explicit_servers.is_none() && env::var_os("KV_SERVERS").is_none())?

@@ -73,7 +73,8 @@ fn not_registered_error(name: &str, address: &str) -> Failure {
     Failure::No(services::not_registered_message(name, address))
 }
 
-/// Returns the registered addresses of one service, or of all services, and the revision of the read.
+/// Returns the registered addresses of one service, or of all services, and the revision of the
+/// read.
 async fn read_registrations(
     requester: &Requester,
     name: Option<&str>,
@@ -95,7 +96,10 @@ async fn register(
     Ok(())
 }
 
-async fn renew(requester: &Requester, Addresses { name, addresses }: &Addresses) -> Result<(), Failure> {
+async fn renew(
+    requester: &Requester,
+    Addresses { name, addresses }: &Addresses,
+) -> Result<(), Failure> {
     let (_, pairs) = read_registrations(requester, Some(name)).await?;
     let mut leases = Vec::new();
     for address in addresses {
@@ -107,7 +111,8 @@ async fn renew(requester: &Requester, Addresses { name, addresses }: &Addresses)
         leases.iter().map(|(_, lease)| *lease).collect::<BTreeSet<_>>().into_iter().collect();
     let seconds = requester.ask(async |node| node.renew(context(), ids.clone()).await).await?;
     for (address, lease) in leases {
-        let left = ids.iter().zip(&seconds).find(|(id, _)| **id == lease).map_or(0, |(_, left)| *left);
+        let left =
+            ids.iter().zip(&seconds).find(|(id, _)| **id == lease).map_or(0, |(_, left)| *left);
         if left == 0 {
             return Err(not_registered_error(name, address));
         }
@@ -115,7 +120,10 @@ async fn renew(requester: &Requester, Addresses { name, addresses }: &Addresses)
     print(&format!("{} s\n", seconds.iter().min().copied().unwrap_or_default()))
 }
 
-async fn deregister(requester: &Requester, Addresses { name, addresses }: &Addresses) -> Result<(), Failure> {
+async fn deregister(
+    requester: &Requester,
+    Addresses { name, addresses }: &Addresses,
+) -> Result<(), Failure> {
     for address in addresses {
         let answer = requester.execute(&services::deregister(name, address)).await?;
         if answer.done == Done::Delete(0, Vec::new()) {
@@ -166,14 +174,22 @@ async fn watch(requester: &Requester, name: Option<&str>) -> Result<(), Failure>
 }
 
 /// Runs a subcommand. Returns the exit code of the child program, if there is one.
-pub(crate) async fn main(requester: &Requester, command: ServiceCommand) -> Result<Option<i32>, Failure> {
+pub(crate) async fn main(
+    requester: &Requester,
+    command: ServiceCommand,
+) -> Result<Option<i32>, Failure> {
     match command {
         ServiceCommand::Run { name, address, ttl, command } => {
             let stop = leased_command::stop_signal()?;
-            return with_lease(requester, &format!("the registration of {name:?}"), ttl, async |lease| {
-                register(requester, &name, std::slice::from_ref(&address), lease.id).await?;
-                leased_command::run(lease, &stop, &command, &[]).await
-            })
+            return with_lease(
+                requester,
+                &format!("the registration of {name:?}"),
+                ttl,
+                async |lease| {
+                    register(requester, &name, std::slice::from_ref(&address), lease.id).await?;
+                    leased_command::run(lease, &stop, &command, &[]).await
+                },
+            )
             .await;
         }
         ServiceCommand::Register { addresses, ttl } => {

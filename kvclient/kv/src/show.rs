@@ -23,8 +23,8 @@ pub(crate) fn json(value: &impl Serialize) -> Result<(), Failure> {
     print(&(serde_json::to_string(value).expect("results are always serializable") + "\n"))
 }
 
-/// Prints a value. Control characters are escaped on a terminal, but not in a pipe or file. Adds a trailing newline if
-/// it is missing.
+/// Prints a value. Control characters are escaped on a terminal, but not in a pipe or file. Adds a
+/// trailing newline if it is missing.
 pub(crate) fn value(value: &str) -> Result<(), Failure> {
     value_bytes(value.as_bytes())
 }
@@ -60,7 +60,8 @@ fn is_invisible(c: char) -> bool {
     matches!(c, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}')
 }
 
-/// Formats a table with aligned columns. A very long cell, and the last cell of a shorter row, exceed their column.
+/// Formats a table with aligned columns. A very long cell, and the last cell of a shorter row,
+/// exceed their column.
 pub(crate) fn table(rows: &[Vec<String>]) -> String {
     const MAX_WIDTH: usize = 100;
     let columns = rows.iter().map(Vec::len).max().unwrap_or_default();
@@ -69,7 +70,11 @@ pub(crate) fn table(rows: &[Vec<String>]) -> String {
             .iter()
             .filter(|row| row.len() == columns || column + 1 < row.len())
             .filter_map(|row| row.get(column));
-        cells.map(|cell| cell.chars().count()).filter(|width| *width <= MAX_WIDTH).max().unwrap_or_default()
+        cells
+            .map(|cell| cell.chars().count())
+            .filter(|width| *width <= MAX_WIDTH)
+            .max()
+            .unwrap_or_default()
     };
     let widths: Vec<usize> = (0..columns).map(width).collect();
     let format_row = |row: &Vec<String>| {

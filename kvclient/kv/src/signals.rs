@@ -9,7 +9,8 @@ use tokio::sync::Notify;
 #[derive(Default)]
 pub(crate) struct StopSignal {
     notify: Notify,
-    /// Whether a command is running. If so, the command receives Ctrl-C directly and decides how to react.
+    /// Whether a command is running. If so, the command receives Ctrl-C directly and decides how to
+    /// react.
     is_command_running: AtomicBool,
 }
 
@@ -49,8 +50,9 @@ mod system {
     fn termination_signals() -> Vec<i32> {
         let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
         let ignored_mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-        let ignored_mask =
-            ignored_mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or_default();
+        let ignored_mask = ignored_mask
+            .and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok())
+            .unwrap_or_default();
         let is_handled = |signal: &i32| *signal != SIGHUP || ignored_mask >> (SIGHUP - 1) & 1 == 0;
         [SIGINT, SIGQUIT, SIGTERM, SIGHUP].into_iter().filter(is_handled).collect()
     }
@@ -72,8 +74,8 @@ mod system {
 
     /// Prevents the termination signals from killing this process.
     ///
-    /// Decision: install a no-op handler. Rejected: ignoring the signals, because child processes would inherit that
-    /// disposition.
+    /// Decision: install a no-op handler. Rejected: ignoring the signals, because child processes
+    /// would inherit that disposition.
     #[cfg(target_os = "linux")]
     pub(crate) fn survive_signals() -> io::Result<()> {
         for signal in termination_signals() {
@@ -106,13 +108,15 @@ pub(crate) struct Stat {
     foreground: i32,
 }
 
-/// Reads `/proc/PID/stat`. Returns `None` if the process does not exist or the system has no such file.
+/// Reads `/proc/PID/stat`. Returns `None` if the process does not exist or the system has no such
+/// file.
 #[cfg(unix)]
 pub(crate) fn stat(pid: impl std::fmt::Display) -> Option<Stat> {
     let text = std::fs::read(format!("/proc/{pid}/stat")).ok()?;
     let text = String::from_utf8_lossy(&text);
     // Skip the program name, which may contain any characters.
-    let mut fields = text.rsplit_once(')')?.1.split_whitespace().skip(1).map(|field| field.parse().ok());
+    let mut fields =
+        text.rsplit_once(')')?.1.split_whitespace().skip(1).map(|field| field.parse().ok());
     let parent = fields.next()??;
     let group = fields.next()??;
     Some(Stat { parent, group, foreground: fields.nth(2)?? })

@@ -1,8 +1,8 @@
 //! `kv status`: the state of each server and of the cluster.
 //!
-//! Invariant: a server counts as available only if it follows the leader and is healthy. A server that merely responds
-//! may belong to another cluster, may be rejected by the others because its disk was replaced, may be missing log
-//! entries, or may be out of disk space.
+//! Invariant: a server counts as available only if it follows the leader and is healthy. A server
+//! that merely responds may belong to another cluster, may be rejected by the others because its
+//! disk was replaced, may be missing log entries, or may be out of disk space.
 
 use crate::Failure;
 use crate::requester::Requester;
@@ -36,11 +36,13 @@ struct ServerReport {
 }
 
 impl ServerReport {
-    /// Returns the problems found by health checks: those that make the server unavailable if `severe` is set, and the
-    /// rest otherwise.
+    /// Returns the problems found by health checks: those that make the server unavailable if
+    /// `severe` is set, and the rest otherwise.
     fn problems(&self, severe: bool) -> impl Iterator<Item = &String> {
-        // A missing leader affects all servers, and low disk space only prevents a server from becoming the leader.
-        let is_severe = |check: &&Check| !check.harmless && !matches!(&*check.name, "leader" | "disk");
+        // A missing leader affects all servers, and low disk space only prevents a server from
+        // becoming the leader.
+        let is_severe =
+            |check: &&Check| !check.harmless && !matches!(&*check.name, "leader" | "disk");
         self.checks
             .iter()
             .filter(move |check| is_severe(check) == severe)
@@ -51,14 +53,16 @@ impl ServerReport {
 /// Timeout for the health checks that explain a failure.
 const HEALTH_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The number of attempts and the delay between them while a server is not yet following the leader.
+/// The number of attempts and the delay between them while a server is not yet following the
+/// leader.
 const RETRIES: (usize, Duration) = (5, Duration::from_millis(200));
 
 pub(crate) async fn main(requester: &Requester, as_json: bool) -> Result<(), Failure> {
     let (mut reports, mut leader) = query_servers(requester).await?;
     for _ in 1..RETRIES.0 {
         // A newly started server or newly elected leader needs a moment to settle.
-        if leader.is_none() || reports.iter().all(|report| report.status.is_none() || report.error.is_none())
+        if leader.is_none()
+            || reports.iter().all(|report| report.status.is_none() || report.error.is_none())
         {
             break;
         }
@@ -86,22 +90,27 @@ pub(crate) async fn main(requester: &Requester, as_json: bool) -> Result<(), Fai
     let tolerated_failures = health.tolerance(voters.len()).unwrap_or(0);
     match leader {
         Some(leader) if running >= majority && is_disk_full => Err(Failure::Cluster(format!(
-            "the cluster is not accepting writes: the leader, {leader}, is almost out of disk space, and no other \
-             server has more"
+            "the cluster is not accepting writes: the leader, {leader}, is almost out of disk \
+             space, and no other server has more"
         ))),
         Some(leader) if running >= majority => {
             if !as_json {
                 let tolerance = match tolerated_failures {
                     0 => "but cannot tolerate another server failure".to_owned(),
                     1 => "and tolerates 1 server failure".to_owned(),
-                    tolerated_failures => format!("and tolerates {tolerated_failures} server failures"),
+                    tolerated_failures => {
+                        format!("and tolerates {tolerated_failures} server failures")
+                    }
                 };
                 for (first, second) in &health.conflicts {
                     print(&format!(
-                        "\n{first} and {second} reject each other, so they cannot form a quorum together.\n"
+                        "\n{first} and {second} reject each other, so they cannot form a quorum \
+                         together.\n"
                     ))?;
                 }
-                print(&format!("\nThe leader is {leader}. The cluster accepts writes {tolerance}.\n"))?;
+                print(&format!(
+                    "\nThe leader is {leader}. The cluster accepts writes {tolerance}.\n"
+                ))?;
             }
             Ok(())
         }
@@ -115,11 +124,16 @@ fn cluster_health(voters: &[&ServerReport]) -> ClusterHealth {
         voters.iter().filter(|report| report.error.is_none()).map(|report| report.server).collect();
     let refused = voters.iter().flat_map(|report| {
         let members = report.status.iter().flat_map(|status| &status.members);
-        members.filter(|member| member.refused.is_some()).map(|member| (report.server, member.server))
+        members
+            .filter(|member| member.refused.is_some())
+            .map(|member| (report.server, member.server))
     });
-    let conflicts = refused.filter(|(first, second)| running.contains(first) && running.contains(second));
+    let conflicts =
+        refused.filter(|(first, second)| running.contains(first) && running.contains(second));
     ClusterHealth {
-        conflicts: conflicts.map(|(first, second)| (first.min(second), first.max(second))).collect(),
+        conflicts: conflicts
+            .map(|(first, second)| (first.min(second), first.max(second)))
+            .collect(),
         up: running,
     }
 }
@@ -133,17 +147,16 @@ fn unavailable_message(voters: &[&ServerReport], running: usize, majority: usize
         .collect();
     let voter_count = voters.len();
     let reason = format!(
-        "the cluster is not accepting writes: {running} of {voter_count} servers are available, but it needs \
-         {majority}, \
-         including a leader"
+        "the cluster is not accepting writes: {running} of {voter_count} servers are available, \
+         but it needs {majority}, including a leader"
     );
     if running >= majority {
         return reason;
     }
     format!(
-        "{reason}. Start {} with their existing data directories. If those are lost for good, save the \
-         remaining data with `kv --consistency stale export`, or create a new cluster from one server's \
-         data directory with `kvserver recover`",
+        "{reason}. Start {} with their existing data directories. If those are lost for good, save \
+         the remaining data with `kv --consistency stale export`, or create a new cluster from one \
+         server's data directory with `kvserver recover`",
         unavailable.join(", ")
     )
 }
@@ -169,7 +182,9 @@ pub(crate) async fn explain(requester: &Requester, reason: String) -> String {
 }
 
 /// Queries every server once. Returns the results and the leader, if there is one.
-async fn query_servers(requester: &Requester) -> Result<(Vec<ServerReport>, Option<Server>), Failure> {
+async fn query_servers(
+    requester: &Requester,
+) -> Result<(Vec<ServerReport>, Option<Server>), Failure> {
     let cluster_error = |reason: kv_cluster::ClusterError| Failure::Cluster(reason.to_string());
     let (status, members) = requester.cluster.discover().await.map_err(cluster_error)?;
     let check_health = async |node: &NodeClient| {
@@ -182,9 +197,14 @@ async fn query_servers(requester: &Requester) -> Result<(Vec<ServerReport>, Opti
         .map(|(server, answer)| {
             let address = members.get(&server).cloned().unwrap_or_default();
             match answer {
-                Ok((status, checks)) => {
-                    ServerReport { server, address, votes: true, status: Some(status), error: None, checks }
-                }
+                Ok((status, checks)) => ServerReport {
+                    server,
+                    address,
+                    votes: true,
+                    status: Some(status),
+                    error: None,
+                    checks,
+                },
                 Err(error) => ServerReport {
                     server,
                     address,
@@ -198,23 +218,30 @@ async fn query_servers(requester: &Requester) -> Result<(Vec<ServerReport>, Opti
         .collect();
     let statuses = || reports.iter().filter_map(|report| report.status.as_ref());
     // The first server may not belong to a cluster yet, even if others do.
-    let leader_status = [&status].into_iter().chain(statuses()).find(|status| status.leader.is_some());
+    let leader_status =
+        [&status].into_iter().chain(statuses()).find(|status| status.leader.is_some());
     let cluster = leader_status.unwrap_or(&status).cluster.clone();
     let members = statuses().filter(|status| status.cluster == cluster);
     // A former leader may not know about the new one yet.
-    let leader =
-        members.filter(|status| status.role == Role::Leader).max_by_key(|status| status.term).cloned();
+    let leader = members
+        .filter(|status| status.role == Role::Leader)
+        .max_by_key(|status| status.term)
+        .cloned();
     for report in &mut reports {
-        let member =
-            leader.iter().flat_map(|leader| &leader.members).find(|member| member.server == report.server);
+        let member = leader
+            .iter()
+            .flat_map(|leader| &leader.members)
+            .find(|member| member.server == report.server);
         report.votes = member.map_or(leader.is_none(), |member| member.votes);
         if let Some(status) = &report.status {
             report.error = unavailable_reason(report, status, &cluster, leader.as_ref());
             let severe_problem =
                 report.problems(true).next().map(|problem| format!("{}: {problem}", report.server));
-            let disk_problem = (status.disk.free_bytes < Disk::MIN_FREE_BYTES)
-                .then(|| format!("{} is not accepting entries because its disk is full", report.server));
-            // If a server does not belong to a cluster yet, its own health checks best explain what it is waiting for.
+            let disk_problem = (status.disk.free_bytes < Disk::MIN_FREE_BYTES).then(|| {
+                format!("{} is not accepting entries because its disk is full", report.server)
+            });
+            // If a server does not belong to a cluster yet, its own health checks best explain what
+            // it is waiting for.
             let connection_error = report.error.take();
             let is_same_cluster = cluster.starts_with(&status.cluster);
             if status.server != report.server {
@@ -233,7 +260,8 @@ async fn query_servers(requester: &Requester) -> Result<(Vec<ServerReport>, Opti
     Ok((reports, leader.map(|leader| leader.server)))
 }
 
-/// Returns why a server that responds is nevertheless unavailable to the cluster, or `None` if it is available.
+/// Returns why a server that responds is nevertheless unavailable to the cluster, or `None` if it
+/// is available.
 fn unavailable_reason(
     report: &ServerReport,
     status: &NodeStatus,
@@ -244,15 +272,15 @@ fn unavailable_reason(
     let actual_server = status.server;
     if status.cluster != cluster {
         return Some(format!(
-            "{server} is not available: the server at {address} is {actual_server} of cluster `{}`, not \
-             `{cluster}`. Check the address",
+            "{server} is not available: the server at {address} is {actual_server} of cluster \
+             `{}`, not `{cluster}`. Check the address",
             status.cluster
         ));
     }
     if actual_server != *server {
         return Some(format!(
-            "{server} is not available: the server at {address} is {actual_server}. Check the members' addresses, \
-             which must be the same on every server"
+            "{server} is not available: the server at {address} is {actual_server}. Check the \
+             members' addresses, which must be the same on every server"
         ));
     }
     let leader = leader?;
@@ -260,20 +288,21 @@ fn unavailable_reason(
     if member.is_none() {
         return Some(if status.removed {
             format!(
-                "{server} was removed from the cluster. Stop it and delete its data, or add it again with \
-                 `kv cluster join {server}`"
+                "{server} was removed from the cluster. Stop it and delete its data, or add it \
+                 again with `kv cluster join {server}`"
             )
         } else {
             format!("{server} is not a member of the cluster yet")
         });
     }
     match member.and_then(|member| member.refused.as_ref()) {
-        Some(reason) => {
-            Some(format!("{server} is responding, but it and {} reject each other: {reason}", leader.server))
-        }
+        Some(reason) => Some(format!(
+            "{server} is responding, but it and {} reject each other: {reason}",
+            leader.server
+        )),
         None if status.leader != Some(leader.server) => Some(format!(
-            "{server} is responding but is not following {}: it is partitioned from or rejected by the other \
-             servers. Check its log",
+            "{server} is responding but is not following {}: it is partitioned from or rejected by \
+             the other servers. Check its log",
             leader.server
         )),
         None => None,
@@ -281,10 +310,23 @@ fn unavailable_reason(
 }
 
 fn rows(reports: &[ServerReport]) -> Vec<Vec<String>> {
-    let headers =
-        ["SERVER", "ROLE", "TERM", "READY", "INDEX", "LAG", "KEYS", "LOG", "DISK FREE", "UP", "ADDRESS"];
-    let statuses =
-        reports.iter().filter(|report| report.error.is_none()).filter_map(|report| report.status.as_ref());
+    let headers = [
+        "SERVER",
+        "ROLE",
+        "TERM",
+        "READY",
+        "INDEX",
+        "LAG",
+        "KEYS",
+        "LOG",
+        "DISK FREE",
+        "UP",
+        "ADDRESS",
+    ];
+    let statuses = reports
+        .iter()
+        .filter(|report| report.error.is_none())
+        .filter_map(|report| report.status.as_ref());
     let commit_index = statuses.map(|status| status.commit_index).max().unwrap_or(0);
     let row_of = |report: &ServerReport| {
         let Some(status) = &report.status else {

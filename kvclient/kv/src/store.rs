@@ -8,7 +8,8 @@ use clap::Args;
 use kv_cluster::json;
 use kv_cluster::protocol::{Consistency, Events};
 use kv_store::{
-    Bytes, Command, CommandError, Delete, Done, Event, Keys, LeaseId, Operation, Pair, Read, Revision,
+    Bytes, Command, CommandError, Delete, Done, Event, Keys, LeaseId, Operation, Pair, Read,
+    Revision,
 };
 use labrpc::context;
 use std::io::Read as _;
@@ -49,25 +50,32 @@ pub(crate) async fn txn(requester: &Requester, text: String) -> Result<(), Failu
     let answer = requester.execute(&Command::Do(Operation::Txn(txn))).await?;
     print_json(&json::answer(&answer))?;
     match answer.done {
-        Done::Txn(false, _) => Err(Failure::No("the transaction's conditions were not met".to_owned())),
+        Done::Txn(false, _) => {
+            Err(Failure::No("the transaction's conditions were not met".to_owned()))
+        }
         _ => Ok(()),
     }
 }
 
 /// Returns a key/value pair as of the given revision.
-pub(crate) async fn get_at(requester: &Requester, key: &Bytes, revision: Revision) -> Result<Pair, Failure> {
+pub(crate) async fn get_at(
+    requester: &Requester,
+    key: &Bytes,
+    revision: Revision,
+) -> Result<Pair, Failure> {
     let read = Read { revision: Some(revision), ..Read::of(Keys::One(key.clone())) };
     let Done::Read(result) = requester.find(&read, Consistency::Strong).await?.done else {
         unreachable!("a read returns pairs")
     };
-    result
-        .pairs
-        .into_iter()
-        .next()
-        .ok_or_else(|| Failure::No(format!("key {} does not exist at revision {revision}", quoted(key))))
+    result.pairs.into_iter().next().ok_or_else(|| {
+        Failure::No(format!("key {} does not exist at revision {revision}", quoted(key)))
+    })
 }
 
-pub(crate) async fn delete_all(requester: &Requester, selection: &KeySelection) -> Result<(), Failure> {
+pub(crate) async fn delete_all(
+    requester: &Requester,
+    selection: &KeySelection,
+) -> Result<(), Failure> {
     let delete = Delete { keys: selection.keys(), previous: false };
     let answer = requester.execute(&Command::Do(Operation::Delete(delete))).await?;
     let Done::Delete(count, _) = answer.done else { unreachable!("a deletion returns a count") };
@@ -75,11 +83,17 @@ pub(crate) async fn delete_all(requester: &Requester, selection: &KeySelection) 
 }
 
 /// Discards all revisions before the given revision, which defaults to the current one.
-pub(crate) async fn compact(requester: &Requester, before: Option<Revision>) -> Result<(), Failure> {
+pub(crate) async fn compact(
+    requester: &Requester,
+    before: Option<Revision>,
+) -> Result<(), Failure> {
     let revision = match before {
         Some(revision) => revision,
         None => {
-            requester.find(&Read::of(Keys::One(b"-".as_slice().into())), Consistency::Strong).await?.revision
+            requester
+                .find(&Read::of(Keys::One(b"-".as_slice().into())), Consistency::Strong)
+                .await?
+                .revision
         }
     };
     requester.execute(&Command::Compact(revision)).await?;
@@ -94,7 +108,8 @@ pub(crate) async fn watch(
     as_json: bool,
 ) -> Result<(), Failure> {
     let keys = selection.keys();
-    // The first response arrives immediately and contains the revision from which to resume after a failure.
+    // The first response arrives immediately and contains the revision from which to resume after a
+    // failure.
     let mut page = requester.events(&keys, from, 0).await?;
     loop {
         let Events { events, next } = page;
@@ -112,7 +127,9 @@ pub(crate) async fn watch(
                         escape_line(&pair.value)
                     )
                 }
-                Event::Delete(key, revision, _) => format!("{revision}\tdelete\t{}\n", escape_line(key)),
+                Event::Delete(key, revision, _) => {
+                    format!("{revision}\tdelete\t{}\n", escape_line(key))
+                }
             })?;
         }
         page = requester.next_events(&keys, next).await?;
@@ -131,7 +148,9 @@ pub(crate) async fn keep_alive(requester: &Requester, lease: LeaseId) -> Result<
 pub(crate) async fn leases(requester: &Requester, as_json: bool) -> Result<(), Failure> {
     for (lease, seconds) in requester.ask(async |node| node.leases(context()).await).await? {
         if as_json {
-            print_json(&serde_json::json!({"lease": json::format_lease_id(lease), "seconds": seconds}))?;
+            print_json(
+                &serde_json::json!({"lease": json::format_lease_id(lease), "seconds": seconds}),
+            )?;
         } else {
             print(&format!("{}\t{seconds} s\n", json::format_lease_id(lease)))?;
         }

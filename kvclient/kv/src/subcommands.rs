@@ -45,17 +45,20 @@ pub(crate) enum LeaseCommand {
 
 #[derive(Subcommand)]
 pub(crate) enum ClusterCommand {
-    /// Add a server that was started with `--cluster-join`. It catches up on all data before it is promoted to voter.
+    /// Add a server that was started with `--cluster-join`. It catches up on all data before it is
+    /// promoted to voter.
     Join {
         /// The new server, for example s4.
         server: String,
-        /// Address at which servers and clients reach the new server: `host:port`. Not needed for a former member.
+        /// Address at which servers and clients reach the new server: `host:port`. Not needed for a
+        /// former member.
         address: Option<String>,
         /// Remove this server in the same step, for example because it lost its disk.
         #[arg(long, value_name = "SERVER")]
         instead_of: Option<String>,
     },
-    /// Print a token with which one new machine can join. Keep it secret: it gives full access to the cluster.
+    /// Print a token with which one new machine can join. Keep it secret: it gives full access to
+    /// the cluster.
     Token {
         /// How long the token remains valid.
         #[arg(long, value_name = "TIME", default_value = "1h", value_parser = humantime::parse_duration)]
@@ -66,11 +69,14 @@ pub(crate) enum ClusterCommand {
         /// The server, for example s3.
         server: String,
     },
-    /// Replace the certificate authority (CA) of a running cluster. Both CAs are trusted until you run it with --finish.
+    /// Replace the certificate authority (CA) of a running cluster. Both CAs are trusted until you
+    /// run it with --finish.
     ///
-    /// In between, give every client the new ca.pem and a new certificate. If the command is interrupted, run it again.
+    /// In between, give every client the new ca.pem and a new certificate. If the command is
+    /// interrupted, run it again.
     RotateCa {
-        /// Move the servers to the new CA, stop trusting the old one, and end the connections that it authenticated.
+        /// Move the servers to the new CA, stop trusting the old one, and end the connections that
+        /// it authenticated.
         #[arg(long)]
         finish: bool,
     },
@@ -88,28 +94,31 @@ pub(crate) enum ClusterCommand {
         #[arg(long)]
         wait: bool,
     },
-    /// Restart or upgrade all servers, one at a time and without losing the quorum, by running a command for each.
+    /// Restart or upgrade all servers, one at a time and without losing the quorum, by running a
+    /// command for each.
     ///
     /// For example: kv cluster restart -- ssh {host} systemctl restart kvserver@{server}
     Restart {
         /// Restart a cluster of one or two servers, which is unavailable in the meantime.
         #[arg(long)]
         allow_downtime: bool,
-        /// The command that restarts one server. `{server}` is replaced with its ID, and `{host}` with its host.
+        /// The command that restarts one server. `{server}` is replaced with its ID, and `{host}`
+        /// with its host.
         #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
         command: Vec<String>,
     },
-    /// Create a new cluster even though some of its initial members are not responding. By default, bootstrapping waits
-    /// for all of them, because a missing server may hold data.
+    /// Create a new cluster even though some of its initial members are not responding. By default,
+    /// bootstrapping waits for all of them, because a missing server may hold data.
     Bootstrap {
         /// All missing servers, for example s1,s4.
         #[arg(long, required = true, value_delimiter = ',')]
         without: Vec<String>,
     },
-    /// Finish an upgrade once all servers run this version. The cluster gains revisions, transactions, watches and
-    /// leases, and cannot be downgraded afterwards.
+    /// Finish an upgrade once all servers run this version. The cluster gains revisions,
+    /// transactions, watches and leases, and cannot be downgraded afterwards.
     FinalizeUpgrade,
-    /// Transfer leadership, for example before maintenance. Writes are briefly delayed but do not fail.
+    /// Transfer leadership, for example before maintenance. Writes are briefly delayed but do not
+    /// fail.
     Transfer {
         /// The new leader, for example s2. Defaults to the most up-to-date server.
         server: Option<String>,
@@ -118,17 +127,18 @@ pub(crate) enum ClusterCommand {
 
 #[derive(Subcommand)]
 pub(crate) enum TlsCommand {
-    /// Create a certificate authority and certificates for the servers and for `kv`. To add servers, run it again
-    /// with only their names.
+    /// Create a certificate authority and certificates for the servers and for `kv`. To add
+    /// servers, run it again with only their names.
     Init {
         /// Directory for the files.
         #[arg(value_name = "DIR")]
         folder: PathBuf,
-        /// Servers, each with the host names and IP addresses of its HTTP API: `s1=10.0.0.1,kv1.example`.
+        /// Servers, each with the host names and IP addresses of its HTTP API:
+        /// `s1=10.0.0.1,kv1.example`.
         #[arg(required = true)]
         servers: Vec<String>,
-        /// Make this user ID the owner of the files, for example 65532 for the `kvserver` container image. By default,
-        /// only you can read the keys.
+        /// Make this user ID the owner of the files, for example 65532 for the `kvserver` container
+        /// image. By default, only you can read the keys.
         #[cfg(unix)]
         #[arg(long, value_name = "NUMBER")]
         owner: Option<u32>,
@@ -141,13 +151,14 @@ pub(crate) enum TlsCommand {
         /// The user's name.
         user: String,
     },
-    /// Renew certificates for another ten years, keeping the same keys and certificate authority. The old certificates
-    /// remain valid.
+    /// Renew certificates for another ten years, keeping the same keys and certificate authority.
+    /// The old certificates remain valid.
     Renew {
         /// Directory containing the certificates.
         #[arg(value_name = "DIR")]
         folder: PathBuf,
-        /// Servers to renew (all by default). Host names and addresses after `=` replace the old ones.
+        /// Servers to renew (all by default). Host names and addresses after `=` replace the old
+        /// ones.
         servers: Vec<String>,
     },
 }

@@ -15,7 +15,8 @@ pub(crate) struct Terminal {
 }
 
 impl Terminal {
-    /// Saves the terminal state. Returns `None` if there is no terminal or this process is running in the background.
+    /// Saves the terminal state. Returns `None` if there is no terminal or this process is running
+    /// in the background.
     pub(crate) fn save() -> Option<Terminal> {
         let device = File::open("/dev/tty").ok()?;
         let foreground = tcgetpgrp(&device).ok().filter(|group| *group == getpgrp())?;
@@ -26,12 +27,16 @@ impl Terminal {
     /// Restores the settings, unless another program has since taken control of the terminal.
     pub(crate) fn restore(&self) {
         let now = tcgetpgrp(&self.device);
-        if !now.is_ok_and(|now| now == self.foreground_group || killpg(now, None) == Err(Errno::ESRCH)) {
+        if !now
+            .is_ok_and(|now| now == self.foreground_group || killpg(now, None) == Err(Errno::ESRCH))
+        {
             return;
         }
-        // Without this, the kernel suspends a background process that changes the terminal settings.
+        // Without this, the kernel suspends a background process that changes the terminal
+        // settings.
         let stop_signals = SigSet::from(Signal::SIGTTOU);
-        let Ok(old_mask) = stop_signals.thread_swap_mask(nix::sys::signal::SigmaskHow::SIG_BLOCK) else {
+        let Ok(old_mask) = stop_signals.thread_swap_mask(nix::sys::signal::SigmaskHow::SIG_BLOCK)
+        else {
             return;
         };
         // If this fails, the terminal is gone and its settings no longer matter.

@@ -14,7 +14,11 @@ const CLIENT_NAME: &str = "kv";
 /// Creates a user's certificate.
 pub(crate) fn client(folder: &Path, user: &str) -> Result<(), Failure> {
     let is_plain = user.chars().all(|c| c.is_alphanumeric() || "-_.@".contains(c));
-    if !is_plain || !user.starts_with(char::is_alphanumeric) || user == "ca" || user.ends_with("-key") {
+    if !is_plain
+        || !user.starts_with(char::is_alphanumeric)
+        || user == "ca"
+        || user.ends_with("-key")
+    {
         let user = user.escape_debug();
         return Err(Failure::Usage(format!(
             "cannot name a certificate `{user}`. Choose a name such as ann or web-1"
@@ -31,19 +35,26 @@ pub(crate) fn client(folder: &Path, user: &str) -> Result<(), Failure> {
     for file in make(folder, &[holder], current_year()).map_err(usage)? {
         print(&format!("{}\n", file.display()))?;
     }
-    eprintln!("Give the user these two files and ca.pem. To use them: kv --tls DIR --user {user} status");
+    eprintln!(
+        "Give the user these two files and ca.pem. To use them: kv --tls DIR --user {user} status"
+    );
     Ok(())
 }
 
-/// Creates a certificate authority, a certificate for `kv` and one for each of these servers. The first two are kept
-/// if they exist.
+/// Creates a certificate authority, a certificate for `kv` and one for each of these servers. The
+/// first two are kept if they exist.
 pub(crate) fn init(folder: &Path, servers: &[String], owner: Option<u32>) -> Result<(), Failure> {
-    let mut holders = servers.iter().map(|text| parse_server(text)).collect::<Result<Vec<_>, _>>()?;
-    let names_without_hosts: Vec<_> =
-        holders.iter().filter(|holder| holder.hosts.is_empty()).map(|holder| holder.name.clone()).collect();
+    let mut holders =
+        servers.iter().map(|text| parse_server(text)).collect::<Result<Vec<_>, _>>()?;
+    let names_without_hosts: Vec<_> = holders
+        .iter()
+        .filter(|holder| holder.hosts.is_empty())
+        .map(|holder| holder.name.clone())
+        .collect();
     holders.iter_mut().for_each(add_loopback_names);
     if !folder.join(format!("{CLIENT_NAME}.pem")).exists() {
-        holders.insert(0, Holder { name: CLIENT_NAME.to_owned(), server: false, hosts: Vec::new() });
+        holders
+            .insert(0, Holder { name: CLIENT_NAME.to_owned(), server: false, hosts: Vec::new() });
     }
     let created = make(folder, &holders, current_year()).map_err(usage)?;
     for file in &created {
@@ -54,15 +65,17 @@ pub(crate) fn init(folder: &Path, servers: &[String], owner: Option<u32>) -> Res
     }
     let folder = folder.display();
     eprintln!(
-        "Each server needs ca.pem and its own two files: --security-authority, --security-certificate, \
-         --security-key.\nTo use `kv` with this cluster: kv --tls {folder} status. Do not store ca-key.pem \
-         on a server: anyone who has it can create valid certificates."
+        "Each server needs ca.pem and its own two files: --security-authority, \
+         --security-certificate, --security-key.\nTo use `kv` with this cluster: kv --tls {folder} \
+         status. Do not store ca-key.pem on a server: anyone who has it can create valid \
+         certificates."
     );
     if !names_without_hosts.is_empty() {
-        let servers: Vec<_> = names_without_hosts.iter().map(|name| format!("{name}=ADDRESS")).collect();
+        let servers: Vec<_> =
+            names_without_hosts.iter().map(|name| format!("{name}=ADDRESS")).collect();
         eprintln!(
-            "warning: no address given for {}, so https:// works only from localhost. To add an address: kv tls \
-             renew {folder} {}",
+            "warning: no address given for {}, so https:// works only from localhost. To add an \
+             address: kv tls renew {folder} {}",
             names_without_hosts.join(", "),
             servers.join(" ")
         );
@@ -72,9 +85,11 @@ pub(crate) fn init(folder: &Path, servers: &[String], owner: Option<u32>) -> Res
 
 /// Renews the certificates of these servers, or all certificates in the directory.
 pub(crate) fn renew(folder: &Path, servers: &[String]) -> Result<(), Failure> {
-    let mut existing = holders(folder)
-        .map_err(|error| Failure::Usage(format!("{error}. To create certificates, run `kv tls init`")))?;
-    let requested_holders = servers.iter().map(|text| parse_server(text)).collect::<Result<Vec<_>, _>>()?;
+    let mut existing = holders(folder).map_err(|error| {
+        Failure::Usage(format!("{error}. To create certificates, run `kv tls init`"))
+    })?;
+    let requested_holders =
+        servers.iter().map(|text| parse_server(text)).collect::<Result<Vec<_>, _>>()?;
     if let Some(new) =
         requested_holders.iter().find(|holder| existing.iter().all(|old| old.name != holder.name))
     {
@@ -85,7 +100,8 @@ pub(crate) fn renew(folder: &Path, servers: &[String]) -> Result<(), Failure> {
         )));
     }
     existing.retain(|old| {
-        requested_holders.is_empty() || requested_holders.iter().any(|holder| holder.name == old.name)
+        requested_holders.is_empty()
+            || requested_holders.iter().any(|holder| holder.name == old.name)
     });
     for mut new in requested_holders.into_iter().filter(|holder| !holder.hosts.is_empty()) {
         add_loopback_names(&mut new);
@@ -95,8 +111,8 @@ pub(crate) fn renew(folder: &Path, servers: &[String]) -> Result<(), Failure> {
         print(&format!("{}\n", file.display()))?;
     }
     eprintln!(
-        "The keys are unchanged. Replace each server's old certificate with the new one. It takes effect for new \
-         connections without a restart, except under systemd."
+        "The keys are unchanged. Replace each server's old certificate with the new one. It takes \
+         effect for new connections without a restart, except under systemd."
     );
     Ok(())
 }
@@ -115,13 +131,14 @@ fn parse_server(text: &str) -> Result<Holder, Failure> {
             text.escape_debug()
         ))
     })?;
-    let hosts: Vec<String> = hosts.split(',').filter(|host| !host.is_empty()).map(str::to_owned).collect();
+    let hosts: Vec<String> =
+        hosts.split(',').filter(|host| !host.is_empty()).map(str::to_owned).collect();
     let is_host = |host: &String| host.parse::<IpAddr>().is_ok() || !host.contains([':', '/', ' ']);
     match hosts.iter().find(|host| !is_host(host)) {
         None => Ok(Holder { name: server.to_string(), server: true, hosts }),
         Some(invalid) => Err(Failure::Usage(format!(
-            "invalid host `{}`; expected a name or IP address without a port, for example kv1.example or \
-             10.0.0.1",
+            "invalid host `{}`; expected a name or IP address without a port, for example \
+             kv1.example or 10.0.0.1",
             invalid.escape_debug()
         ))),
     }
@@ -142,8 +159,8 @@ fn chown_files(files: &[PathBuf], owner: u32) -> Result<(), Failure> {
     for file in files.iter().filter(|file| !file.ends_with("ca-key.pem")) {
         std::os::unix::fs::chown(file, Some(owner), None).map_err(|error| {
             Failure::Usage(format!(
-                "all files were created, but the owner of {} cannot be changed to {owner}: {error}. Run as \
-                 root: chown {owner} FILE",
+                "all files were created, but the owner of {} cannot be changed to {owner}: \
+                 {error}. Run as root: chown {owner} FILE",
                 file.display()
             ))
         })?;

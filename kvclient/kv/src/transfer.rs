@@ -9,7 +9,9 @@ use crate::requester::Requester;
 use futures::future::{join_all, try_join_all};
 use futures::{StreamExt, TryStreamExt, stream};
 use kv_cluster::protocol::{Consistency, Pairs, TEXT_ONLY_MESSAGE};
-use kv_cluster::transfer::{AnyEntry, Batch, BinaryBatch, Entry, Export, Format, ReadError, SkippedKeys};
+use kv_cluster::transfer::{
+    AnyEntry, Batch, BinaryBatch, Entry, Export, Format, ReadError, SkippedKeys,
+};
 use kv_store::Pair;
 use kvclient::{KvClient, KvError};
 use std::ffi::OsStr;
@@ -35,8 +37,8 @@ pub(crate) async fn export(
     if needs_fallback && path.is_file() {
         let path = path.display();
         return Err(Failure::Usage(format!(
-            "{path} already exists and was not replaced, because this export may be missing committed writes. \
-             Choose another file name"
+            "{path} already exists and was not replaced, because this export may be missing \
+             committed writes. Choose another file name"
         )));
     }
     let mut out = Output::create(path)?;
@@ -47,20 +49,21 @@ pub(crate) async fn export(
         eprintln!("exported {} to {name}", format_key_count(count));
     }
     if needs_fallback {
-        let reason =
-            "a majority of the servers did not respond, so the export may be missing committed writes";
+        let reason = "a majority of the servers did not respond, so the export may be missing \
+                      committed writes";
         return Err(Failure::Cluster(reason.to_owned()));
     }
     Ok(())
 }
 
-/// Returns the key and value if both are non-empty text. An export lists these pairs first, followed by all others.
+/// Returns the key and value if both are non-empty text. An export lists these pairs first,
+/// followed by all others.
 fn as_text(pair: &Pair) -> Option<(&str, &str)> {
     pair.text().filter(|(_, value)| !value.is_empty())
 }
 
-/// Writes all pages. If any pairs are not text, reads the pages of `second_pass` to append them. Returns the number of
-/// keys.
+/// Writes all pages. If any pairs are not text, reads the pages of `second_pass` to append them.
+/// Returns the number of keys.
 async fn write(
     first_page: Option<Pairs>,
     mut pages: Pages<'_>,
@@ -70,7 +73,8 @@ async fn write(
     let mut json = Vec::new();
     let mut count = 0;
     let mut has_binary = false;
-    let (index, first_revision) = first_page.as_ref().map_or((0, 0), |page| (page.how.index, page.revision));
+    let (index, first_revision) =
+        first_page.as_ref().map_or((0, 0), |page| (page.how.index, page.revision));
     let mut export = Export::begin(index, &mut json);
     let mut next = first_page;
     while let Some(Pairs { pairs, .. }) = next {
@@ -83,10 +87,9 @@ async fn write(
     }
     while has_binary && let Some(Pairs { pairs, .. }) = second_pass.next().await? {
         // A pair that became text after the export started may have been missed in the first pass.
-        for pair in pairs
-            .iter()
-            .filter(|pair| as_text(pair).is_none() || pair.modified > first_revision && first_revision > 0)
-        {
+        for pair in pairs.iter().filter(|pair| {
+            as_text(pair).is_none() || pair.modified > first_revision && first_revision > 0
+        }) {
             export.add_other(&pair.key, &pair.value, pair.modified, &mut json);
         }
         out.write_all(&json).map_err(|error| out.write_error(&error))?;
@@ -104,7 +107,9 @@ pub(crate) async fn import(
 ) -> Result<(), Failure> {
     let delimiter = delimiter.map(|c| {
         u8::try_from(c).ok().filter(u8::is_ascii).ok_or_else(|| {
-            Failure::Usage("the delimiter must be an ASCII character, for example ; or a tab".to_owned())
+            Failure::Usage(
+                "the delimiter must be an ASCII character, for example ; or a tab".to_owned(),
+            )
         })
     });
     let format = match delimiter.transpose()? {
@@ -160,7 +165,8 @@ fn format_from_name(file: &Path) -> Option<Format> {
 /// An import in progress.
 struct Import<'a> {
     requester: &'a Requester,
-    /// These clients apply each write at most once. A duplicate could undo a later write by another client.
+    /// These clients apply each write at most once. A duplicate could undo a later write by another
+    /// client.
     clients: Vec<KvClient>,
     skipped: SkippedKeys,
 }
@@ -168,8 +174,9 @@ struct Import<'a> {
 impl Import<'_> {
     /// Writes a batch, which contains each key only once. Returns the number of keys that were set.
     async fn write(&mut self, texts: Batch, mut binary: BinaryBatch) -> Result<u64, Failure> {
-        let is_plain =
-            |(key, value): &(String, String)| as_text_pair(key.as_bytes(), value.as_bytes()).is_some();
+        let is_plain = |(key, value): &(String, String)| {
+            as_text_pair(key.as_bytes(), value.as_bytes()).is_some()
+        };
         let (texts, rest): (Vec<_>, Vec<_>) = texts.into_iter().partition(is_plain);
         binary.extend(rest.into_iter().map(|(key, value)| (key.into_bytes(), value.into_bytes())));
         if !binary.is_empty() && !self.requester.runs_store().await? {
@@ -177,12 +184,13 @@ impl Import<'_> {
         }
         let count = (texts.len() + binary.len()) as u64;
         let chunk = texts.len().div_ceil(self.clients.len()).max(1);
-        let writes = self.clients.iter_mut().zip(texts.chunks(chunk)).map(async |(client, chunk)| {
-            for (key, value) in chunk {
-                client.put(key, value).await?;
-            }
-            Ok::<_, KvError>(())
-        });
+        let writes =
+            self.clients.iter_mut().zip(texts.chunks(chunk)).map(async |(client, chunk)| {
+                for (key, value) in chunk {
+                    client.put(key, value).await?;
+                }
+                Ok::<_, KvError>(())
+            });
         try_join_all(writes).await?;
         let requester = self.requester;
         let puts = binary
@@ -192,20 +200,24 @@ impl Import<'_> {
         Ok(count)
     }
 
-    /// Skips keys with an empty value and rejects all others. Called if the cluster does not run the store.
+    /// Skips keys with an empty value and rejects all others. Called if the cluster does not run
+    /// the store.
     fn skip_unsupported(&mut self, binary: &mut BinaryBatch) -> Result<(), Failure> {
         let mut empty = Batch::new();
         for (key, value) in std::mem::take(binary) {
             let key = String::from_utf8(key).ok().filter(|_| value.is_empty());
-            empty.insert(key.ok_or_else(|| Failure::Usage(TEXT_ONLY_MESSAGE.to_owned()))?, String::new());
+            empty.insert(
+                key.ok_or_else(|| Failure::Usage(TEXT_ONLY_MESSAGE.to_owned()))?,
+                String::new(),
+            );
         }
         self.skipped.take_from(&mut empty);
         Ok(())
     }
 }
 
-/// Opens a file and returns it along with its display name. A regular file is validated first, so that nothing is
-/// imported from an invalid file.
+/// Opens a file and returns it along with its display name. A regular file is validated first, so
+/// that nothing is imported from an invalid file.
 fn open(path: &Path, format: Option<Format>) -> Result<(String, Box<dyn Read + Send>), Failure> {
     if path == Path::new("-") {
         return Ok(("standard input".to_owned(), Box::new(io::stdin())));

@@ -1,5 +1,5 @@
-//! Runs a command on systems where its child processes cannot be tracked. Those processes keep running after the
-//! command exits.
+//! Runs a command on systems where its child processes cannot be tracked. Those processes keep
+//! running after the command exits.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -31,8 +31,8 @@ impl RunningCommand {
 
     pub(crate) fn extend_deadline(&self, _: Duration) {}
 
-    /// Kills the command after a grace period. Ctrl-C in a terminal also reaches the command, so it may exit on its own
-    /// first.
+    /// Kills the command after a grace period. Ctrl-C in a terminal also reaches the command, so it
+    /// may exit on its own first.
     pub(crate) fn end(&self) {
         self.kill_at.set(Some(Instant::now() + GRACE_PERIOD));
     }

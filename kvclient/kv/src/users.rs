@@ -21,7 +21,8 @@ pub(crate) enum UserCommand {
         /// Grant this role. Can be repeated.
         #[arg(long = "role", value_name = "ROLE")]
         roles: Vec<String>,
-        /// Allow only logins with a certificate whose common name is the user's name (`kv tls client`).
+        /// Allow only logins with a certificate whose common name is the user's name
+        /// (`kv tls client`).
         #[arg(long)]
         no_password: bool,
     },
@@ -103,13 +104,15 @@ pub(crate) enum RoleCommand {
 
 #[derive(Subcommand)]
 pub(crate) enum AuthCommand {
-    /// Require clients to log in, and enforce their permissions. Needs the user `root` with the role `root`.
+    /// Require clients to log in, and enforce their permissions. Needs the user `root` with the
+    /// role `root`.
     Enable,
     /// Let every client do everything again. Users and roles are kept.
     Disable,
     /// Show whether authentication is enabled, and who you are.
     Status,
-    /// Log in with --user, and print a token for KV_TOKEN or for an HTTP `Authorization: Bearer` header.
+    /// Log in with --user, and print a token for KV_TOKEN or for an HTTP `Authorization: Bearer`
+    /// header.
     #[command(alias = "login")]
     Token,
 }
@@ -149,8 +152,11 @@ impl From<KeyRange> for Keys {
 }
 
 async fn query(requester: &Requester, request: AuthRequest) -> Result<AuthResponse, Failure> {
-    let answer = requester.ask_if_supported(async |node| node.auth(context(), request.clone()).await).await?;
-    let upgrade_message = "cannot manage users: the servers run an earlier version. Upgrade all of them";
+    let answer = requester
+        .ask_if_supported(async |node| node.auth(context(), request.clone()).await)
+        .await?;
+    let upgrade_message =
+        "cannot manage users: the servers run an earlier version. Upgrade all of them";
     answer.ok_or_else(|| Failure::Cluster(upgrade_message.to_owned()))
 }
 
@@ -163,7 +169,10 @@ async fn overview(requester: &Requester) -> Result<Overview, Failure> {
 
 /// Makes a change at most once.
 async fn send(requester: &Requester, request: AuthRequest) -> Result<(), Failure> {
-    requester.send_once(async |node: &NodeClient| node.auth(context(), request.clone()).await).await.map(drop)
+    requester
+        .send_once(async |node: &NodeClient| node.auth(context(), request.clone()).await)
+        .await
+        .map(drop)
 }
 
 pub(crate) async fn user(requester: &Requester, command: UserCommand) -> Result<(), Failure> {
@@ -171,7 +180,8 @@ pub(crate) async fn user(requester: &Requester, command: UserCommand) -> Result<
     let change = match command {
         UserCommand::Add { user, roles, no_password } => {
             // Otherwise the user would be created with only some of the roles.
-            if let Some(role) = roles.iter().find(|role| *role != ROOT && !overview.roles.contains_key(*role))
+            if let Some(role) =
+                roles.iter().find(|role| *role != ROOT && !overview.roles.contains_key(*role))
             {
                 return Err(Failure::Usage(format!(
                     "{}: {}",
@@ -182,17 +192,24 @@ pub(crate) async fn user(requester: &Requester, command: UserCommand) -> Result<
             let password = (!no_password).then(|| new_password(&user)).transpose()?;
             send(requester, AuthRequest::AddUser(user.clone(), password)).await?;
             for role in roles {
-                send(requester, AuthRequest::Change(AuthChange::GrantRole { user: user.clone(), role }))
-                    .await?;
+                send(
+                    requester,
+                    AuthRequest::Change(AuthChange::GrantRole { user: user.clone(), role }),
+                )
+                .await?;
             }
             return Ok(());
         }
-        UserCommand::Passwd { user } if overview.users.get(&user).is_some_and(|user| !user.password) => {
-            let reason = "cannot set a password: this user logs in only with a certificate. Delete the user and add it again";
+        UserCommand::Passwd { user }
+            if overview.users.get(&user).is_some_and(|user| !user.password) =>
+        {
+            let reason = "cannot set a password: this user logs in only with a certificate. Delete \
+                          the user and add it again";
             return Err(Failure::Usage(reason.to_owned()));
         }
         UserCommand::Passwd { user } => {
-            return send(requester, AuthRequest::SetPassword(user.clone(), new_password(&user)?)).await;
+            return send(requester, AuthRequest::SetPassword(user.clone(), new_password(&user)?))
+                .await;
         }
         UserCommand::Delete { user } => AuthChange::DeleteUser { user },
         UserCommand::Grant { user, role } => AuthChange::GrantRole { user, role },
@@ -225,23 +242,30 @@ pub(crate) async fn role(requester: &Requester, command: RoleCommand) -> Result<
                 AccessArgument::Write => Access::Write,
                 AccessArgument::Readwrite => Access::ReadWrite,
             };
-            AuthChange::GrantPermission { role, permission: Permission { access, keys: keys.into() } }
+            AuthChange::GrantPermission {
+                role,
+                permission: Permission { access, keys: keys.into() },
+            }
         }
-        RoleCommand::Revoke { role, keys } => AuthChange::RevokePermission { role, keys: keys.into() },
+        RoleCommand::Revoke { role, keys } => {
+            AuthChange::RevokePermission { role, keys: keys.into() }
+        }
         RoleCommand::List { json: true } => return json(&overview.to_json()["roles"]),
         RoleCommand::List { json: false } => {
             let mut rows = vec![["ROLE", "ACCESS", "KEYS"].map(str::to_owned).to_vec()];
             for (name, permissions) in &overview.roles {
-                let row_of =
-                    |access: &str, keys: &str| vec![escape_line(name), access.to_owned(), keys.to_owned()];
+                let row_of = |access: &str, keys: &str| {
+                    vec![escape_line(name), access.to_owned(), keys.to_owned()]
+                };
                 if name == ROOT {
                     rows.push(row_of("all", "all"));
                 } else if permissions.is_empty() {
                     rows.push(row_of("none", ""));
                 }
                 for Permission { access, keys } in permissions {
-                    let parts =
-                        describe_keys(keys).into_iter().map(|(name, key)| format!("{name} {}", quoted(&key)));
+                    let parts = describe_keys(keys)
+                        .into_iter()
+                        .map(|(name, key)| format!("{name} {}", quoted(&key)));
                     rows.push(row_of(
                         &format!("{access:?}").to_lowercase(),
                         &parts.collect::<Vec<_>>().join(" "),
@@ -261,8 +285,8 @@ pub(crate) async fn auth(requester: &Requester, command: AuthCommand) -> Result<
             send(requester, AuthRequest::Enable).await?;
             if requester.options.tls.is_none() {
                 eprintln!(
-                    "warning: without TLS, anyone on the network can read passwords and pose as a server. Use \
-                     certificates unless you trust the network"
+                    "warning: without TLS, anyone on the network can read passwords and pose as a \
+                     server. Use certificates unless you trust the network"
                 );
             }
             print("authentication is enabled\n")
@@ -275,7 +299,11 @@ pub(crate) async fn auth(requester: &Requester, command: AuthCommand) -> Result<
             AuthResponse::Caller(Some(user)) => {
                 print(&format!("enabled; logged in as {}\n", escape_line(user)))
             }
-            _ => print(if is_enabled { "enabled; using a server's certificate\n" } else { "disabled\n" }),
+            _ => print(if is_enabled {
+                "enabled; using a server's certificate\n"
+            } else {
+                "disabled\n"
+            }),
         },
         AuthCommand::Token => match query(requester, AuthRequest::Login).await? {
             AuthResponse::Token(token) => print(&format!("{}\n", token.0)),

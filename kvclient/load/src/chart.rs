@@ -5,8 +5,8 @@ use anyhow::Context;
 use plotters::coord::Shift;
 use plotters::drawing::DrawingAreaErrorKind;
 use plotters::prelude::{
-    ChartBuilder, Color, DrawingArea, IntoDrawingArea, LineSeries, PathElement, RGBColor, SVGBackend,
-    SeriesLabelPosition, WHITE,
+    ChartBuilder, Color, DrawingArea, IntoDrawingArea, LineSeries, PathElement, RGBColor,
+    SVGBackend, SeriesLabelPosition, WHITE,
 };
 use std::io;
 
@@ -26,7 +26,10 @@ pub fn draw(report: &Report) -> anyhow::Result<String> {
     let area = SVGBackend::with_string(&mut svg, (900, 560)).into_drawing_area();
     let result = area.fill(&WHITE).and_then(|()| {
         let (upper_area, lower_area) = area.split_vertically(280);
-        let title = format!("operations per second, {} clients, {}", report.asked.clients, report.asked.mix);
+        let title = format!(
+            "operations per second, {} clients, {}",
+            report.asked.clients, report.asked.mix
+        );
         draw_chart(
             &upper_area,
             &title,
@@ -61,7 +64,8 @@ fn draw_chart(
     slices: &[Slice],
     lines: &[DataSeries],
 ) -> Result<(), DrawingAreaErrorKind<io::Error>> {
-    let max_value = lines.iter().flat_map(|(_, _, value_of)| slices.iter().map(value_of)).fold(0.0, f64::max);
+    let max_value =
+        lines.iter().flat_map(|(_, _, value_of)| slices.iter().map(value_of)).fold(0.0, f64::max);
     let width = slices.iter().map(|slice| slice.from + slice.seconds).fold(1.0, f64::max);
     let mut chart = ChartBuilder::on(area)
         .caption(title, ("sans-serif", 17))
@@ -74,9 +78,9 @@ fn draw_chart(
     mesh.light_line_style(WHITE).x_desc("seconds").draw()?;
     for (name, colour, value_of) in lines {
         // Each value covers a whole second, so draw a step chart instead of interpolating.
-        let steps = slices
-            .iter()
-            .flat_map(|slice| [(slice.from, value_of(slice)), (slice.from + slice.seconds, value_of(slice))]);
+        let steps = slices.iter().flat_map(|slice| {
+            [(slice.from, value_of(slice)), (slice.from + slice.seconds, value_of(slice))]
+        });
         let colour = *colour;
         chart
             .draw_series(LineSeries::new(steps, colour.stroke_width(2)))?

@@ -1,7 +1,7 @@
 //! Records operations and their results in a file for `cargo tracecheck linearizable`.
 //!
-//! Invariant: the lines are in real-time order. The start of an operation is written before it is sent, and its end
-//! after the response has arrived.
+//! Invariant: the lines are in real-time order. The start of an operation is written before it is
+//! sent, and its end after the response has arrived.
 
 use labrpc::JsonLines;
 use labrpc::schema::{Durability, Event, Header, Node, Record, RunId, SCHEMA, Stamp};
@@ -23,19 +23,25 @@ impl History {
         let unix_time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let header = Header {
             schema: SCHEMA,
-            run: RunId { name: "load".to_owned(), seed: u64::try_from(unix_time.as_nanos()).unwrap_or(0) },
+            run: RunId {
+                name: "load".to_owned(),
+                seed: u64::try_from(unix_time.as_nanos()).unwrap_or(0),
+            },
             kit: env!("CARGO_PKG_VERSION").to_owned(),
             servers: Vec::new(),
             voters: Vec::new(),
             scripted: Vec::new(),
             durability: Durability::Real,
         };
-        let lines =
-            JsonLines::new(BufWriter::with_capacity(1 << 20, labrpc::private::create(path)?), &header)?;
+        let lines = JsonLines::new(
+            BufWriter::with_capacity(1 << 20, labrpc::private::create(path)?),
+            &header,
+        )?;
         Ok(History { lines, count: AtomicU64::new(0) })
     }
 
-    /// Records the start of the client's `number`-th operation. Clients and operations are numbered from 1.
+    /// Records the start of the client's `number`-th operation. Clients and operations are numbered
+    /// from 1.
     pub(crate) fn invoke(&self, client: u32, number: u64, call: &KvCall, at: Duration) {
         let op = Op { client_id: client, op_id: number };
         self.write(

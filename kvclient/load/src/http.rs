@@ -1,7 +1,7 @@
 //! The servers' HTTP API as a store, with one persistent connection per client.
 //!
-//! It uses its own minimal HTTP client to keep overhead low. It supports only one request at a time and responses with
-//! a Content-Length, which is all that these servers send.
+//! It uses its own minimal HTTP client to keep overhead low. It supports only one request at a time
+//! and responses with a Content-Length, which is all that these servers send.
 
 use crate::store::{Client, OperationError, Store};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -14,7 +14,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// Maximum size of a response: a one-megabyte value in JSON, with every byte escaped as six characters.
+/// Maximum size of a response: a one-megabyte value in JSON, with every byte escaped as six
+/// characters.
 const MAX_RESPONSE_BYTES: usize = 8 << 20;
 
 /// Characters that must be escaped in a path.
@@ -58,7 +59,9 @@ impl Store for Http {
             for _ in 0..self.servers.len() {
                 match client.open().await {
                     Ok(()) => break,
-                    Err(error) => last_error = format!("cannot connect to {}: {error}", client.server()),
+                    Err(error) => {
+                        last_error = format!("cannot connect to {}: {error}", client.server())
+                    }
                 }
                 client.server_index += 1;
             }
@@ -82,7 +85,8 @@ impl HttpClient {
     }
 
     async fn open(&mut self) -> io::Result<()> {
-        let connect_future = timeout(self.http.timeout, TcpStream::connect(self.server().to_owned()));
+        let connect_future =
+            timeout(self.http.timeout, TcpStream::connect(self.server().to_owned()));
         let stream = connect_future.await.map_err(|_| io::Error::from(ErrorKind::TimedOut))??;
         stream.set_nodelay(true)?;
         self.connection = Some(stream);
@@ -95,9 +99,10 @@ impl HttpClient {
             KvCall::Get { .. } => ("GET", None),
             KvCall::Delete { .. } => ("DELETE", None),
             KvCall::Put { value, .. } => ("PUT", Some(("text/plain", value.clone()))),
-            KvCall::Append { value, .. } => {
-                ("PUT", Some(("application/json", serde_json::json!({ "append": value }).to_string())))
-            }
+            KvCall::Append { value, .. } => (
+                "PUT",
+                Some(("application/json", serde_json::json!({ "append": value }).to_string())),
+            ),
             KvCall::Cas { from, to, .. } => {
                 let from = (!from.is_empty()).then_some(from);
                 let body = serde_json::json!({ "value": to, "if": from });
@@ -118,7 +123,8 @@ impl HttpClient {
         self.buffer = out;
     }
 
-    /// Sends the buffer and reads the response into it. Returns the status and the offset of the body.
+    /// Sends the buffer and reads the response into it. Returns the status and the offset of the
+    /// body.
     async fn exchange(&mut self) -> io::Result<(u16, usize)> {
         let stream = self.connection.as_mut().ok_or(ErrorKind::NotConnected)?;
         stream.write_all(&self.buffer).await?;
@@ -139,7 +145,8 @@ impl HttpClient {
     }
 }
 
-/// Returns the response status and the start and end offsets of the body, or `None` if the header is incomplete.
+/// Returns the response status and the start and end offsets of the body, or `None` if the header
+/// is incomplete.
 fn parse_head(bytes: &[u8]) -> io::Result<Option<(u16, usize, usize)>> {
     let invalid_data_error = |error: &str| io::Error::new(ErrorKind::InvalidData, error.to_owned());
     let mut headers = [httparse::EMPTY_HEADER; 32];
@@ -148,9 +155,10 @@ fn parse_head(bytes: &[u8]) -> io::Result<Option<(u16, usize, usize)>> {
         .parse(bytes)
         .map_err(|error| invalid_data_error(&format!("invalid HTTP response: {error}")))?;
     let httparse::Status::Complete(body_start) = status else { return Ok(None) };
-    let length = response.headers.iter().find(|header| header.name.eq_ignore_ascii_case("content-length"));
     let length =
-        length.and_then(|header| std::str::from_utf8(header.value).ok()?.trim().parse::<usize>().ok());
+        response.headers.iter().find(|header| header.name.eq_ignore_ascii_case("content-length"));
+    let length = length
+        .and_then(|header| std::str::from_utf8(header.value).ok()?.trim().parse::<usize>().ok());
     let length = length.ok_or_else(|| invalid_data_error("the response has no Content-Length"))?;
     if length > MAX_RESPONSE_BYTES {
         return Err(invalid_data_error("the response is too large"));
@@ -169,15 +177,16 @@ impl Client for HttpClient {
         self.write(&call);
         let limit = self.http.timeout;
         let response = timeout(limit, self.exchange()).await;
-        let (status, body_start) = match response.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
-            Ok(response) => response,
-            Err(error) => {
-                // Any data still in flight on this connection belongs to an earlier request.
-                self.connection = None;
-                self.server_index += 1;
-                return Err(OperationError::unknown(format!("no response: {}", error.kind())));
-            }
-        };
+        let (status, body_start) =
+            match response.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
+                Ok(response) => response,
+                Err(error) => {
+                    // Any data still in flight on this connection belongs to an earlier request.
+                    self.connection = None;
+                    self.server_index += 1;
+                    return Err(OperationError::unknown(format!("no response: {}", error.kind())));
+                }
+            };
         let outcome = outcome(&call, status, &self.buffer[body_start..]);
         if outcome.is_err() {
             // This server may be partitioned, so try the next one.
@@ -192,14 +201,18 @@ impl Client for HttpClient {
 fn outcome(call: &KvCall, status: u16, body: &[u8]) -> Result<KvOutcome, OperationError> {
     match (call, status) {
         (KvCall::Get { .. }, 404) => return Ok(KvOutcome::Value { value: String::new() }),
-        (KvCall::Cas { .. }, 200 | 409) => return Ok(KvOutcome::Swapped { swapped: status == 200 }),
+        (KvCall::Cas { .. }, 200 | 409) => {
+            return Ok(KvOutcome::Swapped { swapped: status == 200 });
+        }
         (KvCall::Put { .. } | KvCall::Append { .. } | KvCall::Delete { .. }, 200) => {
             return Ok(KvOutcome::Done {});
         }
         _ => {}
     }
     match serde_json::from_slice::<ResponseBody>(body) {
-        Ok(ResponseBody { value: Some(value), .. }) if status == 200 => Ok(KvOutcome::Value { value }),
+        Ok(ResponseBody { value: Some(value), .. }) if status == 200 => {
+            Ok(KvOutcome::Value { value })
+        }
         Ok(ResponseBody { error: Some(error), .. }) => {
             let kind = format!("HTTP {status}: {error}");
             // These status codes mean that the operation was not applied.

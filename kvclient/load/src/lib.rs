@@ -1,14 +1,15 @@
-//! A load generator. It runs clients against a store and reports throughput, latency, errors, and the longest
-//! interruption.
+//! A load generator. It runs clients against a store and reports throughput, latency, errors, and
+//! the longest interruption.
 //!
-//! [`run`] takes a [`Plan`] and a [`Store`]: the native protocol ([`Native`]), the HTTP API ([`Http`]), or any other
-//! store that provides a [`Client`]. It returns a [`Report`], which can be printed as text, JSON or a chart.
+//! [`run`] takes a [`Plan`] and a [`Store`]: the native protocol ([`Native`]), the HTTP API
+//! ([`Http`]), or any other store that provides a [`Client`]. It returns a [`Report`], which can be
+//! printed as text, JSON or a chart.
 //!
 //! Invariants
-//! - Every operation that started during the measurement period is reported with its outcome, even if it was slow or
-//!   failed.
-//! - At a fixed rate, latency is measured from the time at which an operation was due, so delays caused by a slow store
-//!   are not hidden (no coordinated omission).
+//! - Every operation that started during the measurement period is reported with its outcome, even
+//!   if it was slow or failed.
+//! - At a fixed rate, latency is measured from the time at which an operation was due, so delays
+//!   caused by a slow store are not hidden (no coordinated omission).
 
 mod chart;
 mod history;

@@ -1,8 +1,8 @@
-//! The servers' native protocol as a store. Each client is a regular [`KvClient`], so its writes are applied at most
-//! once.
+//! The servers' native protocol as a store. Each client is a regular [`KvClient`], so its writes
+//! are applied at most once.
 //!
-//! If a server rejects an operation, the client retries on the next server until it gets a result or times out. Errors
-//! are therefore rarer than with HTTP, but some operations take longer.
+//! If a server rejects an operation, the client retries on the next server until it gets a result
+//! or times out. Errors are therefore rarer than with HTTP, but some operations take longer.
 
 use crate::store::{Client, OperationError, Store};
 use kv_cluster::handshake::{Handshake, Hello, Purpose};
@@ -38,15 +38,21 @@ pub struct Native {
 type Connections = BTreeMap<Server, Connection<KvRpcRequest, KvRpcResponse>>;
 
 impl Native {
-    /// Connects only to servers in this cluster, because the addresses may since have been reused by other servers.
-    fn connections(&self, cluster: &str, members: &BTreeMap<Server, String>, from: Node) -> Connections {
+    /// Connects only to servers in this cluster, because the addresses may since have been reused
+    /// by other servers.
+    fn connections(
+        &self,
+        cluster: &str,
+        members: &BTreeMap<Server, String>,
+        from: Node,
+    ) -> Connections {
         let tls = &self.options.tls;
         let options = tcp::Options { call_timeout: self.timeout, ..tcp::Options::default() };
         let cluster = Some(cluster.to_owned());
         let hello = Hello { cluster, from, to: None, purpose: Purpose::Kv, card: None };
         let connection_to = |address: &String| {
-            let handshake =
-                Handshake::new(hello.clone(), tls.clone()).for_client(self.options.credentials.clone());
+            let handshake = Handshake::new(hello.clone(), tls.clone())
+                .for_client(self.options.credentials.clone());
             Connection::through(address, options.clone(), Rc::new(handshake))
         };
         members.iter().map(|(server, address)| (*server, connection_to(address))).collect()
@@ -55,7 +61,8 @@ impl Native {
     async fn clients(&self, numbers: Range<usize>) -> Result<Vec<KvClient>, ClusterError> {
         let cluster = Cluster::new(self.servers.clone(), self.options.clone());
         let (status, members) = cluster.discover().await?;
-        // Retry sooner than a normal client, to measure precisely when the servers are available again.
+        // Retry sooner than a normal client, to measure precisely when the servers are available
+        // again.
         let pause = Duration::from_millis(10);
         let timeouts = Patience { operation: self.timeout, pause, ..Patience::default() };
         let mut clients = Vec::new();
@@ -73,8 +80,12 @@ impl Native {
                 (*server, End::over_tcp(me, Rc::new(|| None), connection.clone()))
             };
             // A client starts with the first server in its list.
-            let ends =
-                connections.iter().cycle().skip(number % members.len()).take(members.len()).map(end_for);
+            let ends = connections
+                .iter()
+                .cycle()
+                .skip(number % members.len())
+                .take(members.len())
+                .map(end_for);
             clients.push(KvClient::start_after(host, client_id, last_op, ends, timeouts));
         }
         Ok(clients)

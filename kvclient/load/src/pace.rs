@@ -1,13 +1,14 @@
 //! Schedules operations: as soon as a client is free, or at a fixed rate.
 //!
-//! All clients on all threads share one schedule, so an operation is never delayed while any client is free.
+//! All clients on all threads share one schedule, so an operation is never delayed while any client
+//! is free.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
-/// Timer tolerance. The timer has one-millisecond resolution, so if an idle client wakes up late by at most this much,
-/// the delay is attributed to the machine and not counted as latency.
+/// Timer tolerance. The timer has one-millisecond resolution, so if an idle client wakes up late by
+/// at most this much, the delay is attributed to the machine and not counted as latency.
 const TIMER_TOLERANCE: Duration = Duration::from_millis(2);
 
 /// The schedule of a run.
@@ -45,8 +46,8 @@ impl Schedule {
         self.end.is_some_and(|end| end < at + Duration::from_millis(500))
     }
 
-    /// Waits until the next operation is due. Returns its zero-based number across all clients and the time from which
-    /// its latency is measured, or `None` if the run is over.
+    /// Waits until the next operation is due. Returns its zero-based number across all clients and
+    /// the time from which its latency is measured, or `None` if the run is over.
     pub(crate) async fn next(&self) -> Option<(u64, Instant)> {
         let number = self.started_count.fetch_add(1, Ordering::Relaxed);
         if number >= self.max_operations {

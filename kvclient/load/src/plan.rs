@@ -20,15 +20,18 @@ pub struct Plan {
     pub clients: usize,
     /// Number of threads for the clients.
     pub threads: usize,
-    /// Operations per second. None for an unlimited rate: each client starts the next operation as soon as it can.
+    /// Operations per second. None for an unlimited rate: each client starts the next operation as
+    /// soon as it can.
     pub rate: Option<f64>,
-    /// Duration of the warm-up. Operations that are due during the warm-up are executed but not measured.
+    /// Duration of the warm-up. Operations that are due during the warm-up are executed but not
+    /// measured.
     pub warm_up: Duration,
     /// The length of the run.
     pub length: Length,
     /// The workload.
     pub work: Workload,
-    /// The file for a history that `cargo tracecheck linearizable` can check. The keys must not have been used before.
+    /// The file for a history that `cargo tracecheck linearizable` can check. The keys must not
+    /// have been used before.
     pub history: Option<PathBuf>,
 }
 

@@ -160,7 +160,11 @@ impl Report {
             failed: total.failed(),
             errors: total.errors.clone(),
             latency: Latency::from_histogram(&latencies),
-            kinds: total.latencies.iter().map(|(kind, times)| (*kind, kind_report(times))).collect(),
+            kinds: total
+                .latencies
+                .iter()
+                .map(|(kind, times)| (*kind, kind_report(times)))
+                .collect(),
             not_swapped: total.not_swapped,
             longest_silence_ms: longest_outage.1.as_secs_f64() * 1e3,
             silence_from: longest_outage.0.as_secs_f64(),
@@ -189,7 +193,11 @@ impl fmt::Display for Slice {
         let rate = with_separators(self.per_second().round() as u64);
         write!(f, "{:>5.0} s {rate:>10} op/s", self.from + self.seconds)?;
         write!(f, "   p50 {p50_ms:.2} ms   p99 {p99_ms:.2} ms   max {max_ms:.2} ms")?;
-        if self.failed > 0 { write!(f, "   {} failed", with_separators(self.failed)) } else { Ok(()) }
+        if self.failed > 0 {
+            write!(f, "   {} failed", with_separators(self.failed))
+        } else {
+            Ok(())
+        }
     }
 }
 

@@ -52,8 +52,9 @@ pub enum LoadError {
 
 impl Plan {
     fn check(&self) -> Result<(), LoadError> {
-        let reject_if =
-            |is_invalid: bool, reason| if is_invalid { Err(LoadError::Plan(reason)) } else { Ok(()) };
+        let reject_if = |is_invalid: bool, reason| {
+            if is_invalid { Err(LoadError::Plan(reason)) } else { Ok(()) }
+        };
         reject_if(self.clients == 0, "the number of clients must be at least 1")?;
         reject_if(self.clients > 100_000, "the number of clients must not exceed 100000")?;
         reject_if(self.threads == 0, "the number of threads must be at least 1")?;
@@ -82,12 +83,23 @@ struct Shared {
 /// Runs the load test. `progress` is called with each second's results.
 ///
 /// # Errors
-/// Returns an error if the plan is invalid, no server can be reached at the start, or the history cannot be written.
-pub fn run<S: Store>(store: &S, plan: &Plan, mut progress: impl FnMut(&Slice)) -> Result<Report, LoadError> {
+/// Returns an error if the plan is invalid, no server can be reached at the start, or the history
+/// cannot be written.
+pub fn run<S: Store>(
+    store: &S,
+    plan: &Plan,
+    mut progress: impl FnMut(&Slice),
+) -> Result<Report, LoadError> {
     plan.check()?;
-    let history_error = |error| LoadError::History { path: plan.history.clone().unwrap_or_default(), error };
-    let history =
-        plan.history.as_deref().map(History::create).transpose().map_err(history_error)?.map(Arc::new);
+    let history_error =
+        |error| LoadError::History { path: plan.history.clone().unwrap_or_default(), error };
+    let history = plan
+        .history
+        .as_deref()
+        .map(History::create)
+        .transpose()
+        .map_err(history_error)?
+        .map(Arc::new);
     let threads = plan.threads.min(plan.clients);
     let (ready, connected) = mpsc::channel();
     let (report_sender, reports) = mpsc::channel();
@@ -112,7 +124,8 @@ pub fn run<S: Store>(store: &S, plan: &Plan, mut progress: impl FnMut(&Slice)) -
     }
     drop((ready, report_sender));
     for _ in 0..threads {
-        let result = connected.recv().unwrap_or_else(|_| Err(anyhow::anyhow!("a client thread panicked")));
+        let result =
+            connected.recv().unwrap_or_else(|_| Err(anyhow::anyhow!("a client thread panicked")));
         result.map_err(|error| LoadError::Connect(format!("{error:#}")))?;
     }
 
@@ -123,7 +136,12 @@ pub fn run<S: Store>(store: &S, plan: &Plan, mut progress: impl FnMut(&Slice)) -
     };
     let measurement_start = start + warm_up;
     let shared = Arc::new(Shared {
-        schedule: Schedule::new(start, time.map(|time| measurement_start + time), plan.rate, max_operations),
+        schedule: Schedule::new(
+            start,
+            time.map(|time| measurement_start + time),
+            plan.rate,
+            max_operations,
+        ),
         start,
         measurement_start,
         outages: OutageTracker::default(),
@@ -169,7 +187,8 @@ fn collect_results(
     let mut slices = Vec::new();
     let mut pending: BTreeMap<u32, (usize, Duration, Tally)> = BTreeMap::new();
     let mut close = |number: u32, length: Duration, tally: Tally| {
-        let slice = Slice::new((REPORT_INTERVAL * number).as_secs_f64(), length.as_secs_f64(), &tally);
+        let slice =
+            Slice::new((REPORT_INTERVAL * number).as_secs_f64(), length.as_secs_f64(), &tally);
         progress(&slice);
         slices.push(slice);
         total.add(tally);
@@ -265,7 +284,12 @@ impl Shared {
 }
 
 /// Runs all of one client's operations.
-async fn run_client(mut client: impl Client, number: usize, shared: Arc<Shared>, tally: Rc<RefCell<Tally>>) {
+async fn run_client(
+    mut client: impl Client,
+    number: usize,
+    shared: Arc<Shared>,
+    tally: Rc<RefCell<Tally>>,
+) {
     let mut calls = CallGenerator::new(&shared.workload, number);
     let name = u32::try_from(number + 1).unwrap_or(u32::MAX);
     let mut count = 0;

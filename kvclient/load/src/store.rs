@@ -8,12 +8,15 @@ pub trait Store: Clone + Send + 'static {
     /// The type of its clients.
     type Client: Client + 'static;
 
-    /// Connects the clients with these numbers. They are assigned to servers round-robin, starting with client 0 on the
-    /// first server, so that every store receives an evenly distributed load.
+    /// Connects the clients with these numbers. They are assigned to servers round-robin, starting
+    /// with client 0 on the first server, so that every store receives an evenly distributed load.
     ///
     /// # Errors
     /// Returns an error that names the unreachable server and the cause.
-    fn connect(&self, clients: Range<usize>) -> impl Future<Output = anyhow::Result<Vec<Self::Client>>>;
+    fn connect(
+        &self,
+        clients: Range<usize>,
+    ) -> impl Future<Output = anyhow::Result<Vec<Self::Client>>>;
 }
 
 /// A client. It runs one operation at a time.
@@ -28,7 +31,8 @@ pub trait Client {
 /// Why an operation failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OperationError {
-    /// A short description of the error kind. Errors are grouped by this text, so it must not contain a key.
+    /// A short description of the error kind. Errors are grouped by this text, so it must not
+    /// contain a key.
     pub kind: String,
     /// Whether the operation may have been applied or may be applied later.
     pub unknown: bool,

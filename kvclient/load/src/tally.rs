@@ -19,7 +19,8 @@ pub(crate) fn new_histogram() -> LatencyHistogram {
 pub(crate) struct Tally {
     /// The latencies of successful operations.
     pub(crate) latencies: BTreeMap<Kind, LatencyHistogram>,
-    /// The number of compare-and-swap operations that found a different value. They count as successful.
+    /// The number of compare-and-swap operations that found a different value. They count as
+    /// successful.
     pub(crate) not_swapped: u64,
     /// The number of failed operations for each kind of error.
     pub(crate) errors: BTreeMap<String, u64>,
@@ -94,7 +95,8 @@ impl OutageTracker {
         let last = self.last_success_ns.fetch_max(at, Ordering::Relaxed);
         let length = at.saturating_sub(last);
         if length > self.longest_ns.load(Ordering::Relaxed) {
-            let mut longest = self.longest.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+            let mut longest =
+                self.longest.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
             if length > longest.1 {
                 *longest = (last, length);
                 self.longest_ns.store(length, Ordering::Relaxed);
@@ -104,7 +106,8 @@ impl OutageTracker {
 
     /// Returns the start and the duration of the longest interval.
     pub(crate) fn longest(&self) -> (Duration, Duration) {
-        let (from, length) = *self.longest.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let (from, length) =
+            *self.longest.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         (Duration::from_nanos(from), Duration::from_nanos(length))
     }
 }

@@ -97,7 +97,8 @@ impl FromStr for Mix {
             let weight = weight.trim().parse::<u32>().ok().filter(|weight| *weight <= 1_000_000);
             let weight = weight.with_context(|| {
                 format!(
-                    "invalid weight in `{part}`; expected a number from 0 to 1000000, for example {name}=3"
+                    "invalid weight in `{part}`; expected a number from 0 to 1000000, for example \
+                     {name}=3"
                 )
             })?;
             ensure!(weights.insert(kind, weight).is_none(), "duplicate operation `{name}`");
@@ -126,8 +127,8 @@ pub enum KeyDistribution {
     /// Uniform: every key is equally likely.
     #[default]
     Uniform,
-    /// One fifth of the keys receives four fifths of the operations, and the same applies recursively within that
-    /// fifth.
+    /// One fifth of the keys receives four fifths of the operations, and the same applies
+    /// recursively within that fifth.
     Skewed,
     /// Each key in turn, so a run with one operation per key uses every key exactly once.
     Each,
@@ -153,7 +154,8 @@ impl KeyDistribution {
             KeyDistribution::Each => number % keys,
             KeyDistribution::Uniform => random.random_range(0..keys),
             KeyDistribution::Skewed => {
-                // The first fraction f of the keys receives f^(1 / bend) of the operations: 0.8 for f = 0.2.
+                // The first fraction f of the keys receives f^(1 / bend) of the operations: 0.8 for
+                // f = 0.2.
                 let exponent = 0.2_f64.ln() / 0.8_f64.ln();
                 let rank = random.random::<f64>().powf(exponent) * keys as f64;
                 (rank as u64).min(keys - 1)
@@ -173,7 +175,8 @@ pub struct Workload {
     pub choice: KeyDistribution,
     /// The prefix of the keys.
     pub prefix: String,
-    /// The size of a value in bytes. The effective minimum is about 12 bytes, which are needed to keep values unique.
+    /// The size of a value in bytes. The effective minimum is about 12 bytes, which are needed to
+    /// keep values unique.
     pub value_bytes: usize,
     /// The random seed. The same seed generates the same operations for each client.
     pub seed: u64,
@@ -231,7 +234,8 @@ impl CallGenerator {
             }
             Kind::Put | Kind::Append => KvCall::Put { key, value: self.value() },
             Kind::Cas => {
-                let from = self.last_values.as_ref().and_then(|values| values.get(&self.key)).cloned();
+                let from =
+                    self.last_values.as_ref().and_then(|values| values.get(&self.key)).cloned();
                 KvCall::Cas { key, from: from.unwrap_or_default(), to: self.value() }
             }
             Kind::Delete => KvCall::Delete { key },
@@ -246,7 +250,9 @@ impl CallGenerator {
     /// Records the value of the last operation's key, if it is known.
     pub(crate) fn record_outcome(&mut self, call: &KvCall, outcome: &KvOutcome) {
         let value = match (call, outcome) {
-            (KvCall::Get { .. }, KvOutcome::Value { value }) | (KvCall::Put { value, .. }, _) => value,
+            (KvCall::Get { .. }, KvOutcome::Value { value }) | (KvCall::Put { value, .. }, _) => {
+                value
+            }
             (KvCall::Cas { to, .. }, KvOutcome::Swapped { swapped: true }) => to,
             _ => "",
         };

@@ -1,7 +1,8 @@
 //! Tests the generator against in-memory stores: its counts, latencies and histories.
 
 use kv_load::{
-    Client, KeyDistribution, Kind, Length, LoadError, Mix, OperationError, Plan, Report, Store, Workload, run,
+    Client, KeyDistribution, Kind, Length, LoadError, Mix, OperationError, Plan, Report, Store,
+    Workload, run,
 };
 use raftlab_types::{KvCall, KvOutcome};
 use std::collections::BTreeMap;
@@ -39,7 +40,12 @@ impl Store for FakeStore {
 impl Client for FakeStore {
     async fn operate(&mut self, call: KvCall) -> Result<KvOutcome, OperationError> {
         let number = self.operations.fetch_add(1, Ordering::Relaxed);
-        tokio::time::sleep(if self.slow_operation == Some(number) { 300 * MS } else { self.latency }).await;
+        tokio::time::sleep(if self.slow_operation == Some(number) {
+            300 * MS
+        } else {
+            self.latency
+        })
+        .await;
         if self.failing_operations.contains(&number) {
             return Err(OperationError::refused("not now"));
         }
@@ -93,19 +99,23 @@ fn operations_are_counted_once_over_all_threads() {
         ..plan(20, Length::Operations(2_000))
     };
     let mut total = 0;
-    let report =
-        run(&store, &plan, |slice| total += slice.operations + slice.failed).expect("the run succeeds");
+    let report = run(&store, &plan, |slice| total += slice.operations + slice.failed)
+        .expect("the run succeeds");
     assert_eq!((report.operations, report.failed), (1_995, 5));
     assert_eq!(report.errors, BTreeMap::from([("not now".to_owned(), 5)]));
     assert_eq!(total, 2_000, "the progress and the report disagree");
     assert_eq!(report.kinds.len(), 5);
     assert_eq!(report.kinds.values().map(|kind| kind.operations).sum::<u64>(), 1_995);
     let cas = report.kinds[&Kind::Cas].operations;
-    assert!(report.not_swapped < cas, "too many cas operations failed: {} of {cas}", report.not_swapped);
+    assert!(
+        report.not_swapped < cas,
+        "too many cas operations failed: {} of {cas}",
+        report.not_swapped
+    );
 }
 
-/// At a fixed rate, every operation that was due while the store was blocked counts as delayed. At an unlimited rate,
-/// only one does.
+/// At a fixed rate, every operation that was due while the store was blocked counts as delayed. At
+/// an unlimited rate, only one does.
 #[test]
 fn latency_includes_waiting_at_a_fixed_rate() {
     let hanging_store = || FakeStore { slow_operation: Some(100), ..FakeStore::default() };
@@ -124,17 +134,26 @@ fn history_reveals_lost_writes() {
         let path = folder.path().join("history.jsonl");
         let mix = "get=4,put=1,append=1,cas=1,delete=1".parse().expect("a mix");
         let work = Workload { mix, keys: 3, value_bytes: 0, ..Workload::default() };
-        let plan = Plan { history: Some(path.clone()), work, threads: 2, ..plan(4, Length::Operations(600)) };
+        let plan = Plan {
+            history: Some(path.clone()),
+            work,
+            threads: 2,
+            ..plan(4, Length::Operations(600))
+        };
         let report = run_plan(store, &plan);
         assert_eq!(report.operations + report.failed, 600);
-        let file = std::io::BufReader::new(std::fs::File::open(path).expect("the file was written"));
+        let file =
+            std::io::BufReader::new(std::fs::File::open(path).expect("the file was written"));
         let loaded = linear::formats::load(file, None).expect("the history is valid");
         assert_eq!(loaded.history.len(), 600);
         assert_eq!(loaded.cut, None);
         linear::check(&loaded.history, linear::Budget::default())
     };
-    let healthy_verdict =
-        check_history(&FakeStore { failing_operations: 100..120, latency: MS, ..FakeStore::default() });
+    let healthy_verdict = check_history(&FakeStore {
+        failing_operations: 100..120,
+        latency: MS,
+        ..FakeStore::default()
+    });
     assert!(
         matches!(healthy_verdict, Verdict::Linearizable { operations: 600, keys: 3, .. }),
         "{healthy_verdict:?}"
@@ -145,15 +164,20 @@ fn history_reveals_lost_writes() {
 
 #[test]
 fn chart_and_text_contain_the_results() {
-    let report =
-        run_plan(&FakeStore { latency: MS, ..FakeStore::default() }, &plan(8, Length::Time(1_200 * MS)));
+    let report = run_plan(
+        &FakeStore { latency: MS, ..FakeStore::default() },
+        &plan(8, Length::Time(1_200 * MS)),
+    );
     assert!(report.slices.len() == 1 || report.slices.len() == 2, "{:?}", report.slices);
     assert!(report.per_second > 500.0 && report.seconds >= 1.2, "{report}");
     let text = report.to_string();
     assert!(text.contains("operations in 1.2 s") && text.contains("8 clients"), "{text}");
     let svg = kv_load::draw(&report).expect("the chart can be drawn");
     assert!(svg.starts_with("<svg") && svg.trim_end().ends_with("</svg>"));
-    assert!(svg.contains("operations per second, 8 clients, get=1,put=1") && svg.contains("median"), "{svg}");
+    assert!(
+        svg.contains("operations per second, 8 clients, get=1,put=1") && svg.contains("median"),
+        "{svg}"
+    );
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! Tests the generator against a real server, over the native protocol and over HTTP. The server supports every kind of
-//! operation, and the resulting histories are linearizable.
+//! Tests the generator against a real server, over the native protocol and over HTTP. The server
+//! supports every kind of operation, and the resulting histories are linearizable.
 
 use kv_http::{Forwarder, HttpServer, Limits};
 use kv_load::{Http, Length, Native, Plan, Store, Workload, run};
@@ -16,8 +16,13 @@ fn assert_linearizable(store: &impl Store, folder: &Path, prefix: &str) {
     let history = folder.join("history.jsonl");
     let mix = "get=3,put=1,append=1,cas=2,delete=1".parse().expect("a mix");
     // A space in a key must be escaped in the URL.
-    let work =
-        Workload { mix, keys: 4, prefix: format!("{prefix} "), value_bytes: 20, ..Workload::default() };
+    let work = Workload {
+        mix,
+        keys: 4,
+        prefix: format!("{prefix} "),
+        value_bytes: 20,
+        ..Workload::default()
+    };
     let length = Length::Operations(800);
     let plan = Plan { clients: 8, length, work, history: Some(history.clone()), ..Plan::default() };
     let report = run(store, &plan, |_| {}).expect("the server responds");
@@ -42,7 +47,8 @@ fn native_protocol_and_http_are_supported() {
     });
     let server = HttpServer::open(socket, forwarder, Limits::default()).expect("HTTP starts");
 
-    let native = Native { servers: vec![address], options: Default::default(), share: 3, timeout: TIMEOUT };
+    let native =
+        Native { servers: vec![address], options: Default::default(), share: 3, timeout: TIMEOUT };
     assert_linearizable(&native, single_server.folder(), "own");
     // The unavailable server is tried first.
     let http = server.address().to_string();
@@ -54,8 +60,11 @@ fn native_protocol_and_http_are_supported() {
 
     server.stop();
     single_server.stop(1);
-    let error =
-        run(&Http { servers: vec![unused_address.clone()], timeout: TIMEOUT }, &Plan::default(), |_| {});
+    let error = run(
+        &Http { servers: vec![unused_address.clone()], timeout: TIMEOUT },
+        &Plan::default(),
+        |_| {},
+    );
     let error = error.expect_err("the server is unavailable").to_string();
     assert!(error.starts_with(&format!("cannot connect to {unused_address}: ")), "{error}");
 }

@@ -1,6 +1,7 @@
 //! Lab 6A: assigns shards to groups.
 //!
-//! Invariant: the result depends only on the arguments, so every controller computes the same configuration.
+//! Invariant: the result depends only on the arguments, so every controller computes the same
+//! configuration.
 
 use super::{GroupId, SHARDS, ShardConfig};
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,7 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 pub fn rebalance(old: &ShardConfig, groups: &BTreeSet<GroupId>) -> ShardConfig {
     // If the shards do not divide evenly, the groups that own the most keep one extra.
     let mut ranking: Vec<GroupId> = groups.iter().copied().collect();
-    ranking.sort_by_key(|group| std::cmp::Reverse(old.owners.iter().filter(|owner| *owner == group).count()));
+    ranking.sort_by_key(|group| {
+        std::cmp::Reverse(old.owners.iter().filter(|owner| *owner == group).count())
+    });
     let mut capacity = BTreeMap::new();
     for (rank, group) in ranking.into_iter().enumerate() {
         capacity.insert(group, SHARDS / groups.len() + usize::from(rank < SHARDS % groups.len()));
@@ -23,7 +26,8 @@ pub fn rebalance(old: &ShardConfig, groups: &BTreeSet<GroupId>) -> ShardConfig {
         }
     }
     let mut owners = old.owners;
-    let free_slots = capacity.into_iter().flat_map(|(group, left)| std::iter::repeat_n(group, left));
+    let free_slots =
+        capacity.into_iter().flat_map(|(group, left)| std::iter::repeat_n(group, left));
     for (shard, group) in moving.into_iter().zip(free_slots) {
         owners[shard] = group;
     }

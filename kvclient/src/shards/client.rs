@@ -1,7 +1,7 @@
 //! The client API of the sharded store.
 //!
-//! Like `KvClient`, it numbers the operations and records when each one starts and ends. The router does everything in
-//! between.
+//! Like `KvClient`, it numbers the operations and records when each one starts and ends. The router
+//! does everything in between.
 
 use super::router::Router;
 use super::{ConfigStore, GroupId, Layout, Network, shard_of};
@@ -26,7 +26,8 @@ const CLERK_TIMEOUTS: Patience = Patience {
 pub(super) enum Answer {
     /// The group executed the operation.
     Done(KvOutcome),
-    /// The group does not serve the key's shard now. It may have executed an earlier attempt while it still did.
+    /// The group does not serve the key's shard now. It may have executed an earlier attempt while
+    /// it still did.
     WrongGroup,
     /// The group did not respond in time. It may be down, or may still execute the operation.
     NoResponse,
@@ -43,7 +44,8 @@ impl Clerks {
     pub(super) async fn ask(&mut self, group: GroupId, request: &Request) -> Answer {
         let Some(clerk) = self.clerks.get_mut(&group) else { return Answer::NoResponse };
         match clerk.operate(request.clone()).await {
-            // Lab 3's messages cannot change, because solutions match on them. Lab 3 never sends this outcome.
+            // Lab 3's messages cannot change, because solutions match on them. Lab 3 never sends
+            // this outcome.
             Ok(KvOutcome::Failed {}) => {
                 let op = request.op;
                 let shard = shard_of(request.call.key());
@@ -64,17 +66,26 @@ pub struct ShardClient {
 }
 
 impl ShardClient {
-    /// Starts a client that knows `layout`, which may be outdated. The `client_id` must never have been used before.
-    pub fn start(network: &Network, client_id: u32, layout: Layout, timeouts: Patience) -> ShardClient {
+    /// Starts a client that knows `layout`, which may be outdated. The `client_id` must never have
+    /// been used before.
+    pub fn start(
+        network: &Network,
+        client_id: u32,
+        layout: Layout,
+        timeouts: Patience,
+    ) -> ShardClient {
         let host = network.host.clone();
         host.recorder().record(Event::KvslibStart { client_id }, None, None);
         let clerk = |(group, servers): (&GroupId, &Vec<_>)| {
-            let remotes =
-                servers.iter().map(|to| Remote::new(host.clone(), *to, network.connect(*to, SERVICE)));
+            let remotes = servers
+                .iter()
+                .map(|to| Remote::new(host.clone(), *to, network.connect(*to, SERVICE)));
             (*group, Clerk::new(host.clone(), remotes.collect(), CLERK_TIMEOUTS))
         };
-        let clerks =
-            Clerks { host: host.clone(), clerks: network.directory.groups.iter().map(clerk).collect() };
+        let clerks = Clerks {
+            host: host.clone(),
+            clerks: network.directory.groups.iter().map(clerk).collect(),
+        };
         let router = Router::new(host.clone(), ConfigStore::new(network), clerks, timeouts, layout);
         ShardClient { host, router, last: Op { client_id, op_id: 0 } }
     }
@@ -97,7 +108,11 @@ impl ShardClient {
         let request = Request { op, call };
         request.check_size()?;
         self.last = op;
-        self.host.recorder().record(Event::Invoke { op, call: Box::new(request.call.clone()) }, None, None);
+        self.host.recorder().record(
+            Event::Invoke { op, call: Box::new(request.call.clone()) },
+            None,
+            None,
+        );
         let result = self.router.route(&request).await;
         self.host.recorder().record(
             Event::Return { op, outcome: crate::client::outcome(&result) },
@@ -110,6 +125,10 @@ impl ShardClient {
     /// Stops the client.
     pub fn stop(self) {
         drop(self.router);
-        self.host.recorder().record(Event::KvslibStop { client_id: self.last.client_id }, None, None);
+        self.host.recorder().record(
+            Event::KvslibStop { client_id: self.last.client_id },
+            None,
+            None,
+        );
     }
 }

@@ -2,15 +2,20 @@
 //!
 //! Invariants
 //! - No shard moves before its configuration has been stored as the next one.
-//! - Every command can be repeated or delayed without harm, so any controller can complete any change at any time.
+//! - Every command can be repeated or delayed without harm, so any controller can complete any
+//!   change at any time.
 //!
-//! The controller keeps no state of its own. The layout and the groups contain all that its successor needs.
+//! The controller keeps no state of its own. The layout and the groups contain all that its
+//! successor needs.
 
-use super::{Change, Command, ConfigStore, Groups, Layout, Network, SHARDS, Shard, ShardConfig, rebalance};
+use super::{
+    Change, Command, ConfigStore, Groups, Layout, Network, SHARDS, Shard, ShardConfig, rebalance,
+};
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 
-/// What a command asks a group to do with a shard. If your groups copy shards directly, add steps of your own.
+/// What a command asks a group to do with a shard. If your groups copy shards directly, add steps
+/// of your own.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Step {
     /// Stop serving the shard, and reply with a copy.
@@ -44,7 +49,8 @@ impl Controller {
         Controller { store: ConfigStore::new(network), groups: Groups::new(network) }
     }
 
-    // ---- Lab 6B --------------------------------------------------------------------------------------
+    // ---- Lab
+    // 6B --------------------------------------------------------------------------------------
 
     /// Carries out a change, assuming that no other controller is running or has crashed.
     pub async fn reconfigure_alone(&mut self, change: &Change) {
@@ -71,7 +77,8 @@ impl Controller {
             let command = Command { shard, config: new.number, step };
             loop {
                 let reply = self.groups.send(group, &command).await;
-                // Once another controller has completed the change, a group that left may never reply.
+                // Once another controller has completed the change, a group that left may never
+                // reply.
                 if reply.is_some() || self.store.load().await.current.number >= new.number {
                     return reply;
                 }
@@ -85,7 +92,8 @@ impl Controller {
         }
     }
 
-    // ---- Lab 6C --------------------------------------------------------------------------------------
+    // ---- Lab
+    // 6C --------------------------------------------------------------------------------------
 
     /// Completes any change that another controller has begun. Returns the current configuration.
     // region lab6c: return the current configuration at a moment when no change is in progress, even if the controller that began one has crashed (rule G4)

@@ -28,8 +28,9 @@ impl Groups {
         Groups { network: network.clone(), leaders: RefCell::default() }
     }
 
-    /// Sends a command to one server of the group after another, until one replies. If none does, pauses and returns
-    /// `None`; the group may have executed the command anyway, or may execute it later.
+    /// Sends a command to one server of the group after another, until one replies. If none does,
+    /// pauses and returns `None`; the group may have executed the command anyway, or may execute it
+    /// later.
     pub async fn send(&self, group: GroupId, command: &Command) -> Option<Reply> {
         let Network { host, directory, .. } = &self.network;
         let servers = directory.groups.get(&group).map_or(&[][..], Vec::as_slice);
@@ -44,8 +45,13 @@ impl Groups {
         None
     }
 
-    /// Compiles the call into this crate, which is optimised, and not into the tests that await the controller.
-    fn call<'a>(&'a self, server: Server, command: &'a Command) -> LocalBoxFuture<'a, Option<Reply>> {
+    /// Compiles the call into this crate, which is optimised, and not into the tests that await the
+    /// controller.
+    fn call<'a>(
+        &'a self,
+        server: Server,
+        command: &'a Command,
+    ) -> LocalBoxFuture<'a, Option<Reply>> {
         Box::pin(self.send_once(server, command))
     }
 
@@ -59,7 +65,8 @@ impl Groups {
             None,
         );
         let end = self.network.connect(server, GROUP_SERVICE);
-        let call = end.call_stamped(Some(stamp), GroupRpcRequest::Command { command: command.clone() });
+        let call =
+            end.call_stamped(Some(stamp), GroupRpcRequest::Command { command: command.clone() });
         let (cause, GroupRpcResponse::Command(reply)) =
             until(&**host, host.now() + ATTEMPT_TIMEOUT, call).await?.ok()?;
         let reply_name = reply.as_ref().map_or_else(|| "no result".to_owned(), variant_name);

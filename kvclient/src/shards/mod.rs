@@ -9,9 +9,10 @@
 //!
 //! Students write `assign`, `router` and `controller`. The other modules are the kit's.
 //!
-//! Decision: the current and the next configuration are stored together, as one [`Layout`] under one key. A client can
-//! then reach a shard that has already moved while another shard's group is down, and a controller changes both with a
-//! single compare-and-swap. Rejected: two keys, which cannot be read or written atomically.
+//! Decision: the current and the next configuration are stored together, as one [`Layout`] under
+//! one key. A client can then reach a shard that has already moved while another shard's group is
+//! down, and a controller changes both with a single compare-and-swap. Rejected: two keys, which
+//! cannot be read or written atomically.
 
 mod assign;
 mod client;

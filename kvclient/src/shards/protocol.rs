@@ -52,7 +52,8 @@ impl fmt::Display for Change {
     }
 }
 
-/// Returns the name of an enum's variant, for the trace. Steps and replies belong to the student, who can add variants.
+/// Returns the name of an enum's variant, for the trace. Steps and replies belong to the student,
+/// who can add variants.
 pub fn variant_name(value: &impl Debug) -> String {
     /// Stops the formatter at the end of the name, so that it does not format a whole shard.
     struct Name(String);
@@ -71,7 +72,8 @@ pub fn variant_name(value: &impl Debug) -> String {
 /// The calls that a group's servers accept from controllers and from other groups.
 #[tarpc::service]
 pub trait GroupRpc {
-    /// Executes a command. `None` means that this server is not the leader, or does not know the outcome.
+    /// Executes a command. `None` means that this server is not the leader, or does not know the
+    /// outcome.
     async fn command(command: Command) -> Option<Reply>;
 }
 

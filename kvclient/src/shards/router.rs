@@ -1,7 +1,7 @@
 //! Lab 6A: the router finds the group that serves an operation's key.
 //!
-//! Invariant: every group receives the same request with the same ID, so a write is executed once even if its shard
-//! moves between two attempts.
+//! Invariant: every group receives the same request with the same ID, so a write is executed once
+//! even if its shard moves between two attempts.
 
 use super::client::{Answer, Clerks};
 use super::{ConfigStore, Layout, shard_of};
@@ -38,7 +38,8 @@ impl Router {
         let end = self.host.now() + within;
         let shard = shard_of(request.call.key());
         while self.host.now() < end {
-            let mut owners = vec![self.layout.current.owners[shard], self.layout.latest().owners[shard]];
+            let mut owners =
+                vec![self.layout.current.owners[shard], self.layout.latest().owners[shard]];
             owners.dedup();
             for group in owners {
                 if let Answer::Done(outcome) = self.clerks.ask(group, request).await {
@@ -48,7 +49,8 @@ impl Router {
             self.host.sleep_until(self.host.now() + self.patience.pause).await;
             self.layout = self.store.load().await;
         }
-        // Even a refusal proves nothing: the group may have executed an earlier attempt before it froze the shard.
+        // Even a refusal proves nothing: the group may have executed an earlier attempt before it
+        // froze the shard.
         Err(KvError::Unknown { within })
     }
 }

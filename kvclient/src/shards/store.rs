@@ -16,7 +16,8 @@ const TIMEOUTS: Patience = Patience {
     pause: Duration::from_millis(20),
 };
 
-/// A node's connection to the configuration server. Every call waits until the server has responded.
+/// A node's connection to the configuration server. Every call waits until the server has
+/// responded.
 pub struct ConfigStore {
     network: Network,
     /// The lab 1 client, which is started by the first write.
@@ -34,7 +35,8 @@ impl ConfigStore {
         self.load_boxed().await
     }
 
-    /// Compiles the call into this crate, which is optimised, and not into the tests that await the controller.
+    /// Compiles the call into this crate, which is optimised, and not into the tests that await the
+    /// controller.
     fn load_boxed(&self) -> LocalBoxFuture<'_, Layout> {
         Box::pin(self.load_with_retries())
     }
@@ -79,7 +81,12 @@ impl ConfigStore {
                 panic!("only clients write the layout")
             };
             let store = network.directory.store;
-            KvClient::start(network.host.clone(), id, [(store, network.connect(store, SERVICE))], TIMEOUTS)
+            KvClient::start(
+                network.host.clone(),
+                id,
+                [(store, network.connect(store, SERVICE))],
+                TIMEOUTS,
+            )
         })
     }
 }
@@ -89,7 +96,8 @@ fn to_json(layout: &Layout) -> String {
 }
 
 impl Controller {
-    /// Starts a controller on a client's node, to carry out this change or, with `None`, to take over.
+    /// Starts a controller on a client's node, to carry out this change or, with `None`, to take
+    /// over.
     pub fn start(network: &Network, change: Option<&Change>) -> Controller {
         let mut controller = Controller::new(network);
         controller.store.client();

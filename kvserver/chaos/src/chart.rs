@@ -1,4 +1,5 @@
-//! A chart of a run: successful and unsuccessful operations per half second, their latency, and the faults.
+//! A chart of a run: successful and unsuccessful operations per half second, their latency, and the
+//! faults.
 
 use crate::fault::Kind;
 use crate::judge::Report;
@@ -6,8 +7,8 @@ use anyhow::{Context, Result};
 use plotters::coord::Shift;
 use plotters::drawing::DrawingAreaErrorKind;
 use plotters::prelude::{
-    ChartBuilder, Color, DrawingArea, IntoDrawingArea, IntoFont, LineSeries, RGBColor, Rectangle, SVGBackend,
-    Text, WHITE,
+    ChartBuilder, Color, DrawingArea, IntoDrawingArea, IntoFont, LineSeries, RGBColor, Rectangle,
+    SVGBackend, Text, WHITE,
 };
 use std::io;
 
@@ -58,8 +59,13 @@ impl Columns {
         };
         for (from, to, succeeded) in &report.timings {
             let column = (*to as f64 / 1e9 / seconds) as usize;
-            *if *succeeded { &mut columns.succeeded[column] } else { &mut columns.failed[column] } += 1;
-            columns.max_latency_ms[column] = columns.max_latency_ms[column].max((to - from) as f64 / 1e6);
+            *if *succeeded {
+                &mut columns.succeeded[column]
+            } else {
+                &mut columns.failed[column]
+            } += 1;
+            columns.max_latency_ms[column] =
+                columns.max_latency_ms[column].max((to - from) as f64 / 1e6);
         }
         columns
     }
@@ -109,7 +115,8 @@ fn chart(
     lines: &[(RGBColor, &Vec<f64>)],
     show_labels: bool,
 ) -> DrawResult {
-    let max_value = lines.iter().flat_map(|(_, heights)| heights.iter().copied()).fold(1.0, f64::max);
+    let max_value =
+        lines.iter().flat_map(|(_, heights)| heights.iter().copied()).fold(1.0, f64::max);
     let width = columns.seconds * columns.succeeded.len() as f64;
     // Leave room for the fault labels above the lines.
     let y_max = if show_labels { max_value * 1.5 } else { max_value * 1.1 };
@@ -139,7 +146,11 @@ fn chart(
         for (index, fault) in report.faults.iter().enumerate() {
             let height = y_max * (0.98 - 0.045 * (index % 7) as f64);
             let style = ("sans-serif", 12).into_font().color(&GREY);
-            chart.draw_series([Text::new(fault.text.clone(), (fault.from.as_secs_f64(), height), style)])?;
+            chart.draw_series([Text::new(
+                fault.text.clone(),
+                (fault.from.as_secs_f64(), height),
+                style,
+            )])?;
         }
     }
     Ok(())

@@ -1,9 +1,10 @@
-//! Clients that read and write a few keys, on one thread, and a monitor that polls the servers' status.
+//! Clients that read and write a few keys, on one thread, and a monitor that polls the servers'
+//! status.
 //!
 //! Invariants
 //! - Every value is written only once, so that a read reveals which write it observed.
-//! - Each key is replaced by a new one after a few hundred operations. This keeps the number of concurrent operations
-//!   per key small enough to check, no matter how long the run is.
+//! - Each key is replaced by a new one after a few hundred operations. This keeps the number of
+//!   concurrent operations per key small enough to check, no matter how long the run is.
 
 use crate::phase::{Phase, should_continue};
 use crate::recording::{ClientLog, Recording};
@@ -35,8 +36,8 @@ use tokio::time::sleep;
 const ACTIVE_KEYS: usize = 4;
 /// Number of operations per key.
 const OPERATIONS_PER_KEY: u32 = 300;
-/// Number of operations on the initial keys. It is kept small so that some keys become read-only early, which is the
-/// best way to expose lost writes.
+/// Number of operations on the initial keys. It is kept small so that some keys become read-only
+/// early, which is the best way to expose lost writes.
 const OPERATIONS_PER_INITIAL_KEY: u32 = 20;
 /// Interval at which the servers' status is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -47,7 +48,8 @@ pub(crate) struct Workload {
     /// The servers' addresses.
     pub(crate) servers: Vec<SocketAddr>,
     pub(crate) clients: u32,
-    /// Client numbers start right after this value, because servers remember earlier clients by number.
+    /// Client numbers start right after this value, because servers remember earlier clients by
+    /// number.
     pub(crate) client_offset: u32,
     /// The prefix of the clients' keys.
     pub(crate) key_prefix: char,
@@ -80,7 +82,8 @@ impl Workload {
 /// The servers' status, shared with other threads.
 #[derive(Default)]
 pub(crate) struct ClusterStatus {
-    /// The latest status of each server and when it was requested; `None` if the server did not respond.
+    /// The latest status of each server and when it was requested; `None` if the server did not
+    /// respond.
     pub(crate) servers: Vec<Option<(Instant, NodeStatus)>>,
     /// The start time of the last successful operation.
     pub(crate) last_success: Option<Instant>,
@@ -98,15 +101,19 @@ impl ClusterStatus {
         leaders.max_by_key(|(_, (_, status))| status.term).map(|(number, _)| number)
     }
 
-    /// Returns whether every server has reported that it is ready, in response to a request sent after `since`.
+    /// Returns whether every server has reported that it is ready, in response to a request sent
+    /// after `since`.
     pub(crate) fn all_ready(&self, since: Instant) -> bool {
         let is_ready = |response: &Option<(Instant, NodeStatus)>| {
-            response.as_ref().is_some_and(|(requested_at, status)| *requested_at > since && status.ready)
+            response
+                .as_ref()
+                .is_some_and(|(requested_at, status)| *requested_at > since && status.ready)
         };
         !self.servers.is_empty() && self.servers.iter().all(is_ready)
     }
 
-    /// Returns whether every server is ready, and an operation that started after `since` has succeeded.
+    /// Returns whether every server is ready, and an operation that started after `since` has
+    /// succeeded.
     pub(crate) fn is_healthy(&self, since: Instant) -> bool {
         self.all_ready(since) && self.last_success.is_some_and(|success| success > since)
     }
@@ -131,10 +138,12 @@ pub(crate) async fn run_clients(
     let mut clients = JoinSet::new();
     for number in (workload.client_offset + 1..).take(workload.clients as usize) {
         // Some clients give up early, so that some outcomes are unknown.
-        let timeouts = if number % 3 == 0 { (300, 600) } else { (2_000, workload.operation_timeout_ms) };
+        let timeouts =
+            if number % 3 == 0 { (300, 600) } else { (2_000, workload.operation_timeout_ms) };
         let client = client(&workload, &recording, number, timeouts)?;
-        let random =
-            Pcg64Mcg::seed_from_u64(workload.seed ^ u64::from(number).wrapping_mul(0x9e37_79b9_7f4a_7c15));
+        let random = Pcg64Mcg::seed_from_u64(
+            workload.seed ^ u64::from(number).wrapping_mul(0x9e37_79b9_7f4a_7c15),
+        );
         // Uniformly distributed, up to twice the mean.
         let pause = Duration::from_secs(2) * workload.clients / workload.rate.max(1);
         clients.spawn_local(client_loop(
@@ -158,15 +167,19 @@ pub(crate) async fn run_clients(
     if *phase.borrow() == Phase::Abandon {
         return Ok((recording.finish()?, None));
     }
-    let reader =
-        client(&workload, &recording, workload.client_offset + workload.clients + 1, (2_000, 20_000))?;
+    let reader = client(
+        &workload,
+        &recording,
+        workload.client_offset + workload.clients + 1,
+        (2_000, 20_000),
+    )?;
     let names = keys.borrow().all_names();
     let final_reads = FinalReads { store: Some(store), ..settle(reader, &cluster, &names).await };
     Ok((recording.finish()?, Some(final_reads)))
 }
 
-/// Creates a client. Each client tries a different server first. The last argument holds the per-attempt and
-/// per-operation timeouts, in milliseconds.
+/// Creates a client. Each client tries a different server first. The last argument holds the
+/// per-attempt and per-operation timeouts, in milliseconds.
 fn client(
     workload: &Workload,
     recording: &Rc<Recording>,
@@ -194,7 +207,8 @@ async fn watch_servers(cluster: Rc<Cluster>, cluster_status: Arc<Mutex<ClusterSt
             loop {
                 let requested_at = Instant::now();
                 let status = cluster.nodes()[number].1.status(context()).await;
-                lock(&cluster_status).servers[number] = status.ok().map(|status| (requested_at, status));
+                lock(&cluster_status).servers[number] =
+                    status.ok().map(|status| (requested_at, status));
                 sleep(POLL_INTERVAL).await;
             }
         });
@@ -225,8 +239,10 @@ impl Keys {
     }
 
     fn new(prefix: char) -> Keys {
-        let new_key =
-            || Key { operations: OPERATIONS_PER_KEY - OPERATIONS_PER_INITIAL_KEY, ..Key::default() };
+        let new_key = || Key {
+            operations: OPERATIONS_PER_KEY - OPERATIONS_PER_INITIAL_KEY,
+            ..Key::default()
+        };
         Keys { prefix, slots: std::array::from_fn(|_| new_key()) }
     }
 
@@ -234,7 +250,9 @@ impl Keys {
     fn all_names(&self) -> Vec<String> {
         let slots = self.slots.iter().enumerate();
         slots
-            .flat_map(|(slot, key)| (0..=key.generation).map(move |generation| self.name(slot, generation)))
+            .flat_map(|(slot, key)| {
+                (0..=key.generation).map(move |generation| self.name(slot, generation))
+            })
             .collect()
     }
 
@@ -271,7 +289,9 @@ impl Keys {
                 key.last_value.clone_from(value)
             }
             (KvCall::Append { value, .. }, _) => key.last_value.push_str(value),
-            (KvCall::Cas { to, .. }, KvOutcome::Swapped { swapped: true }) => key.last_value.clone_from(to),
+            (KvCall::Cas { to, .. }, KvOutcome::Swapped { swapped: true }) => {
+                key.last_value.clone_from(to)
+            }
             (KvCall::Delete { .. }, _) => key.last_value.clear(),
             _ => {}
         }

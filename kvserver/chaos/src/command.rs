@@ -19,9 +19,10 @@ use std::time::Duration;
     name = "cargo labs chaos",
     bin_name = "cargo labs chaos",
     version,
-    after_help = "Examples:\n  cargo labs chaos\n  cargo labs chaos --seed 7 --for 2m --faults kill,cut\n  \
-        cargo labs chaos --faults lost-disk,lost-majority\n\nExit codes: 0 all checks passed; 1 a check \
-        failed; 2 the command could not run; 3 a check was inconclusive."
+    after_help = "Examples:\n  cargo labs chaos\n  cargo labs chaos --seed 7 --for 2m --faults \
+                  kill,cut\n  cargo labs chaos --faults lost-disk,lost-majority\n\nExit codes: 0 \
+                  all checks passed; 1 a check failed; 2 the command could not run; 3 a check was \
+                  inconclusive."
 )]
 struct Arguments {
     /// Seed that determines the faults, their times and the affected servers.
@@ -45,7 +46,8 @@ struct Arguments {
     /// Network between the servers [default: hosts, if this machine supports it]
     #[arg(long, value_name = "NETWORK")]
     network: Option<NetworkMode>,
-    /// New directory for the run's files [default: target/raftlab/chaos/SEED, emptied for each run].
+    /// New directory for the run's files [default: target/raftlab/chaos/SEED, emptied for each
+    /// run].
     #[arg(long, value_name = "FOLDER")]
     out: Option<PathBuf>,
     /// Keep traces, logs and data directories even if all checks passed.
@@ -68,7 +70,8 @@ enum NetworkMode {
 const MAX_TRACED_TIME: Duration = Duration::from_secs(60);
 
 fn parse_run_time(text: &str) -> Result<Duration> {
-    let time = humantime::parse_duration(text).ok().filter(|time| (5..=86_400).contains(&time.as_secs()));
+    let time =
+        humantime::parse_duration(text).ok().filter(|time| (5..=86_400).contains(&time.as_secs()));
     time.context("invalid duration; expected 5s to 24h, for example 30s or 10m")
 }
 
@@ -88,7 +91,10 @@ fn run(arguments: &Arguments) -> Result<u8> {
         None => env::current_exe()?.with_file_name("kvserver"),
     };
     let path = program.display();
-    ensure!(program.is_file(), "{path} does not exist; build it with `cargo build -p raftlab-kvserver`");
+    ensure!(
+        program.is_file(),
+        "{path} does not exist; build it with `cargo build -p raftlab-kvserver`"
+    );
     let folder = create_run_folder(arguments)?;
     let use_hosts = choose_network(arguments)?;
     let faults = select_faults(&arguments.faults, &folder, use_hosts)?;
@@ -115,7 +121,11 @@ fn run(arguments: &Arguments) -> Result<u8> {
         humantime::format_duration(plan.time)
     );
     let print_fault = |at: Duration, description: &str, duration_ms: u64| {
-        println!("{:>7.1} s  {description}, for {:.1} s", at.as_secs_f64(), duration_ms as f64 / 1000.0)
+        println!(
+            "{:>7.1} s  {description}, for {:.1} s",
+            at.as_secs_f64(),
+            duration_ms as f64 / 1000.0
+        )
     };
     let report = match play(&plan, &interrupted, print_fault) {
         Ok(report) => report,
@@ -186,12 +196,15 @@ fn create_run_folder(arguments: &Arguments) -> Result<PathBuf> {
         }
         Some(folder) => folder.clone(),
         None => {
-            // Locate the build directory from this executable, so that the current directory does not matter.
+            // Locate the build directory from this executable, so that the current directory does
+            // not matter.
             let program = env::current_exe()?;
-            let build_folder = program.parent().and_then(Path::parent).unwrap_or(Path::new("target"));
+            let build_folder =
+                program.parent().and_then(Path::parent).unwrap_or(Path::new("target"));
             let folder = build_folder.join("raftlab/chaos").join(arguments.seed.to_string());
             if folder.exists() {
-                fs::remove_dir_all(&folder).with_context(|| format!("cannot empty {}", folder.display()))?;
+                fs::remove_dir_all(&folder)
+                    .with_context(|| format!("cannot empty {}", folder.display()))?;
             }
             folder
         }
@@ -215,7 +228,8 @@ fn print_report(report: &Report) {
     }
     if report.skipped > 0 {
         println!(
-            "  {} faults were skipped because earlier faults were still affecting all eligible servers",
+            "  {} faults were skipped because earlier faults were still affecting all eligible \
+             servers",
             report.skipped
         );
     }
@@ -264,7 +278,8 @@ fn clean_up(folder: &Path) {
 fn reproduce_command(plan: &Plan) -> String {
     let faults: Vec<String> = plan.faults.iter().map(Kind::to_string).collect();
     format!(
-        "cargo labs chaos --seed {} --for {} --servers {} --clients {} --rate {} --network {} --faults {}",
+        "cargo labs chaos --seed {} --for {} --servers {} --clients {} --rate {} --network {} \
+         --faults {}",
         plan.seed,
         humantime::format_duration(plan.time).to_string().replace(' ', ""),
         plan.servers,

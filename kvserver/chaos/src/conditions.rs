@@ -39,8 +39,8 @@ impl Conditions {
     }
 }
 
-/// The conditions in each direction between all hosts. Servers are numbered from 0, and the clients have the index
-/// after the last server.
+/// The conditions in each direction between all hosts. Servers are numbered from 0, and the clients
+/// have the index after the last server.
 pub(crate) struct NetworkConditions {
     hosts: usize,
     /// For each direction: the effect of each fault, keyed by fault number.

@@ -1,8 +1,8 @@
-//! Copies data directories, either to start them alongside their originals or to restore them once they are stale. Also
-//! corrupts snapshots.
+//! Copies data directories, either to start them alongside their originals or to restore them once
+//! they are stale. Also corrupts snapshots.
 //!
-//! A block-level clone has the same inodes as its original, so its server cannot detect it. Here, a clone is simulated
-//! by a copy whose `origin` file contains no inodes.
+//! A block-level clone has the same inodes as its original, so its server cannot detect it. Here, a
+//! clone is simulated by a copy whose `origin` file contains no inodes.
 
 use std::fs;
 use std::io;
@@ -13,7 +13,12 @@ use std::process::{Command, Stdio};
 pub(crate) fn copy(from: &Path, to: &Path) -> io::Result<()> {
     remove(to)?;
     // It is not an error if files are deleted during the copy.
-    Command::new("cp").args(["-r", "--sparse=always"]).arg(from).arg(to).stderr(Stdio::null()).status()?;
+    Command::new("cp")
+        .args(["-r", "--sparse=always"])
+        .arg(from)
+        .arg(to)
+        .stderr(Stdio::null())
+        .status()?;
     Ok(())
 }
 
@@ -24,7 +29,8 @@ pub(crate) fn disguise_as_clone(folder: &Path) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         text => text?,
     };
-    let kept_lines = text.lines().filter(|line| !line.starts_with("file ")).map(|line| format!("{line}\n"));
+    let kept_lines =
+        text.lines().filter(|line| !line.starts_with("file ")).map(|line| format!("{line}\n"));
     fs::write(origin, kept_lines.collect::<String>())
 }
 
@@ -38,8 +44,9 @@ pub(crate) fn remove(folder: &Path) -> io::Result<()> {
 
 /// Corrupts the last byte of the newest snapshot in a folder, if there is one.
 pub(crate) fn damage_snapshot(folder: &Path) -> io::Result<()> {
-    let files =
-        fs::read_dir(folder)?.map(|file| file.map(|file| file.path())).collect::<io::Result<Vec<_>>>()?;
+    let files = fs::read_dir(folder)?
+        .map(|file| file.map(|file| file.path()))
+        .collect::<io::Result<Vec<_>>>()?;
     let newest_snapshot = files
         .into_iter()
         .filter(|file| file.extension().is_some_and(|extension| extension == "snapshot"))

@@ -1,5 +1,5 @@
-//! Disaster recovery: after a majority of the servers lose their disks, no server may serve requests until an operator
-//! recovers the cluster from a surviving server's data.
+//! Disaster recovery: after a majority of the servers lose their disks, no server may serve
+//! requests until an operator recovers the cluster from a surviving server's data.
 
 use crate::finding::{Finding, append_final_reads, check_linearizable};
 use crate::missed_writes::missed_writes;
@@ -46,8 +46,9 @@ impl Disaster {
         Disaster { lost_at_ns, recovery: None, log_after: None }
     }
 
-    /// Recovers the cluster as described in the operators' manual: starts from the server with the most up-to-date log, and
-    /// then lets the others join. Returns the new cluster's name; the inner error explains why the recovery failed.
+    /// Recovers the cluster as described in the operators' manual: starts from the server with the
+    /// most up-to-date log, and then lets the others join. Returns the new cluster's name; the
+    /// inner error explains why the recovery failed.
     pub(crate) fn recover(
         &mut self,
         testbed: &mut Testbed,
@@ -61,7 +62,9 @@ impl Disaster {
             });
             let name = testbed.servers[slot].name();
             match response? {
-                Err(error) => return Ok(Err(error.context(format!("cannot read the state of {name}")))),
+                Err(error) => {
+                    return Ok(Err(error.context(format!("cannot read the state of {name}"))));
+                }
                 Ok((status, state)) => candidates.push((slot, status, state)),
             }
         }
@@ -96,7 +99,8 @@ impl Disaster {
                 RECOVERY_TIMEOUT.as_secs()
             )));
         };
-        let others: Vec<usize> = (0..testbed.servers.len()).filter(|slot| *slot != survivor).collect();
+        let others: Vec<usize> =
+            (0..testbed.servers.len()).filter(|slot| *slot != survivor).collect();
         let old_member = try_rejoin(testbed, others[0], ticker)?;
         testbed.replace(&others, false)?;
         self.recovery = Some(Recovery {
@@ -138,13 +142,14 @@ impl Disaster {
                 Finding::inconclusive("no operation was attempted after a majority lost its disks")
             }
             0 => Finding::passed(format!(
-                "the cluster stopped serving after a majority lost its disks: none of {} operations succeeded",
+                "the cluster stopped serving after a majority lost its disks: none of {} \
+                 operations succeeded",
                 attempts.len()
             )),
             successes => Finding::failed(
                 format!(
-                    "the cluster kept serving after a majority lost its disks: {successes} operations succeeded as if \
-                     nothing had been lost"
+                    "the cluster kept serving after a majority lost its disks: {successes} \
+                     operations succeeded as if nothing had been lost"
                 ),
                 "",
             ),
@@ -153,12 +158,14 @@ impl Disaster {
 }
 
 impl Recovery {
-    /// Checks that everything the server had applied still exists. Each unapplied entry in its log may have changed one
-    /// key, or both keys of a transaction.
+    /// Checks that everything the server had applied still exists. Each unapplied entry in its log
+    /// may have changed one key, or both keys of a transaction.
     fn check_data_kept(&self, final_data: &BTreeMap<String, String>) -> Finding {
         let Recovery { from, survivor_state: ((index, survivor_data), unapplied_count), .. } = self;
-        let changed_keys: Vec<&String> =
-            survivor_data.keys().filter(|key| final_data.get(*key) != survivor_data.get(*key)).collect();
+        let changed_keys: Vec<&String> = survivor_data
+            .keys()
+            .filter(|key| final_data.get(*key) != survivor_data.get(*key))
+            .collect();
         if min_write_count(&changed_keys) <= *unapplied_count {
             Finding::passed(format!(
                 "all of {from}'s data was recovered: {} keys as of entry {index}",
@@ -177,12 +184,18 @@ impl Recovery {
     }
 
     /// Checks that the operator was warned about possible data loss, if there was any.
-    fn check_loss_warning(&self, log_before: &ClientLog, final_data: &BTreeMap<String, String>) -> Finding {
+    fn check_loss_warning(
+        &self,
+        log_before: &ClientLog,
+        final_data: &BTreeMap<String, String>,
+    ) -> Finding {
         let mut history = log_before.history.clone();
         append_final_reads(&mut history, final_data);
         let details = match check(&history, Budget::default()) {
             Verdict::Linearizable { .. } => {
-                return Finding::passed("no acknowledged write is missing from the recovered cluster");
+                return Finding::passed(
+                    "no acknowledged write is missing from the recovered cluster",
+                );
             }
             Verdict::Unknown(details) => {
                 return Finding::inconclusive(format!(
@@ -195,11 +208,13 @@ impl Recovery {
         };
         if self.output.contains("missing") {
             Finding::passed(format!(
-                "writes are missing from the recovered cluster, as `kvserver recover` had warned: {details}"
+                "writes are missing from the recovered cluster, as `kvserver recover` had warned: \
+                 {details}"
             ))
         } else {
             let message = format!(
-                "writes are missing from the recovered cluster, but `kvserver recover` did not warn about it: {details}"
+                "writes are missing from the recovered cluster, but `kvserver recover` did not \
+                 warn about it: {details}"
             );
             Finding::failed(message, &*self.output)
         }
@@ -207,7 +222,9 @@ impl Recovery {
 
     fn check_old_member_rejected(&self) -> Finding {
         match &self.old_member {
-            (id, None) => Finding::passed(format!("{id} came back with its old disk and was not admitted")),
+            (id, None) => {
+                Finding::passed(format!("{id} came back with its old disk and was not admitted"))
+            }
             (id, Some(behavior)) => {
                 Finding::failed(format!("{id} came back with its old disk, and {behavior}"), "")
             }
@@ -215,8 +232,8 @@ impl Recovery {
     }
 }
 
-/// Returns how many log entries the clients need at least to change these keys. A transaction writes `txn-…/a` and
-/// `txn-…/b` together.
+/// Returns how many log entries the clients need at least to change these keys. A transaction
+/// writes `txn-…/a` and `txn-…/b` together.
 fn min_write_count(keys: &[&String]) -> u64 {
     let writes = keys.iter().map(|key| match key.rsplit_once('/') {
         Some((pair, "a" | "b")) if key.starts_with("txn-") => pair,
@@ -254,14 +271,17 @@ fn wait_for_leader(
     while start.elapsed() < RECOVERY_TIMEOUT {
         ticker.next()?;
         match query_server(testbed, slot, async |node| node.status(context()).await.ok())? {
-            Some(status) if status.role == Role::Leader && status.ready => return Ok(Some(status.cluster)),
+            Some(status) if status.role == Role::Leader && status.ready => {
+                return Ok(Some(status.cluster));
+            }
             _ => {}
         }
     }
     Ok(None)
 }
 
-/// Starts a server with the data that it had before its disk was lost. Returns what it did if it was admitted.
+/// Starts a server with the data that it had before its disk was lost. Returns what it did if it
+/// was admitted.
 fn try_rejoin(
     testbed: &mut Testbed,
     slot: usize,
@@ -290,7 +310,8 @@ mod tests {
 
     #[test]
     fn only_the_keys_of_one_transaction_count_as_one_write() {
-        let count_writes = |keys: [&str; 4]| min_write_count(&Vec::from_iter(&keys.map(str::to_owned)));
+        let count_writes =
+            |keys: [&str; 4]| min_write_count(&Vec::from_iter(&keys.map(str::to_owned)));
         assert_eq!(count_writes(["txn-k/2/a", "txn-k/2/b", "txn-k/4/a", "txn-k/4/b"]), 2);
         assert_eq!(count_writes(["k/a", "k/b", "txn-k/2/a", "txn-k/4/b"]), 4);
     }

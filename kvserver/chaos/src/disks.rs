@@ -1,9 +1,10 @@
-//! Makes the servers' disks slow or full, using real mechanisms: cgroup I/O throttling, and a small file system.
+//! Makes the servers' disks slow or full, using real mechanisms: cgroup I/O throttling, and a small
+//! file system.
 //!
 //! Invariants
 //! - Only this run's servers are throttled: the cgroup contains no other process.
-//! - A small file system is mounted in a mount namespace that is private to this process and its children, so it
-//!   disappears with them, even if this process is killed.
+//! - A small file system is mounted in a mount namespace that is private to this process and its
+//!   children, so it disappears with them, even if this process is killed.
 //! - Disks and mounts that other processes see are never changed.
 
 use nix::sched::{CloneFlags, unshare};
@@ -37,8 +38,11 @@ impl DiskThrottle {
         let minor = device_id & 0xff | device_id >> 12 & !0xff;
         let device = Path::new("/sys/dev/block").join(format!("{major}:{minor}")).canonicalize()?;
         // Only whole disks can be throttled, not partitions.
-        let whole_disk =
-            if device.join("partition").exists() { device.parent().unwrap_or(&device) } else { &device };
+        let whole_disk = if device.join("partition").exists() {
+            device.parent().unwrap_or(&device)
+        } else {
+            &device
+        };
         let disk = fs::read_to_string(whole_disk.join("dev"))?.trim().to_owned();
         remove_old_groups();
         let group = Path::new(CGROUP_ROOT).join(format!("{CGROUP_PREFIX}{}", std::process::id()));
@@ -68,7 +72,8 @@ impl DiskThrottle {
 
 impl Drop for DiskThrottle {
     fn drop(&mut self) {
-        // A server that could not be killed may still be in the cgroup, which is then left behind without a limit.
+        // A server that could not be killed may still be in the cgroup, which is then left behind
+        // without a limit.
         let _ = (self.release(), fs::remove_dir(&self.group));
     }
 }
@@ -88,8 +93,8 @@ fn remove_old_groups() {
 /// Creates a private mount namespace for this thread and everything it starts.
 ///
 /// # Errors
-/// Returns an error if the user is not root, or if mounts would be visible to other processes. In that case, the caller
-/// must not mount anything.
+/// Returns an error if the user is not root, or if mounts would be visible to other processes. In
+/// that case, the caller must not mount anything.
 pub fn unshare_mounts() -> io::Result<()> {
     unshare(CloneFlags::CLONE_NEWNS)?;
     mount(&["--make-rprivate", "/"])
@@ -113,7 +118,9 @@ impl SmallDisk {
     /// Mounts a small file system on this folder. [`unshare_mounts`] must have been called first.
     pub fn new(folder: &Path) -> io::Result<SmallDisk> {
         fs::create_dir_all(folder)?;
-        let path = folder.to_str().ok_or_else(|| io::Error::other("the folder's name is not valid UTF-8"))?;
+        let path = folder
+            .to_str()
+            .ok_or_else(|| io::Error::other("the folder's name is not valid UTF-8"))?;
         mount(&["-t", "tmpfs", "-o", &format!("size={SMALL_DISK_SIZE}"), "raftlab-chaos", path])?;
         Ok(SmallDisk { folder: folder.to_owned() })
     }
@@ -147,10 +154,15 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // Keep a copy, because the contents may still be needed. The copy is sparse, so zeros take no space.
+        // Keep a copy, because the contents may still be needed. The copy is sparse, so zeros take
+        // no space.
         let copy = self.folder.with_extension("kept");
         let _ = self.clear();
-        let _ = Command::new("cp").args(["-r", "--sparse=always"]).arg(&self.folder).arg(&copy).status();
+        let _ = Command::new("cp")
+            .args(["-r", "--sparse=always"])
+            .arg(&self.folder)
+            .arg(&copy)
+            .status();
         if Command::new("umount").arg(&self.folder).status().is_ok_and(|status| status.success()) {
             let _ = fs::remove_dir(&self.folder).and_then(|()| fs::rename(&copy, &self.folder));
         }

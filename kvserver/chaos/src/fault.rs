@@ -1,7 +1,7 @@
 //! Faults and when they happen: a schedule that is determined by the seed.
 //!
-//! Invariant: the same seed, duration, number of servers and fault kinds give the same schedule. The only thing that
-//! varies between runs is which server is the leader at a given moment.
+//! Invariant: the same seed, duration, number of servers and fault kinds give the same schedule.
+//! The only thing that varies between runs is which server is the leader at a given moment.
 
 use clap::ValueEnum;
 use rand::{RngExt, SeedableRng};
@@ -14,7 +14,8 @@ use std::time::Duration;
 pub enum Kind {
     /// Kill a server's process and restart it; sometimes all of them at once.
     Kill,
-    /// Remove a server's host from the network without closing its connections, and bring it back later.
+    /// Remove a server's host from the network without closing its connections, and bring it back
+    /// later.
     Vanish,
     /// Pause a server's process, and resume it later.
     Pause,
@@ -38,18 +39,18 @@ pub enum Kind {
     Rolling,
     /// Remove a server from the cluster, and add it again.
     Members,
-    /// Erase the disks of a minority of the servers. Those servers restart with empty disks, and are then replaced by
-    /// new ones.
+    /// Erase the disks of a minority of the servers. Those servers restart with empty disks, and
+    /// are then replaced by new ones.
     LostDisk,
-    /// Start a copy of a server's data directory while the original is running. Half of the time, use a disk clone,
-    /// which cannot detect that it is a copy.
+    /// Start a copy of a server's data directory while the original is running. Half of the time,
+    /// use a disk clone, which cannot detect that it is a copy.
     CopiedFolder,
     /// Roll a server's disk back to an older state, and then replace the server.
     OutdatedCopy,
     /// Damage a server's newest snapshot, and replace the server if it cannot start without it.
     DamagedSnapshot,
-    /// As the last fault, erase the disks of a majority of the servers. The cluster is unavailable until it is
-    /// recovered from a surviving server's data. Not enabled by default.
+    /// As the last fault, erase the disks of a majority of the servers. The cluster is unavailable
+    /// until it is recovered from a surviving server's data. Not enabled by default.
     LostMajority,
 }
 
@@ -60,7 +61,9 @@ impl Kind {
             Kind::Kill | Kind::Clock => random.random_range(100..2_500),
             Kind::Pause => random.random_range(200..3_000),
             Kind::Rolling => u64::from(servers) * ROLLING_STEP_MS,
-            Kind::LostDisk | Kind::CopiedFolder | Kind::DamagedSnapshot => random.random_range(2_000..4_000),
+            Kind::LostDisk | Kind::CopiedFolder | Kind::DamagedSnapshot => {
+                random.random_range(2_000..4_000)
+            }
             Kind::OutdatedCopy => random.random_range(3_000..6_000),
             Kind::LostMajority => random.random_range(4_000..7_000),
             _ => random.random_range(800..4_000),
@@ -117,8 +120,8 @@ pub(crate) fn cool_down(time: Duration) -> Duration {
     (time / 6).clamp(Duration::from_secs(1), Duration::from_secs(10))
 }
 
-/// Returns the faults of a run. All kinds are equally frequent, and half of the faults affect the leader.
-/// [`Kind::LostMajority`] happens once, at the end.
+/// Returns the faults of a run. All kinds are equally frequent, and half of the faults affect the
+/// leader. [`Kind::LostMajority`] happens once, at the end.
 pub fn schedule(seed: u64, time: Duration, servers: u8, kinds: &[Kind]) -> Vec<PlannedFault> {
     let mut random = Pcg64Mcg::seed_from_u64(seed);
     let mut end_ms = time.saturating_sub(cool_down(time)).as_millis() as u64;
@@ -129,7 +132,8 @@ pub fn schedule(seed: u64, time: Duration, servers: u8, kinds: &[Kind]) -> Vec<P
         let target = Target::Server(random.random_range(0..servers));
         PlannedFault { kind: Kind::LostMajority, target, at_ms, duration_ms, draw: random.random() }
     });
-    let kinds: Vec<Kind> = kinds.iter().copied().filter(|kind| *kind != Kind::LostMajority).collect();
+    let kinds: Vec<Kind> =
+        kinds.iter().copied().filter(|kind| *kind != Kind::LostMajority).collect();
     let mut faults = Vec::new();
     let mut remaining_kinds = Vec::new();
     let mut at_ms = WARM_UP_MS;
@@ -142,8 +146,11 @@ pub fn schedule(seed: u64, time: Duration, servers: u8, kinds: &[Kind]) -> Vec<P
         let kind = remaining_kinds.swap_remove(random.random_range(0..remaining_kinds.len()));
         let duration_ms = kind.random_duration_ms(servers, &mut random);
         let hits_leader = random.random_range(0..2) == 0;
-        let target =
-            if hits_leader { Target::Leader } else { Target::Server(random.random_range(0..servers)) };
+        let target = if hits_leader {
+            Target::Leader
+        } else {
+            Target::Server(random.random_range(0..servers))
+        };
         let draw = random.random();
         if at_ms + duration_ms > end_ms {
             skipped_kinds += 1;
@@ -153,7 +160,8 @@ pub fn schedule(seed: u64, time: Duration, servers: u8, kinds: &[Kind]) -> Vec<P
         faults.push(PlannedFault { kind, target, at_ms, duration_ms, draw });
         // One fault in four overlaps the next.
         let overlaps = random.random_range(0..4) == 0;
-        at_ms += if overlaps { duration_ms / 2 } else { duration_ms + random.random_range(300..2_000) };
+        at_ms +=
+            if overlaps { duration_ms / 2 } else { duration_ms + random.random_range(300..2_000) };
     }
     faults.extend(last_fault);
     faults
@@ -186,7 +194,10 @@ mod tests {
         for seed in 0..50 {
             let planned = schedule(seed, Duration::from_secs(15), 3, &kinds);
             for kind in kinds {
-                assert!(planned.iter().any(|fault| fault.kind == kind), "seed {seed} has no {kind}");
+                assert!(
+                    planned.iter().any(|fault| fault.kind == kind),
+                    "seed {seed} has no {kind}"
+                );
             }
         }
     }

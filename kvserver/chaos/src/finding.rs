@@ -23,7 +23,8 @@ pub enum Finding {
         /// The events that prove it.
         proof: String,
     },
-    /// Something took longer than allowed. On a busy machine, this can happen even to correct servers.
+    /// Something took longer than allowed. On a busy machine, this can happen even to correct
+    /// servers.
     TimedOut {
         /// What took too long.
         message: String,
@@ -49,8 +50,8 @@ impl Finding {
     }
 }
 
-/// Checks that the history observed by a cluster's clients is linearizable, including the final read of every key if
-/// available.
+/// Checks that the history observed by a cluster's clients is linearizable, including the final
+/// read of every key if available.
 pub(crate) fn check_linearizable(
     observed: &History,
     final_data: Option<&BTreeMap<String, String>>,
@@ -64,8 +65,8 @@ pub(crate) fn check_linearizable(
             vec![Finding::inconclusive("no operation succeeded, so nothing was tested")]
         }
         Verdict::Linearizable { operations, keys, .. } => vec![Finding::passed(format!(
-            "no acknowledged write was lost: the history of all clients{qualifier} is linearizable{suffix} ({operations} \
-             operations on {keys} keys)"
+            "no acknowledged write was lost: the history of all clients{qualifier} is \
+             linearizable{suffix} ({operations} operations on {keys} keys)"
         ))],
         Verdict::Violation(explanation) => {
             let missed_writes_finding = missed_writes(&history).map(|(count, first)| {
@@ -76,8 +77,7 @@ pub(crate) fn check_linearizable(
             missed_writes_finding.into_iter().chain([Finding::failed(message, proof)]).collect()
         }
         Verdict::Unknown(explanation) => vec![Finding::inconclusive(format!(
-            "cannot determine whether the history is \
-            linearizable: {explanation}"
+            "cannot determine whether the history is linearizable: {explanation}"
         ))],
     }
 }
@@ -85,11 +85,13 @@ pub(crate) fn check_linearizable(
 /// Appends a final read of every key, issued after all other operations.
 pub(crate) fn append_final_reads(history: &mut History, state: &BTreeMap<String, String>) {
     let operations = (0..history.len()).filter_map(|index| history.get(index));
-    let keys: BTreeSet<String> = operations.map(|operation| operation.call.key().to_owned()).collect();
+    let keys: BTreeSet<String> =
+        operations.map(|operation| operation.call.key().to_owned()).collect();
     for (number, key) in (0..).zip(keys) {
         let value = state.get(&key).cloned().unwrap_or_default();
         let read = history.invoke(u64::MAX, number, &KvCall::Get { key }, 0);
-        let read = read.and_then(|()| history.complete(u64::MAX, number, &KvOutcome::Value { value }, 0));
+        let read =
+            read.and_then(|()| history.complete(u64::MAX, number, &KvOutcome::Value { value }, 0));
         read.expect("this client number is unique");
     }
 }

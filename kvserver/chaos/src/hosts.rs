@@ -1,13 +1,13 @@
-//! Servers on separate hosts: each has a network namespace with one device, and a switch connects them. The switch's
-//! rules simulate the network conditions.
+//! Servers on separate hosts: each has a network namespace with one device, and a switch connects
+//! them. The switch's rules simulate the network conditions.
 //!
-//! The servers use real TCP connections: the kernel retransmits lost packets, and a host that disappears does not close
-//! its connections.
+//! The servers use real TCP connections: the kernel retransmits lost packets, and a host that
+//! disappears does not close its connections.
 //!
 //! Invariants
 //! - The machine's own network is unchanged: no device, address or rule is added to it.
-//! - Nothing is left behind, even if this process is killed: the namespaces are anonymous, so each disappears with its
-//!   last process, together with its devices and rules.
+//! - Nothing is left behind, even if this process is killed: the namespaces are anonymous, so each
+//!   disappears with its last process, together with its devices and rules.
 
 use crate::conditions::{Conditions, NetworkConditions};
 use nix::sched::{CloneFlags, setns, unshare};
@@ -31,7 +31,8 @@ pub struct Host(Arc<File>);
 
 impl Host {
     fn new() -> io::Result<Host> {
-        // Entering a namespace affects the whole thread, and the calling thread must stay in its original namespace.
+        // Entering a namespace affects the whole thread, and the calling thread must stay in its
+        // original namespace.
         run_on_new_thread(|| {
             unshare(CloneFlags::CLONE_NEWNET)?;
             Ok(Host(Arc::new(File::open("/proc/thread-self/ns/net")?)))
@@ -52,21 +53,30 @@ impl Host {
     fn run_with_input(&self, program: &str, option: &str, commands: &str) -> io::Result<()> {
         let program_error = |reason: &str| io::Error::other(format!("{program}: {reason}"));
         let mut command = Command::new(program);
-        command.args([option, "-"]).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
-        let mut child = self.run(|| command.spawn()).map_err(|error| program_error(&error.to_string()))?;
+        command
+            .args([option, "-"])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped());
+        let mut child =
+            self.run(|| command.spawn()).map_err(|error| program_error(&error.to_string()))?;
         // If the program exits without reading its input, its error output explains why.
-        let written = child.stdin.take().map_or(Ok(()), |mut stdin| stdin.write_all(commands.as_bytes()));
+        let written =
+            child.stdin.take().map_or(Ok(()), |mut stdin| stdin.write_all(commands.as_bytes()));
         let output = child.wait_with_output()?;
         if output.status.success() {
             return written;
         }
-        Err(program_error(String::from_utf8_lossy(&output.stderr).lines().next().unwrap_or("it failed")))
+        Err(program_error(
+            String::from_utf8_lossy(&output.stderr).lines().next().unwrap_or("it failed"),
+        ))
     }
 }
 
 /// Runs `task` in a separate thread.
 fn run_on_new_thread<T: Send>(task: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
-    thread::scope(|scope| scope.spawn(task).join()).unwrap_or_else(|_| Err(io::Error::other("it panicked")))
+    thread::scope(|scope| scope.spawn(task).join())
+        .unwrap_or_else(|_| Err(io::Error::other("it panicked")))
 }
 
 /// Several hosts, and the switch between them.
@@ -79,7 +89,11 @@ impl Hosts {
     /// Creates `count` hosts.
     pub(crate) fn open(count: usize) -> io::Result<Hosts> {
         let switch = Host::new()?;
-        switch.run_with_input("ip", "-batch", "link add switch type bridge\nlink set switch up\n")?;
+        switch.run_with_input(
+            "ip",
+            "-batch",
+            "link add switch type bridge\nlink set switch up\n",
+        )?;
         let host = |number: usize| {
             let host = Host::new()?;
             let address = ip(number);
@@ -89,7 +103,8 @@ impl Hosts {
                  link set h{number} master switch up\n"
             );
             switch.run_with_input("ip", "-batch", &link_commands)?;
-            // Without the last line, the kernel would coalesce several packets, which would then be lost together.
+            // Without the last line, the kernel would coalesce several packets, which would then be
+            // lost together.
             let setup_commands = format!(
                 "address add {address}/24 dev wire\n\
                  link set lo up\n\
@@ -119,7 +134,8 @@ fn ip(number: usize) -> Ipv4Addr {
     Ipv4Addr::new(10, 0, 0, number as u8 + 1)
 }
 
-/// Returns the network conditions between the hosts as rules, which atomically replace all earlier ones.
+/// Returns the network conditions between the hosts as rules, which atomically replace all earlier
+/// ones.
 fn rules(conditions: &NetworkConditions, hosts: usize) -> String {
     let mut rules = "add table bridge conditions\n\
                      delete table bridge conditions\n\
@@ -142,7 +158,9 @@ fn rules(conditions: &NetworkConditions, hosts: usize) -> String {
         if bytes_per_second > 0 {
             add_rule(
                 &link,
-                &format!("limit rate over {bytes_per_second} bytes/second burst {BURST_BYTES} bytes"),
+                &format!(
+                    "limit rate over {bytes_per_second} bytes/second burst {BURST_BYTES} bytes"
+                ),
             );
         }
     }

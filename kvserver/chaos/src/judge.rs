@@ -14,7 +14,8 @@ use crate::traces;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// If this process went unscheduled for this long, the machine was too busy for reliable timing verdicts.
+/// If this process went unscheduled for this long, the machine was too busy for reliable timing
+/// verdicts.
 const MAX_STALL: Duration = Duration::from_secs(2);
 
 /// The impact of one kind of fault on the clients.
@@ -33,13 +34,15 @@ pub struct Report {
     pub faults: Vec<InjectedFault>,
     /// Number of faults that were skipped, because no server was eligible.
     pub skipped: usize,
-    /// The start and end of each operation, in nanoseconds since the clients started, and whether its result is known.
+    /// The start and end of each operation, in nanoseconds since the clients started, and whether
+    /// its result is known.
     pub timings: Vec<(u64, u64, bool)>,
     /// Number of operations with an unknown outcome.
     pub unknown: usize,
     /// The impact on the clients, by fault kind.
     pub impact: BTreeMap<String, FaultImpact>,
-    /// For each slot: the current server's name, and the memory use in bytes at the start and at the end.
+    /// For each slot: the current server's name, and the memory use in bytes at the start and at
+    /// the end.
     pub memory: Vec<(String, u64, u64)>,
     /// The results of all checks.
     pub findings: Vec<Finding>,
@@ -50,13 +53,16 @@ fn check_final_state(final_state: &FinalState, longest_stall: Duration) -> Vec<F
     let FinalState { final_reads, recovery_time } = final_state;
     let mut findings = Vec::new();
     if let Some(error) = &final_reads.read_error {
-        findings.push(Finding::inconclusive(format!("some keys could not be read at the end: {error}")));
+        findings.push(Finding::inconclusive(format!(
+            "some keys could not be read at the end: {error}"
+        )));
     }
     findings.extend(final_reads.store.iter().flat_map(|observations| observations.judge()));
     findings.push(match &final_reads.state {
-        Ok((index, state)) => {
-            Finding::passed(format!("every server holds the same {} keys as of entry {index}", state.len()))
-        }
+        Ok((index, state)) => Finding::passed(format!(
+            "every server holds the same {} keys as of entry {index}",
+            state.len()
+        )),
         Err(Mismatch::State(details)) => {
             Finding::failed(format!("the servers' states differ: {details}"), "")
         }
@@ -71,8 +77,8 @@ fn check_final_state(final_state: &FinalState, longest_stall: Duration) -> Vec<F
             RECOVERY_TIMEOUT.as_secs()
         )),
         None if longest_stall > MAX_STALL => Finding::inconclusive(format!(
-            "the cluster had not recovered {} s after the last fault, but the machine was too busy for a \
-             verdict: this program itself was not scheduled for {:.1} s",
+            "the cluster had not recovered {} s after the last fault, but the machine was too busy \
+             for a verdict: this program itself was not scheduled for {:.1} s",
             RECOVERY_TIMEOUT.as_secs(),
             longest_stall.as_secs_f64()
         )),
@@ -99,16 +105,21 @@ pub(crate) fn judge(plan: &Plan, data: RunData) -> Report {
     };
     match &final_state {
         Ok(final_state) => findings.extend(check_final_state(final_state, data.longest_stall)),
-        Err(error) => findings.push(Finding::failed(format!("cannot recover the cluster: {error:#}"), "")),
+        Err(error) => {
+            findings.push(Finding::failed(format!("cannot recover the cluster: {error:#}"), ""))
+        }
     }
     if disaster.is_none() && plan.faults.contains(&Kind::LostMajority) {
         findings.push(Finding::inconclusive(
-            "the lost-majority fault was skipped because a server had not yet recovered from an earlier fault",
+            "the lost-majority fault was skipped because a server had not yet recovered from an \
+             earlier fault",
         ));
     }
     findings.push(match failures.first() {
         None => Finding::passed("no server failed"),
-        Some(first) => Finding::failed(format!("a server failed: {first}"), failures[1..].join("\n")),
+        Some(first) => {
+            Finding::failed(format!("a server failed: {first}"), failures[1..].join("\n"))
+        }
     });
     findings.extend(data.slow_shutdowns.into_iter().map(|message| Finding::TimedOut { message }));
     if plan.traced {
@@ -142,24 +153,35 @@ fn check_rules(
     let is_damaged = injected_faults.iter().any(|fault| fault.kind == Kind::DamagedSnapshot);
     let results = match traces::judge(&plan.folder, header) {
         Ok(results) => results,
-        Err(error) => return vec![Finding::inconclusive(format!("cannot check the traces: {error:#}"))],
+        Err(error) => {
+            return vec![Finding::inconclusive(format!("cannot check the traces: {error:#}"))];
+        }
     };
-    let mut findings: Vec<Finding> =
-        results.broken.into_iter().map(|(message, proof)| Finding::failed(message, proof)).collect();
+    let mut findings: Vec<Finding> = results
+        .broken
+        .into_iter()
+        .map(|(message, proof)| Finding::failed(message, proof))
+        .collect();
     // Rule L9 expects a disk to keep its data.
-    let inconclusive =
-        results.inconclusive.into_iter().filter(|reason| !(is_damaged && reason.starts_with("L9:")));
-    findings.extend(inconclusive.map(|reason| Finding::inconclusive(format!("inconclusive rule {reason}"))));
+    let inconclusive = results
+        .inconclusive
+        .into_iter()
+        .filter(|reason| !(is_damaged && reason.starts_with("L9:")));
+    findings.extend(
+        inconclusive.map(|reason| Finding::inconclusive(format!("inconclusive rule {reason}"))),
+    );
     if findings.is_empty() {
         let (rules, checks) = results.held;
         findings.push(Finding::passed(format!(
-            "the traces satisfy all {rules} rules that this run exercised ({checks} checks in total)"
+            "the traces satisfy all {rules} rules that this run exercised ({checks} checks in \
+             total)"
         )));
     }
     findings
 }
 
-/// Returns the longest time without a successful operation during each kind of fault, or shortly after it.
+/// Returns the longest time without a successful operation during each kind of fault, or shortly
+/// after it.
 fn measure_impact(
     injected_faults: &[InjectedFault],
     timings: &[(u64, u64, bool)],
@@ -184,8 +206,9 @@ fn measure_impact(
                 break;
             }
         }
-        let impact =
-            impact.entry(fault.kind.to_string()).or_insert(FaultImpact { times: 0, longest_outage_ms: 0 });
+        let impact = impact
+            .entry(fault.kind.to_string())
+            .or_insert(FaultImpact { times: 0, longest_outage_ms: 0 });
         impact.times += 1;
         impact.longest_outage_ms = impact.longest_outage_ms.max(longest_outage / 1_000_000);
     }
@@ -200,7 +223,8 @@ mod tests {
     use tracecheck::linear::History;
     use tracecheck::schema::{KvCall, KvOutcome};
 
-    /// Returns a run in which a client writes `a` to key `k`, and every server ends up holding `value`.
+    /// Returns a run in which a client writes `a` to key `k`, and every server ends up holding
+    /// `value`.
     fn sample_run(value: &str) -> RunData {
         let mut history = History::new();
         let put = KvCall::Put { key: "k".to_owned(), value: "a".to_owned() };
@@ -249,13 +273,19 @@ mod tests {
             "{intact_report:?}"
         );
         let lossy_report = judge(&plan, sample_run(""));
-        let [Finding::Failed { message: missed_message, .. }, Finding::Failed { message, proof }, ..] =
-            &lossy_report.findings[..]
+        let [
+            Finding::Failed { message: missed_message, .. },
+            Finding::Failed { message, proof },
+            ..,
+        ] = &lossy_report.findings[..]
         else {
             panic!("{lossy_report:?}")
         };
         assert!(missed_message.contains("missed acknowledged writes"), "{missed_message}");
-        assert!(message.contains("not linearizable") && proof.contains("put"), "{message}\n{proof}");
+        assert!(
+            message.contains("not linearizable") && proof.contains("put"),
+            "{message}\n{proof}"
+        );
     }
 
     #[test]
@@ -269,7 +299,8 @@ mod tests {
         };
         let injected_faults = [fault(Kind::Kill, 1.0, 2.0), fault(Kind::Cut, 5.0, 6.0)];
         let success = |at: f64| (0, seconds(at).as_nanos() as u64, true);
-        let timings = [success(0.5), success(1.2), success(1.9), success(2.1), success(5.1), success(6.9)];
+        let timings =
+            [success(0.5), success(1.2), success(1.9), success(2.1), success(5.1), success(6.9)];
         let impact = measure_impact(&injected_faults, &timings);
         assert_eq!(impact["kill"].longest_outage_ms, 3000);
         assert_eq!(impact["cut"].longest_outage_ms, 1800);

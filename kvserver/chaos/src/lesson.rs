@@ -1,8 +1,8 @@
-//! Two lessons that run on real servers. They show what data is lost when a membership change skips a step, and that
-//! the full procedure loses nothing.
+//! Two lessons that run on real servers. They show what data is lost when a membership change skips
+//! a step, and that the full procedure loses nothing.
 //!
-//! Nothing here depends on chance: a server that must miss an event is stopped while it happens, and each step waits
-//! until the previous one has taken effect.
+//! Nothing here depends on chance: a server that must miss an event is stopped while it happens,
+//! and each step waits until the previous one has taken effect.
 //!
 //! Rejected: pausing servers, because messages sent to them would queue up in their sockets.
 
@@ -56,13 +56,15 @@ impl Lesson {
 pub struct Outcome {
     /// Whether the acknowledged write still exists.
     pub kept: bool,
-    /// The violated rules, each with a one-sentence description and the events that prove the violation.
+    /// The violated rules, each with a one-sentence description and the events that prove the
+    /// violation.
     pub broken: Vec<(String, String)>,
     /// How many rules held, and how often they were checked.
     pub held: (usize, u64),
 }
 
-/// Runs a lesson in a new folder, with `program` as the server binary. `on_step` receives a description of each step.
+/// Runs a lesson in a new folder, with `program` as the server binary. `on_step` receives a
+/// description of each step.
 ///
 /// # Errors
 /// Returns an error that names the step that failed.
@@ -96,8 +98,8 @@ struct LessonCluster<'a> {
 }
 
 impl LessonCluster<'_> {
-    /// s4 replaces s3. According to the old configuration, s2 and s3 are a majority; according to the new one, s1 and
-    /// s4 are.
+    /// s4 replaces s3. According to the old configuration, s2 and s3 are a majority; according to
+    /// the new one, s1 and s4 are.
     fn no_joint(&mut self) -> Result<bool> {
         self.bootstrap()?;
         self.narrate("s2 stops. Meanwhile, s4 replaces s3");
@@ -105,9 +107,11 @@ impl LessonCluster<'_> {
         self.start(4, &["--cluster-replace=s3"])?;
         self.wait("s4 to replace s3", |cluster| {
             let status = cluster.status(1)?;
-            let voters = status.members.iter().filter(|member| member.votes).map(|member| member.server.0);
-            let is_done =
-                voters.eq([1, 2, 4]) && status.commit_index == status.last_index && !status.changing;
+            let voters =
+                status.members.iter().filter(|member| member.votes).map(|member| member.server.0);
+            let is_done = voters.eq([1, 2, 4])
+                && status.commit_index == status.last_index
+                && !status.changing;
             is_done.then_some(())
         })?;
         self.write(1, "x")?;
@@ -126,22 +130,24 @@ impl LessonCluster<'_> {
         self.read(2)
     }
 
-    /// s4 and s5 are being added, and have received nothing yet. Together with s3, they form a majority that lacks a
-    /// write acknowledged by s1 and s2.
+    /// s4 and s5 are being added, and have received nothing yet. Together with s3, they form a
+    /// majority that lacks a write acknowledged by s1 and s2.
     fn early_vote(&mut self) -> Result<bool> {
         self.bootstrap()?;
         self.narrate(
-            "Some data is written to the cluster. s4 and s5 are added one at a time, over slow connections",
+            "Some data is written to the cluster. s4 and s5 are added one at a time, over slow \
+             connections",
         );
         let page = "x".repeat(PAGES.1);
         for number in 0..PAGES.0 {
             self.put(1, &format!("page{number}"), &page, STEP_TIMEOUT)?;
         }
-        let slow_link = Conditions { bytes_per_second: SLOW_BYTES_PER_SECOND, ..Conditions::default() };
+        let slow_link =
+            Conditions { bytes_per_second: SLOW_BYTES_PER_SECOND, ..Conditions::default() };
         self.network.begin(0, vec![(0, 3), (0, 4)], slow_link)?;
         self.add_stopped_learner(4, 1)?;
-        // A new leader does not continue the previous leader's change, so s4 remains a learner, and s5 becomes one as
-        // well.
+        // A new leader does not continue the previous leader's change, so s4 remains a learner, and
+        // s5 becomes one as well.
         self.transfer_leadership(2)?;
         self.add_stopped_learner(5, 3)?;
         self.narrate("s4 and s5 stop before they have received the data. s3 also stops");
@@ -152,8 +158,9 @@ impl LessonCluster<'_> {
         self.network.end(0)?;
         [3, 4, 5].into_iter().try_for_each(|server| self.start(server, &[]))?;
         let start = Instant::now();
-        let is_s3_leader =
-            |cluster: &LessonCluster<'_>| cluster.status(3).is_some_and(|status| status.role == Role::Leader);
+        let is_s3_leader = |cluster: &LessonCluster<'_>| {
+            cluster.status(3).is_some_and(|status| status.role == Role::Leader)
+        };
         while !is_s3_leader(self) && start.elapsed() < ELECTION_TIME {
             thread::sleep(Duration::from_millis(20));
         }
@@ -195,7 +202,8 @@ impl LessonCluster<'_> {
             }
             let leader = cluster.status(to)?.leader?.0;
             // If the transfer fails, the loop retries it.
-            let _ = cluster.request(leader, async |node| node.transfer(context(), Some(Server(to))).await);
+            let _ = cluster
+                .request(leader, async |node| node.transfer(context(), Some(Server(to))).await);
             None
         })
     }
@@ -213,7 +221,8 @@ impl LessonCluster<'_> {
 
     /// Writes a key through this server, which must acknowledge the write.
     fn write(&mut self, server: u8, key: &str) -> Result<()> {
-        self.put(server, key, "written", STEP_TIMEOUT).with_context(|| format!("s{server} rejects {key}"))?;
+        self.put(server, key, "written", STEP_TIMEOUT)
+            .with_context(|| format!("s{server} rejects {key}"))?;
         self.narrate(&format!("A client writes {key}=written, and s{server} acknowledges it"));
         Ok(())
     }
@@ -221,8 +230,9 @@ impl LessonCluster<'_> {
     /// Returns whether `x` still exists.
     fn read(&mut self, server: u8) -> Result<bool> {
         let value = self.wait("a response about x", |cluster| {
-            let read =
-                async |node: &NodeClient| node.read(context(), "x".to_owned(), Consistency::Strong).await;
+            let read = async |node: &NodeClient| {
+                node.read(context(), "x".to_owned(), Consistency::Strong).await
+            };
             Some(cluster.request(server, read)?.ok()?.value)
         })?;
         self.narrate(if value.is_empty() {
@@ -237,7 +247,9 @@ impl LessonCluster<'_> {
         let start = Instant::now();
         loop {
             let call = KvCall::Put { key: key.to_owned(), value: value.to_owned() };
-            let error = match self.request(server, async |node| node.operate(context(), call.clone()).await) {
+            let error = match self
+                .request(server, async |node| node.operate(context(), call.clone()).await)
+            {
                 Some(Ok(_)) => return Ok(()),
                 Some(Err(error)) => error,
                 None => NodeError::NoLeader,
@@ -253,12 +265,19 @@ impl LessonCluster<'_> {
     fn start(&mut self, server: u8, extra_args: &[&str]) -> Result<()> {
         let address = self.network.servers[usize::from(server) - 1];
         let mut command = labrpc::process::command(self.program);
-        command.args(["run", "--until-stdin-closes", "--api-listen=off", "--raft-election-timeout=1s"]);
+        command.args([
+            "run",
+            "--until-stdin-closes",
+            "--api-listen=off",
+            "--raft-election-timeout=1s",
+        ]);
         command.args([format!("--id=s{server}"), format!("--cluster-name={}", self.cluster)]);
         command.arg(format!("--cluster-listen={address}"));
         if server <= 3 {
-            let nodes: Vec<_> =
-                (1..=3).zip(&self.network.servers).map(|(id, address)| format!("s{id}={address}")).collect();
+            let nodes: Vec<_> = (1..=3)
+                .zip(&self.network.servers)
+                .map(|(id, address)| format!("s{id}={address}"))
+                .collect();
             command.arg(format!("--cluster-nodes={}", nodes.join(",")));
         } else {
             // All other servers reach this one through a single relay, which may be slow.
@@ -266,7 +285,8 @@ impl LessonCluster<'_> {
                 "--cluster-nodes=s{server}={}",
                 self.network.address(0, usize::from(server) - 1)
             ));
-            let others: Vec<String> = self.network.servers[..3].iter().map(ToString::to_string).collect();
+            let others: Vec<String> =
+                self.network.servers[..3].iter().map(ToString::to_string).collect();
             command.arg(format!("--cluster-join={}", others.join(",")));
         }
         command.arg("--storage-data").arg(self.folder.join("data"));
@@ -305,7 +325,11 @@ impl LessonCluster<'_> {
         response.ok()?.ok()?.ok()
     }
 
-    fn wait<T>(&mut self, description: &str, mut check: impl FnMut(&Self) -> Option<T>) -> Result<T> {
+    fn wait<T>(
+        &mut self,
+        description: &str,
+        mut check: impl FnMut(&Self) -> Option<T>,
+    ) -> Result<T> {
         let start = Instant::now();
         while start.elapsed() < STEP_TIMEOUT {
             if let Some(value) = check(self) {
@@ -313,7 +337,10 @@ impl LessonCluster<'_> {
             }
             thread::sleep(Duration::from_millis(20));
         }
-        bail!("timed out waiting for {description}; the servers' logs are in {}", self.folder.display())
+        bail!(
+            "timed out waiting for {description}; the servers' logs are in {}",
+            self.folder.display()
+        )
     }
 
     fn narrate(&mut self, description: &str) {

@@ -1,7 +1,8 @@
 //! Real servers under faults, and a checker: `cargo labs chaos`.
 //!
-//! [`play`] starts `kvserver` processes on this machine, along with clients that read and write. A seeded schedule
-//! kills, pauses, isolates and slows down servers. [`Report`] then shows whether any data was lost.
+//! [`play`] starts `kvserver` processes on this machine, along with clients that read and write. A
+//! seeded schedule kills, pauses, isolates and slows down servers. [`Report`] then shows whether
+//! any data was lost.
 //!
 //! ```text
 //! seed ─▶ fault (schedule) ─▶ testbed ─▶ servers: processes
@@ -59,13 +60,16 @@ pub use ticker::RunError;
 
 // For the tests that need root.
 #[doc(hidden)]
-pub use {conditions::Conditions, disks::SmallDisk, disks::unshare_mounts, hosts::Host, network::Network};
+pub use {
+    conditions::Conditions, disks::SmallDisk, disks::unshare_mounts, hosts::Host, network::Network,
+};
 
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-/// Performs a run and checks it. `on_fault` is called at the start of each fault with the time, a description, and the
-/// duration in milliseconds. The run is aborted when `interrupted` becomes true.
+/// Performs a run and checks it. `on_fault` is called at the start of each fault with the time, a
+/// description, and the duration in milliseconds. The run is aborted when `interrupted` becomes
+/// true.
 ///
 /// # Errors
 /// Returns an error if the run is interrupted or cannot be carried out.

@@ -1,8 +1,9 @@
-//! Disk loss: which disks are lost, how their servers come back, and what the other servers do in the meantime.
+//! Disk loss: which disks are lost, how their servers come back, and what the other servers do in
+//! the meantime.
 //!
-//! A server that lost its disk has forgotten what it acknowledged. It must not answer any request under its old ID, so
-//! it rejoins the way an operator would set it up: under a new ID that replaces the old one. If a majority has lost its
-//! disks, no server can come back on its own.
+//! A server that lost its disk has forgotten what it acknowledged. It must not answer any request
+//! under its old ID, so it rejoins the way an operator would set it up: under a new ID that
+//! replaces the old one. If a majority has lost its disks, no server can come back on its own.
 
 use crate::fault::Kind;
 
@@ -21,7 +22,8 @@ pub(crate) enum Action {
     RestoreCopy,
 }
 
-/// The steps of a disk loss: when they happen, in thousandths of the fault's duration, and which servers they affect.
+/// The steps of a disk loss: when they happen, in thousandths of the fault's duration, and which
+/// servers they affect.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct DiskLoss {
     pub(crate) steps: Vec<(u64, Action, usize)>,
@@ -34,8 +36,8 @@ fn steps_at(at: u64, action: Action, slots: &[usize]) -> Vec<(u64, Action, usize
 }
 
 impl DiskLoss {
-    /// Returns the steps of a fault that affects the server `first` and possibly the ones after it. Empty for other
-    /// kinds of faults.
+    /// Returns the steps of a fault that affects the server `first` and possibly the ones after it.
+    /// Empty for other kinds of faults.
     pub(crate) fn new(kind: Kind, draw: u64, first: usize, names: &[String]) -> DiskLoss {
         if kind == Kind::OutdatedCopy {
             let steps = vec![
@@ -43,7 +45,10 @@ impl DiskLoss {
                 (600, Action::RestoreCopy, first),
                 (600, Action::Start, first),
             ];
-            return DiskLoss { steps, text: format!("roll back {}'s disk to an older state", names[first]) };
+            return DiskLoss {
+                steps,
+                text: format!("roll back {}'s disk to an older state", names[first]),
+            };
         }
         let servers = names.len();
         // If more disks were lost, the remaining servers would not be a majority.
@@ -62,7 +67,8 @@ impl DiskLoss {
         let slots: Vec<usize> = (0..servers).map(|next| (first + next) % servers).collect();
         let (lost, others) = slots.split_at(min_lost + choose(max_lost - min_lost + 1));
         let spacing = if choose(2) == 1 { 500 / lost.len() as u64 } else { 0 };
-        let restarts = (0..).zip(lost).map(|(number, slot)| (200 + spacing * number, Action::Start, *slot));
+        let restarts =
+            (0..).zip(lost).map(|(number, slot)| (200 + spacing * number, Action::Start, *slot));
         let (other_steps, others_text) = match choose(4) {
             0 => (vec![], ""),
             1 => (
@@ -70,17 +76,23 @@ impl DiskLoss {
                 "stopped meanwhile",
             ),
             2 => (
-                [steps_at(600, Action::Kill, others), steps_at(600, Action::Start, others)].concat(),
+                [steps_at(600, Action::Kill, others), steps_at(600, Action::Start, others)]
+                    .concat(),
                 "restarted meanwhile",
             ),
-            // This way, the servers that lose their disks may have acknowledged entries that the others never received.
+            // This way, the servers that lose their disks may have acknowledged entries that the
+            // others never received.
             _ => (
-                [steps_at(0, Action::Pause, others), steps_at(150, Action::Resume, others)].concat(),
+                [steps_at(0, Action::Pause, others), steps_at(150, Action::Resume, others)]
+                    .concat(),
                 "paused before",
             ),
         };
-        let mut steps: Vec<_> =
-            steps_at(100, Action::EraseDisk, lost).into_iter().chain(restarts).chain(other_steps).collect();
+        let mut steps: Vec<_> = steps_at(100, Action::EraseDisk, lost)
+            .into_iter()
+            .chain(restarts)
+            .chain(other_steps)
+            .collect();
         steps.sort_by_key(|(at, ..)| *at);
 
         let join_names = |slots: &[usize]| {
@@ -130,8 +142,10 @@ mod tests {
             );
             let DiskLoss { steps, text } = DiskLoss::new(Kind::LostMajority, draw, 1, &names);
             for slot in 0..servers {
-                let last_action =
-                    steps.iter().rfind(|(.., target)| *target == slot).map(|(_, action, _)| *action);
+                let last_action = steps
+                    .iter()
+                    .rfind(|(.., target)| *target == slot)
+                    .map(|(_, action, _)| *action);
                 assert!(
                     matches!(last_action, None | Some(Action::Start | Action::Resume)),
                     "{text}: {steps:?}"

@@ -1,7 +1,7 @@
 //! `cargo labs chaos`.
 //!
-//! Exit codes: 0 all checks passed, 1 a check failed or something timed out, 2 the command could not run, 3 a check was
-//! inconclusive.
+//! Exit codes: 0 all checks passed, 1 a check failed or something timed out, 2 the command could
+//! not run, 3 a check was inconclusive.
 
 use std::process::ExitCode;
 
@@ -15,6 +15,8 @@ fn main() -> ExitCode {
 
 #[cfg(not(target_os = "linux"))]
 fn main() -> ExitCode {
-    eprintln!("error: `cargo labs chaos` requires Linux; other systems do not support these faults");
+    eprintln!(
+        "error: `cargo labs chaos` requires Linux; other systems do not support these faults"
+    );
     ExitCode::from(2)
 }

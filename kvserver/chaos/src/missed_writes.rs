@@ -1,9 +1,11 @@
-//! Detects reads that miss an acknowledged write: they return nothing or a stale value, even though a newer write had
-//! already succeeded.
+//! Detects reads that miss an acknowledged write: they return nothing or a stale value, even though
+//! a newer write had already succeeded.
 //!
-//! The linearizability check also rejects such a history, but what users want to know first is whether data was lost.
+//! The linearizability check also rejects such a history, but what users want to know first is
+//! whether data was lost.
 //!
-//! This relies on how the clients write: each operation writes a unique string that ends with a comma.
+//! This relies on how the clients write: each operation writes a unique string that ends with a
+//! comma.
 
 use std::collections::BTreeMap;
 use tracecheck::linear::{History, Operation};
@@ -17,7 +19,8 @@ pub(crate) fn missed_writes(history: &History) -> Option<(usize, String)> {
     }
     let mut misses = Vec::new();
     for indexes in keys.values() {
-        let operations: Vec<Operation> = indexes.iter().filter_map(|index| history.get(*index)).collect();
+        let operations: Vec<Operation> =
+            indexes.iter().filter_map(|index| history.get(*index)).collect();
         misses.extend(operations.iter().filter_map(|read| find_missed_write(read, &operations)));
     }
     misses.sort();
@@ -29,9 +32,9 @@ pub(crate) fn missed_writes(history: &History) -> Option<(usize, String)> {
 fn written_value(operation: &Operation) -> Option<&str> {
     match &operation.call {
         KvCall::Get { .. } => None,
-        KvCall::Put { value, .. } | KvCall::Append { value, .. } | KvCall::Cas { to: value, .. } => {
-            Some(value)
-        }
+        KvCall::Put { value, .. }
+        | KvCall::Append { value, .. }
+        | KvCall::Cas { to: value, .. } => Some(value),
         KvCall::Delete { .. } => Some(""),
     }
 }
@@ -45,20 +48,24 @@ fn read_value(operation: &Operation) -> Option<&str> {
     }
 }
 
-/// If this read misses an acknowledged write to the same key, returns the time of the read and a description.
+/// If this read misses an acknowledged write to the same key, returns the time of the read and a
+/// description.
 fn find_missed_write(read: &Operation, operations: &[Operation]) -> Option<(u64, String)> {
     let value = read_value(read)?;
-    // Find the write that last overwrote the whole value. If the value starts with an appended string, that write was a
-    // delete.
+    // Find the write that last overwrote the whole value. If the value starts with an appended
+    // string, that write was a delete.
     let first = operations.iter().find(|operation| {
         written_value(operation).is_some_and(|text| !text.is_empty() && value.starts_with(text))
     });
     let latest = match first {
         None if !value.is_empty() => return None,
-        Some(first) if !matches!(first.call, KvCall::Append { .. }) => first.returned.unwrap_or(u64::MAX),
+        Some(first) if !matches!(first.call, KvCall::Append { .. }) => {
+            first.returned.unwrap_or(u64::MAX)
+        }
         _ => {
             let until = first.unwrap_or(read).returned;
-            let is_early_enough = |delete: &&Operation| until.is_none_or(|until| delete.invoked < until);
+            let is_early_enough =
+                |delete: &&Operation| until.is_none_or(|until| delete.invoked < until);
             let deletes = operations
                 .iter()
                 .filter(|operation| matches!(operation.call, KvCall::Delete { .. }))
@@ -71,7 +78,8 @@ fn find_missed_write(read: &Operation, operations: &[Operation]) -> Option<(u64,
         write.invoked > latest
             && write.returned.is_some_and(|returned| returned < read.invoked)
             && matches!(write.outcome, KvOutcome::Done {} | KvOutcome::Swapped { swapped: true })
-            && written_value(write).is_some_and(|text| value.split_inclusive(',').all(|part| part != text))
+            && written_value(write)
+                .is_some_and(|text| value.split_inclusive(',').all(|part| part != text))
     };
     let missing = operations.iter().filter(is_missing).max_by_key(|write| write.invoked)?;
     let result = if value.is_empty() { "no such key" } else { "an older value" };
@@ -98,8 +106,9 @@ mod tests {
     #[test]
     fn older_and_missing_values_reveal_a_missed_write() {
         let put = |value: &str| KvCall::Put { key: "k".to_owned(), value: value.to_owned() };
-        let get =
-            |value: &str| (KvCall::Get { key: "k".to_owned() }, KvOutcome::Value { value: value.to_owned() });
+        let get = |value: &str| {
+            (KvCall::Get { key: "k".to_owned() }, KvOutcome::Value { value: value.to_owned() })
+        };
         let check = |operations: &[(KvCall, KvOutcome)]| {
             let mut history = History::new();
             for (number, (call, outcome)) in (1..).zip(operations) {
@@ -122,8 +131,14 @@ mod tests {
         assert_eq!(check_after_writes(&[acknowledged(append), get("c,")]), Some(1));
         let delete = KvCall::Delete { key: "k".to_owned() };
         assert_eq!(check_after_writes(&[acknowledged(delete.clone()), get("")]), None);
-        assert_eq!(check_after_writes(&[(delete, KvOutcome::Unknown {}), get(""), get("b,")]), None);
+        assert_eq!(
+            check_after_writes(&[(delete, KvOutcome::Unknown {}), get(""), get("b,")]),
+            None
+        );
         // The outcome of this write is unknown.
-        assert_eq!(check(&[acknowledged(put("a,")), (put("b,"), KvOutcome::Unknown {}), get("a,")]), None);
+        assert_eq!(
+            check(&[acknowledged(put("a,")), (put("b,"), KvOutcome::Unknown {}), get("a,")]),
+            None
+        );
     }
 }

@@ -1,5 +1,5 @@
-//! The network between the servers: separate hosts if this machine supports them, otherwise proxies between their
-//! ports.
+//! The network between the servers: separate hosts if this machine supports them, otherwise proxies
+//! between their ports.
 
 use crate::conditions::{Conditions, NetworkConditions};
 use crate::hosts::{Host, Hosts};
@@ -29,7 +29,11 @@ impl Network {
         let conditions = NetworkConditions::new(count + 1);
         if use_hosts {
             let servers = (0..count).map(Hosts::address).collect();
-            return Ok(Network { servers, conditions, topology: Topology::Hosts(Hosts::open(count + 1)?) });
+            return Ok(Network {
+                servers,
+                conditions,
+                topology: Topology::Hosts(Hosts::open(count + 1)?),
+            });
         }
         let (servers, sockets) = reserve_ports(count)?;
         let relays = Relays::open(&servers, &conditions, seed)?;
@@ -44,8 +48,8 @@ impl Network {
         }
     }
 
-    /// Returns the host with this index. The index after the last server is the clients' host. Returns `None` if
-    /// everything runs directly on this machine.
+    /// Returns the host with this index. The index after the last server is the clients' host.
+    /// Returns `None` if everything runs directly on this machine.
     pub fn host(&self, number: usize) -> Option<Host> {
         match &self.topology {
             Topology::Hosts(hosts) => Some(hosts.host(number)),
@@ -54,7 +58,12 @@ impl Network {
     }
 
     /// Applies a fault's network conditions to the given directed links.
-    pub fn begin(&self, fault: usize, links: Vec<(usize, usize)>, conditions: Conditions) -> io::Result<()> {
+    pub fn begin(
+        &self,
+        fault: usize,
+        links: Vec<(usize, usize)>,
+        conditions: Conditions,
+    ) -> io::Result<()> {
         self.conditions.begin(fault, links, conditions);
         self.apply_conditions()
     }
@@ -65,7 +74,8 @@ impl Network {
         self.apply_conditions()
     }
 
-    /// Applies the current conditions to the hosts. Relays need no update, because they read the conditions themselves.
+    /// Applies the current conditions to the hosts. Relays need no update, because they read the
+    /// conditions themselves.
     fn apply_conditions(&self) -> io::Result<()> {
         match &self.topology {
             Topology::Hosts(hosts) => hosts.apply_conditions(&self.conditions),

@@ -7,7 +7,8 @@ use std::time::Duration;
 /// The network conditions caused by a fault.
 #[derive(Debug, PartialEq)]
 pub(crate) struct NetworkFault {
-    /// The affected directed links between servers. The index after the last server represents the clients.
+    /// The affected directed links between servers. The index after the last server represents the
+    /// clients.
     pub(crate) links: Vec<(usize, usize)>,
     pub(crate) conditions: Conditions,
     pub(crate) text: String,
@@ -19,7 +20,8 @@ pub(crate) fn map_to_range(draw: u64, min: u64, max: u64) -> u64 {
 }
 
 impl NetworkFault {
-    /// Returns the conditions caused by a fault that affects the server `victim`. Empty for other kinds of faults.
+    /// Returns the conditions caused by a fault that affects the server `victim`. Empty for other
+    /// kinds of faults.
     pub(crate) fn new(kind: Kind, draw: u64, victim: usize, names: &[String]) -> NetworkFault {
         let servers = names.len();
         let name_of = |server: usize| &*names[server];
@@ -36,10 +38,12 @@ impl NetworkFault {
                 let links = peers.flat_map(|other| [outgoing(other), incoming(other)]).collect();
                 (links, cut, format!("disconnect {}'s host", name_of(victim)))
             }
-            // Both servers can still reach the rest of the cluster, so the servers may disagree about who is alive.
+            // Both servers can still reach the rest of the cluster, so the servers may disagree
+            // about who is alive.
             Kind::Cut if draw % 4 == 1 => {
                 let other = pick_other(draw / 4);
-                let text = format!("cut the link between {} and {}", name_of(victim), name_of(other));
+                let text =
+                    format!("cut the link between {} and {}", name_of(victim), name_of(other));
                 (vec![outgoing(other), incoming(other)], cut, text)
             }
             Kind::Cut => {
@@ -48,17 +52,26 @@ impl NetworkFault {
                 if draw.is_multiple_of(2) && servers > 3 {
                     group.push(pick_other(draw / 2));
                 }
-                let crosses_cut =
-                    |(source, other): &(usize, usize)| group.contains(source) != group.contains(other);
+                let crosses_cut = |(source, other): &(usize, usize)| {
+                    group.contains(source) != group.contains(other)
+                };
                 let names: Vec<&str> = group.iter().copied().map(name_of).collect();
-                (all_links().filter(crosses_cut).collect(), cut, format!("cut off {}", names.join(" and ")))
+                (
+                    all_links().filter(crosses_cut).collect(),
+                    cut,
+                    format!("cut off {}", names.join(" and ")),
+                )
             }
-            Kind::OneWay if draw.is_multiple_of(2) => {
-                (others().map(outgoing).collect(), cut, format!("drop all messages from {}", name_of(victim)))
-            }
-            Kind::OneWay => {
-                (others().map(incoming).collect(), cut, format!("drop all messages to {}", name_of(victim)))
-            }
+            Kind::OneWay if draw.is_multiple_of(2) => (
+                others().map(outgoing).collect(),
+                cut,
+                format!("drop all messages from {}", name_of(victim)),
+            ),
+            Kind::OneWay => (
+                others().map(incoming).collect(),
+                cut,
+                format!("drop all messages to {}", name_of(victim)),
+            ),
             Kind::Delay => {
                 let delay = map_to_range(draw, 5, 150);
                 let ms = Duration::from_millis;
@@ -68,13 +81,20 @@ impl NetworkFault {
             }
             Kind::Loss => {
                 let loss_per_mille = map_to_range(draw, 20, 300);
-                let conditions = Conditions { lost: loss_per_mille as u32, ..Conditions::default() };
-                (all_links().collect(), conditions, format!("drop {}% of all packets", loss_per_mille / 10))
+                let conditions =
+                    Conditions { lost: loss_per_mille as u32, ..Conditions::default() };
+                (
+                    all_links().collect(),
+                    conditions,
+                    format!("drop {}% of all packets", loss_per_mille / 10),
+                )
             }
             Kind::SlowLine => {
                 let kilobytes = map_to_range(draw, 2, 50);
-                let conditions =
-                    Conditions { bytes_per_second: kilobytes as u32 * 1000, ..Conditions::default() };
+                let conditions = Conditions {
+                    bytes_per_second: kilobytes as u32 * 1000,
+                    ..Conditions::default()
+                };
                 let links = others().flat_map(|other| [outgoing(other), incoming(other)]).collect();
                 (links, conditions, format!("limit {} to {kilobytes} kB/s", name_of(victim)))
             }
@@ -91,7 +111,8 @@ mod tests {
     #[test]
     fn clients_reach_a_cut_off_server_but_not_a_disconnected_one() {
         let links = |kind| {
-            let mut links = NetworkFault::new(kind, 3, 1, &["s1", "s2", "s3"].map(str::to_owned)).links;
+            let mut links =
+                NetworkFault::new(kind, 3, 1, &["s1", "s2", "s3"].map(str::to_owned)).links;
             links.sort_unstable();
             links
         };

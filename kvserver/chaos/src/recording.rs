@@ -1,9 +1,10 @@
-//! Records the clients' operations as a history for the checker, as a file, and as timings for the chart.
+//! Records the clients' operations as a history for the checker, as a file, and as timings for the
+//! chart.
 //!
 //! Invariants
 //! - The lines of the file are in real-time order, because all clients share one thread.
-//! - In a traced run, the file contains all client records, like a server trace; otherwise it contains only requests
-//!   and responses.
+//! - In a traced run, the file contains all client records, like a server trace; otherwise it
+//!   contains only requests and responses.
 
 use labrpc::schema::{Event, Header, Node, Op, Record, Stamp};
 use labrpc::{JsonLines, Sink};
@@ -17,7 +18,8 @@ use std::rc::Rc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tracecheck::linear::History;
 
-/// When an operation started and ended, in nanoseconds since the start of the run, and whether its result is known.
+/// When an operation started and ended, in nanoseconds since the start of the run, and whether its
+/// result is known.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OperationTiming {
     pub(crate) from: u64,
@@ -72,7 +74,8 @@ impl Recording {
         started_at: Instant,
     ) -> io::Result<Rc<Recording>> {
         let lines = JsonLines::new(BufWriter::new(File::create(path)?), header)?;
-        let epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default() - started_at.elapsed();
+        let epoch =
+            SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default() - started_at.elapsed();
         let epoch = u64::try_from(epoch.as_nanos()).unwrap_or(0);
         Ok(Rc::new(Recording { started_at, epoch, traced, lines, state: RefCell::default() }))
     }
@@ -100,8 +103,10 @@ impl Sink for Recording {
     fn take(&self, record: Record) {
         let now = record.t_ns - self.epoch;
         let State { records, log: recorded, pending, error } = &mut *self.state.borrow_mut();
-        let is_essential =
-            matches!(record.event, Event::Invoke { .. } | Event::Return { .. } | Event::RunEnd { .. });
+        let is_essential = matches!(
+            record.event,
+            Event::Invoke { .. } | Event::Return { .. } | Event::RunEnd { .. }
+        );
         if !is_essential && !self.traced {
             return;
         }

@@ -1,11 +1,12 @@
-//! Proxies between the servers. Each direction from one server to another has its own relay and port, which applies the
-//! network conditions.
+//! Proxies between the servers. Each direction from one server to another has its own relay and
+//! port, which applies the network conditions.
 //!
-//! The relays carry TCP streams, so bytes are never lost or reordered: a simulated loss delays the data and everything
-//! after it. A cut link is simply silent, even for servers that are trying to connect.
+//! The relays carry TCP streams, so bytes are never lost or reordered: a simulated loss delays the
+//! data and everything after it. A cut link is simply silent, even for servers that are trying to
+//! connect.
 //!
-//! Invariant: bytes from one server to another are subject to the conditions for that direction, regardless of which
-//! server opened the connection.
+//! Invariant: bytes from one server to another are subject to the conditions for that direction,
+//! regardless of which server opened the connection.
 
 use crate::conditions::{Conditions, NetworkConditions};
 use rand::{RngExt, SeedableRng};
@@ -25,11 +26,13 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 /// Maximum number of bytes per read.
 const CHUNK_BYTES: usize = 16 << 10;
-/// Maximum number of chunks in flight. Beyond that, the sender blocks, as it would on a real connection.
+/// Maximum number of chunks in flight. Beyond that, the sender blocks, as it would on a real
+/// connection.
 const MAX_CHUNKS_IN_TRANSIT: usize = 256;
 /// TCP's initial retransmission timeout, which doubles on each retry.
 const RETRANSMISSION_TIMEOUT: Duration = Duration::from_millis(200);
-/// After a cut is healed, TCP may wait up to this much longer, because of its retransmission backoff.
+/// After a cut is healed, TCP may wait up to this much longer, because of its retransmission
+/// backoff.
 const MAX_DELAY_AFTER_CUT: Duration = Duration::from_secs(1);
 
 /// All active relays. Dropping them closes every port and connection.
@@ -59,14 +62,19 @@ impl Relays {
                 let port = Port::bind((Ipv4Addr::LOCALHOST, 0))?;
                 port.set_nonblocking(true)?;
                 row.push(port.local_addr()?);
-                ports.push((port, *server, conditions.subscribe(from, to), conditions.subscribe(to, from)));
+                ports.push((
+                    port,
+                    *server,
+                    conditions.subscribe(from, to),
+                    conditions.subscribe(to, from),
+                ));
             }
             addresses.push(row);
         }
         let (stop, stopped) = oneshot::channel();
         let thread = thread::Builder::new().name("lines".to_owned()).spawn(move || {
-            // If the runtime cannot start, there are no connections and the servers cannot elect a leader, which the
-            // run reports.
+            // If the runtime cannot start, there are no connections and the servers cannot elect a
+            // leader, which the run reports.
             let _ = labrpc::real::run(async move {
                 let random = Rc::new(RefCell::new(Pcg64Mcg::seed_from_u64(seed)));
                 for (port, server, outbound, inbound) in ports {
@@ -146,8 +154,8 @@ async fn relay_connection(
     forward(to_reader, from_writer, inbound, random).await;
 }
 
-/// Waits until a direction is open. Returns `None` if the run has ended. After a cut, there is an extra delay, because
-/// TCP retries only periodically.
+/// Waits until a direction is open. Returns `None` if the run has ended. After a cut, there is an
+/// extra delay, because TCP retries only periodically.
 async fn wait_until_open(link: &mut ConditionsReceiver, random: &Random) -> Option<()> {
     let start = Instant::now();
     if link
@@ -189,7 +197,8 @@ async fn forward(
             let due = (sent_at + chunk_delay(&conditions, &random)).max(idle_at);
             idle_at = due + transmission_time(chunk.len(), conditions.bytes_per_second);
             sleep_until(idle_at).await;
-            if wait_until_open(&mut link, &random).await.is_none() || writer.write_all(&chunk).await.is_err()
+            if wait_until_open(&mut link, &random).await.is_none()
+                || writer.write_all(&chunk).await.is_err()
             {
                 return;
             }

@@ -1,4 +1,5 @@
-//! Removes a server from the cluster and adds it again, as an administrator would: by retrying until it succeeds.
+//! Removes a server from the cluster and adds it again, as an administrator would: by retrying
+//! until it succeeds.
 
 use crate::hosts::Host;
 use kv_cluster::protocol::NodeError;
@@ -14,10 +15,12 @@ use std::time::{Duration, Instant};
 
 /// Delay between two attempts.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
-/// How long the administrator keeps trying to add the server back. If that fails, the run reports it.
+/// How long the administrator keeps trying to add the server back. If that fails, the run reports
+/// it.
 const REJOIN_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The temporary removal of a server, carried out on a separate thread. Dropping this stops the thread.
+/// The temporary removal of a server, carried out on a separate thread. Dropping this stops the
+/// thread.
 pub(crate) struct TemporaryRemoval {
     rejoin_requested: Arc<AtomicBool>,
     abandoned: Arc<AtomicBool>,
@@ -42,17 +45,19 @@ impl TemporaryRemoval {
             timeout: Duration::from_secs(5),
             ..Options::default()
         };
-        let administrator = thread::Builder::new().name("administrator".to_owned()).spawn(move || {
-            // If the thread cannot enter the network namespace, it cannot send requests, which the run will report.
-            if host.is_none_or(|host| host.enter().is_ok()) {
-                let _ = labrpc::real::run(remove_and_rejoin(
-                    Cluster::new(addresses, options),
-                    server,
-                    &rejoin_flag,
-                    &abandon_flag,
-                ));
-            }
-        })?;
+        let administrator =
+            thread::Builder::new().name("administrator".to_owned()).spawn(move || {
+                // If the thread cannot enter the network namespace, it cannot send requests, which
+                // the run will report.
+                if host.is_none_or(|host| host.enter().is_ok()) {
+                    let _ = labrpc::real::run(remove_and_rejoin(
+                        Cluster::new(addresses, options),
+                        server,
+                        &rejoin_flag,
+                        &abandon_flag,
+                    ));
+                }
+            })?;
         Ok(TemporaryRemoval { rejoin_requested, abandoned, administrator })
     }
 
@@ -93,7 +98,9 @@ async fn remove_and_rejoin(
     let deadline = Instant::now() + REJOIN_TIMEOUT;
     while !abandoned.load(Ordering::Relaxed)
         && Instant::now() < deadline
-        && !succeeded(cluster.request(async |node| node.join(context(), server, None, None).await).await)
+        && !succeeded(
+            cluster.request(async |node| node.join(context(), server, None, None).await).await,
+        )
     {
         tokio::time::sleep(RETRY_DELAY).await;
     }

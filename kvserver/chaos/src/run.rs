@@ -1,4 +1,5 @@
-//! A run: starts the cluster and the clients, carries out the schedule, and waits until the cluster has recovered.
+//! A run: starts the cluster and the clients, carries out the schedule, and waits until the cluster
+//! has recovered.
 //!
 //! Invariant: no matter why [`run`] returns, it leaves no processes or open ports behind.
 
@@ -41,8 +42,8 @@ pub struct Plan {
     pub rate: u32,
     /// The kinds of faults to inject.
     pub faults: Vec<Kind>,
-    /// Whether each server has its own host, so that faults affect packets. Otherwise they affect the traffic relayed
-    /// between ports.
+    /// Whether each server has its own host, so that faults affect packets. Otherwise they affect
+    /// the traffic relayed between ports.
     pub hosts: bool,
     /// The run's output folder. It must exist and be empty.
     pub folder: PathBuf,
@@ -67,7 +68,8 @@ pub struct InjectedFault {
 
 /// The data collected during a run, ready to be checked.
 pub(crate) struct RunData {
-    /// What the clients observed, up to the moment when a majority lost its disks, if that happened.
+    /// What the clients observed, up to the moment when a majority lost its disks, if that
+    /// happened.
     pub(crate) recorded: ClientLog,
     /// The state of the cluster after the last fault, or the reason it could not be recovered.
     pub(crate) final_state: anyhow::Result<FinalState>,
@@ -80,10 +82,11 @@ pub(crate) struct RunData {
     pub(crate) failures: Vec<String>,
     /// Servers that did not stop in time, one sentence each.
     pub(crate) slow_shutdowns: Vec<String>,
-    /// The longest this process went without being scheduled. A machine that busy delays the servers as well.
+    /// The longest this process went without being scheduled. A machine that busy delays the
+    /// servers as well.
     pub(crate) longest_stall: Duration,
-    /// For each slot: the name of the last server to occupy it, its initial memory usage, and its lowest memory usage
-    /// near the end of the run, in bytes.
+    /// For each slot: the name of the last server to occupy it, its initial memory usage, and its
+    /// lowest memory usage near the end of the run, in bytes.
     pub(crate) memory: Vec<(String, u64, u64)>,
     pub(crate) header: Header,
 }
@@ -100,8 +103,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the last fault waits for its preconditions to be met.
 const LAST_FAULT_TIMEOUT_MS: u64 = 20_000;
 
-/// Sets up the slow-disk and full-disk faults. If both are requested, servers alternate between a real disk, which can
-/// be throttled, and a small disk.
+/// Sets up the slow-disk and full-disk faults. If both are requested, servers alternate between a
+/// real disk, which can be throttled, and a small disk.
 fn prepare_disks(plan: &Plan) -> io::Result<(Option<DiskThrottle>, BTreeMap<usize, SmallDisk>)> {
     let has_slow_disks = plan.faults.contains(&Kind::SlowDisk);
     let has_full_disks = plan.faults.contains(&Kind::FullDisk);
@@ -147,11 +150,14 @@ impl Clients {
             testbed.supervise(u64::MAX)?;
         }
         let result = self.thread.join();
-        Ok(result.unwrap_or_else(|error| Err(io::Error::other(labrpc::panic_message(&*error).to_owned())))?)
+        Ok(result.unwrap_or_else(|error| {
+            Err(io::Error::other(labrpc::panic_message(&*error).to_owned()))
+        })?)
     }
 }
 
-/// Performs a run. `on_fault` is called at the start of each fault. The run ends early when `interrupted` becomes true.
+/// Performs a run. `on_fault` is called at the start of each fault. The run ends early when
+/// `interrupted` becomes true.
 pub(crate) fn run(
     plan: &Plan,
     interrupted: &AtomicBool,
@@ -166,8 +172,13 @@ pub(crate) fn run(
         client_offset: 0,
         key_prefix: 'k',
         rate: plan.rate,
-        // After a majority has lost its disks, no server responds, so operations should time out sooner.
-        operation_timeout_ms: if plan.faults.contains(&Kind::LostMajority) { 3_000 } else { 10_000 },
+        // After a majority has lost its disks, no server responds, so operations should time out
+        // sooner.
+        operation_timeout_ms: if plan.faults.contains(&Kind::LostMajority) {
+            3_000
+        } else {
+            10_000
+        },
         seed: plan.seed,
         header: header.clone(),
         file: plan.folder.join("clients.jsonl"),
@@ -200,7 +211,8 @@ pub(crate) fn run(
             let final_state = match disaster.recover(&mut testbed, &mut ticker)? {
                 Err(error) => Err(error),
                 Ok(name) => {
-                    // The new clients use separate keys, so that the old keys show which data survived.
+                    // The new clients use separate keys, so that the old keys show which data
+                    // survived.
                     let workload = Workload {
                         client_offset: plan.clients + 1,
                         key_prefix: 'n',
@@ -212,8 +224,13 @@ pub(crate) fn run(
                     let clients = Clients::start(workload, &testbed)?;
                     clients.phase.send_replace(Phase::Work);
                     let deadline = Instant::now() + cool_down(plan.time);
-                    let (log_after, final_state) =
-                        wait_for_recovery(clients, &mut testbed, &mut ticker, deadline, &mut min_memory)?;
+                    let (log_after, final_state) = wait_for_recovery(
+                        clients,
+                        &mut testbed,
+                        &mut ticker,
+                        deadline,
+                        &mut min_memory,
+                    )?;
                     disaster.log_after = Some(log_after);
                     Ok(final_state)
                 }
@@ -256,7 +273,8 @@ fn start_cluster(plan: &Plan) -> Result<Testbed, RunError> {
         fs::create_dir_all(disk(&settings.folder, slot))?;
     }
     let server = |slot: usize| {
-        let peer_addresses: Vec<SocketAddr> = (0..count).map(|other| network.address(slot, other)).collect();
+        let peer_addresses: Vec<SocketAddr> =
+            (0..count).map(|other| network.address(slot, other)).collect();
         Server::new(slot, network.servers[slot], peer_addresses, network.host(slot))
     };
     let servers = (0..count).map(server).collect();
@@ -292,7 +310,9 @@ fn wait_until_ready(
     while !lock(&testbed.cluster_status).all_ready(started_at) {
         ticker.next()?;
         let exited = testbed.servers.iter_mut().find_map(|server| {
-            server.exit_status().map(|status| (server.name(), server.log_path(&testbed.settings), status))
+            server
+                .exit_status()
+                .map(|status| (server.name(), server.log_path(&testbed.settings), status))
         });
         if let Some((name, log, status)) = exited {
             return Err(RunError::Failed(format!(
@@ -310,8 +330,8 @@ fn wait_until_ready(
     Ok(())
 }
 
-/// Keeps the clients running until the given time, and until every server is ready again. Records the lowest memory use
-/// of each server.
+/// Keeps the clients running until the given time, and until every server is ready again. Records
+/// the lowest memory use of each server.
 fn wait_for_recovery(
     clients: Clients,
     testbed: &mut Testbed,
@@ -322,7 +342,9 @@ fn wait_for_recovery(
     let healed_at = Instant::now();
     let mut recovery_time = None;
     min_memory.fill(u64::MAX);
-    while Instant::now() < deadline || (recovery_time.is_none() && healed_at.elapsed() < RECOVERY_TIMEOUT) {
+    while Instant::now() < deadline
+        || (recovery_time.is_none() && healed_at.elapsed() < RECOVERY_TIMEOUT)
+    {
         ticker.next()?;
         testbed.supervise(u64::MAX)?;
         if recovery_time.is_none()
@@ -331,13 +353,15 @@ fn wait_for_recovery(
         {
             recovery_time = Some(healed_at.elapsed());
         }
-        // A server may briefly need far more memory, for example for a snapshot. That is not a leak.
+        // A server may briefly need far more memory, for example for a snapshot. That is not a
+        // leak.
         for (min_memory, server) in min_memory.iter_mut().zip(&testbed.servers) {
             *min_memory = server.memory().unwrap_or(*min_memory).min(*min_memory);
         }
     }
     let (recorded, final_reads) = clients.end(Phase::End, testbed, ticker)?;
-    let final_reads = final_reads.ok_or_else(|| io::Error::other("the servers' data was not read"))?;
+    let final_reads =
+        final_reads.ok_or_else(|| io::Error::other("the servers' data was not read"))?;
     Ok((recorded, FinalState { final_reads, recovery_time }))
 }
 
@@ -358,7 +382,8 @@ fn run_schedule(
         let now = schedule_start.elapsed();
         let now_ms = now.as_millis() as u64;
         testbed.supervise(now_ms)?;
-        let expired = testbed.active.iter().filter(|active| active.planned.ends_ms() <= now_ms).cloned();
+        let expired =
+            testbed.active.iter().filter(|active| active.planned.ends_ms() <= now_ms).cloned();
         for active in expired.collect::<Vec<_>>() {
             testbed.end(active.number)?;
             let from = start_times
@@ -379,7 +404,9 @@ fn run_schedule(
                     start_times.push((next, now));
                 }
                 // The last fault waits until every server is back.
-                None if fault.kind == Kind::LostMajority && now_ms < fault.at_ms + LAST_FAULT_TIMEOUT_MS => {
+                None if fault.kind == Kind::LostMajority
+                    && now_ms < fault.at_ms + LAST_FAULT_TIMEOUT_MS =>
+                {
                     break;
                 }
                 None => skipped += 1,

@@ -1,8 +1,8 @@
 //! The servers' processes, each with its own folder, port and log.
 //!
 //! Invariants
-//! - No server outlives this process. Each stops when its standard input closes, which happens even if this process is
-//!   killed; a paused server is resumed so that it can stop.
+//! - No server outlives this process. Each stops when its standard input closes, which happens even
+//!   if this process is killed; a paused server is resumed so that it can stop.
 //! - A server that stops unexpectedly is detected and restarted.
 
 use crate::copies;
@@ -78,7 +78,8 @@ enum JoinMode {
     Later { replaces: Option<Id> },
 }
 
-/// The clock a process starts with: either the system clock or one set some number of seconds ahead.
+/// The clock a process starts with: either the system clock or one set some number of seconds
+/// ahead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Clock {
     Normal,
@@ -120,8 +121,8 @@ impl Server {
         }
     }
 
-    /// Creates a duplicate of this server that uses a copy of its folder and a different port. With `is_clone`, the
-    /// duplicate simulates a disk clone and cannot detect that it is a copy.
+    /// Creates a duplicate of this server that uses a copy of its folder and a different port. With
+    /// `is_clone`, the duplicate simulates a disk clone and cannot detect that it is a copy.
     pub(crate) fn copy(&self, settings: &SharedSettings, is_clone: bool) -> io::Result<Server> {
         let listen = match &self.host {
             Some(_) => SocketAddr::new(self.listen.ip(), self.listen.port() + 1),
@@ -175,7 +176,8 @@ impl Server {
         rename(&self.disk(settings).join(self.name()), &self.saved_data_path(settings))
     }
 
-    /// Restores the data that the server had before it lost its disk. The server must not be running.
+    /// Restores the data that the server had before it lost its disk. The server must not be
+    /// running.
     pub(crate) fn restore_disk(&mut self, settings: &SharedSettings) -> io::Result<()> {
         let data = self.disk(settings).join(self.name());
         if data.exists() {
@@ -187,8 +189,8 @@ impl Server {
         copies::disguise_as_clone(&data)
     }
 
-    /// Prepares the slot for a new server, which asks to join the cluster, possibly as a replacement for the old one.
-    /// The previous server must not be running.
+    /// Prepares the slot for a new server, which asks to join the cluster, possibly as a
+    /// replacement for the old one. The previous server must not be running.
     pub(crate) fn replace(&mut self, id: Id, swap_member: bool) {
         self.join_mode = JoinMode::Later { replaces: swap_member.then_some(self.id) };
         (self.id, self.lost_data, self.is_joining) = (id, false, true);
@@ -197,13 +199,17 @@ impl Server {
     /// Returns the options that describe the cluster.
     fn cluster_args(&self) -> Vec<String> {
         let JoinMode::Later { replaces } = self.join_mode else {
-            let nodes = (1..).zip(&self.peer_addresses).map(|(id, address)| format!("{}={address}", Id(id)));
+            let nodes = (1..)
+                .zip(&self.peer_addresses)
+                .map(|(id, address)| format!("{}={address}", Id(id)));
             return vec![format!("--cluster-nodes={}", nodes.collect::<Vec<_>>().join(","))];
         };
         let others = (0..).zip(&self.peer_addresses).filter(|(slot, _)| *slot != self.slot);
         let others = others.map(|(_, address)| address.to_string()).collect::<Vec<_>>().join(",");
-        let arguments =
-            [format!("--cluster-nodes={}={}", self.id, self.listen), format!("--cluster-join={others}")];
+        let arguments = [
+            format!("--cluster-nodes={}={}", self.id, self.listen),
+            format!("--cluster-join={others}"),
+        ];
         arguments
             .into_iter()
             .chain(replaces.map(|replaced| format!("--cluster-replace={replaced}")))
@@ -233,8 +239,8 @@ impl Server {
         command
     }
 
-    /// Turns this server into a single-member cluster. The server must not be running. Returns the command's output, or
-    /// the reason it failed.
+    /// Turns this server into a single-member cluster. The server must not be running. Returns the
+    /// command's output, or the reason it failed.
     pub(crate) fn recover(&self, settings: &SharedSettings) -> io::Result<Result<String>> {
         self.run_recover(settings, &["--yes"])
     }
@@ -245,7 +251,11 @@ impl Server {
         Ok(LastEntry::find_in(&output).context(output))
     }
 
-    fn run_recover(&self, settings: &SharedSettings, arguments: &[&str]) -> io::Result<Result<String>> {
+    fn run_recover(
+        &self,
+        settings: &SharedSettings,
+        arguments: &[&str],
+    ) -> io::Result<Result<String>> {
         let mut command = self.command(settings, Clock::Normal, "recover");
         let mut run = || command.args(arguments).stdin(Stdio::null()).output();
         let Output { status, stdout, stderr } = match &self.host {
@@ -262,7 +272,11 @@ impl Server {
     }
 
     pub(crate) fn log_path(&self, settings: &SharedSettings) -> PathBuf {
-        settings.folder.join(format!("{}{}.log", self.name(), if self.is_copy { "-copy" } else { "" }))
+        settings.folder.join(format!(
+            "{}{}.log",
+            self.name(),
+            if self.is_copy { "-copy" } else { "" }
+        ))
     }
 
     /// Starts the server with its existing data, unless it is already running.
@@ -274,7 +288,8 @@ impl Server {
         command.arg("--until-stdin-closes");
         // Use small limits, so that even a short run takes snapshots.
         command.args(["--storage-snapshot-size", "24KiB", "--storage-trailing-entries", "100"]);
-        // A server that has lost its disk would restart at incarnation 1 and write to the same trace file again.
+        // A server that has lost its disk would restart at incarnation 1 and write to the same
+        // trace file again.
         self.trace = None;
         if settings.traced && !self.lost_data {
             self.trace = Some(NextTrace::new(&settings.folder, &self.name()));
@@ -301,8 +316,9 @@ impl Server {
         }
     }
 
-    /// Kills the server with SIGKILL. Waits for its first record, because a start that leaves none makes the run
-    /// inconclusive, and on a busy machine a start can take longer than a short fault.
+    /// Kills the server with SIGKILL. Waits for its first record, because a start that leaves none
+    /// makes the run inconclusive, and on a busy machine a start can take longer than a short
+    /// fault.
     pub(crate) fn kill(&mut self) -> io::Result<()> {
         let deadline = Instant::now() + FIRST_RECORD_TIMEOUT;
         while !self.paused
@@ -350,7 +366,11 @@ impl Server {
         let start = Instant::now();
         while self.process.is_some() {
             if let Some(status) = self.exit_status() {
-                return Ok(if status.success() { Shutdown::Orderly } else { Shutdown::Failed(status) });
+                return Ok(if status.success() {
+                    Shutdown::Orderly
+                } else {
+                    Shutdown::Failed(status)
+                });
             }
             if start.elapsed() > SHUTDOWN_TIMEOUT {
                 return self.kill().map(|()| Shutdown::Killed(SHUTDOWN_TIMEOUT));
@@ -371,7 +391,11 @@ impl Server {
 /// Moves a file or folder, even across file systems.
 fn rename(from: &Path, to: &Path) -> io::Result<()> {
     let status = Command::new("mv").arg(from).arg(to).status()?;
-    if status.success() { Ok(()) } else { Err(io::Error::other(format!("cannot move {}", from.display()))) }
+    if status.success() {
+        Ok(())
+    } else {
+        Err(io::Error::other(format!("cannot move {}", from.display())))
+    }
 }
 
 /// Returns the folder that represents the disk of the server in this slot.
@@ -399,8 +423,8 @@ pub(crate) fn last_errors(log: &Path) -> String {
     if last.is_empty() { lines.last().cloned().unwrap_or_default() } else { last }
 }
 
-/// Whether a server exited because of a disk that has been cleared since. Its write may fail just before that, and the
-/// process needs a moment to end. `errors` are its [last errors](last_errors).
+/// Whether a server exited because of a disk that has been cleared since. Its write may fail just
+/// before that, and the process needs a moment to end. `errors` are its [last errors](last_errors).
 pub(crate) fn is_late_exit_after_full_disk(errors: &str, time_since_cleared: Duration) -> bool {
     const EXIT_TIME: Duration = Duration::from_secs(2);
     time_since_cleared < EXIT_TIME && errors.ends_with(&io::Error::from(Errno::ENOSPC).to_string())
@@ -416,8 +440,8 @@ mod tests {
         let directory = tempfile::tempdir()?;
         let folder = directory.path().to_owned();
         let program = folder.join("slow");
-        let script =
-            "#!/bin/sh\ncd \"${0%/*}\"; echo header >s1-$$.jsonl; sleep 0.3; seq 2 >>s1-$$.jsonl; sleep 60";
+        let script = "#!/bin/sh\ncd \"${0%/*}\"; echo header >s1-$$.jsonl; sleep 0.3; seq 2 \
+                      >>s1-$$.jsonl; sleep 60";
         fs::write(&program, script)?;
         fs::set_permissions(&program, fs::Permissions::from_mode(0o755))?;
         let settings = SharedSettings { program, cluster: "test".to_owned(), folder, traced: true };

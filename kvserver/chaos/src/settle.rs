@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// How long to wait for the servers to converge. This is real time, but a timeout only makes the check inconclusive.
+/// How long to wait for the servers to converge. This is real time, but a timeout only makes the
+/// check inconclusive.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The final checks made after the clients have finished.
@@ -63,12 +64,13 @@ async fn compare(cluster: &Cluster) -> Result<AppliedState, Mismatch> {
     for (address, node) in cluster.nodes() {
         // Ask for the ID, because the server at this address may be a replacement.
         let status = node.status(context()).await;
-        let status = status
-            .map_err(|error| Mismatch::Lagging(format!("{address}: {}", describe_rpc_error(&error))))?;
+        let status = status.map_err(|error| {
+            Mismatch::Lagging(format!("{address}: {}", describe_rpc_error(&error)))
+        })?;
         let server = status.server;
-        let state = read(node)
-            .await
-            .map_err(|error| Mismatch::Lagging(format!("cannot read data from {server}: {error}")))?;
+        let state = read(node).await.map_err(|error| {
+            Mismatch::Lagging(format!("cannot read data from {server}: {error}"))
+        })?;
         let Some((other, first_state)) = &first else {
             first = Some((server, state));
             continue;
@@ -77,8 +79,8 @@ async fn compare(cluster: &Cluster) -> Result<AppliedState, Mismatch> {
             let first_index = first_state.0;
             let index = state.0;
             let reason = format!(
-                "{other} has applied the log up to index {first_index}, but {server} has applied it up to \
-                index {index}"
+                "{other} has applied the log up to index {first_index}, but {server} has applied \
+                 it up to index {index}"
             );
             return Err(Mismatch::Lagging(reason));
         }
@@ -86,7 +88,9 @@ async fn compare(cluster: &Cluster) -> Result<AppliedState, Mismatch> {
             return Err(Mismatch::State(format!("after entry {} {reason}", state.0)));
         }
     }
-    first.map(|(_, state)| state).ok_or_else(|| Mismatch::Lagging("there are no servers".to_owned()))
+    first
+        .map(|(_, state)| state)
+        .ok_or_else(|| Mismatch::Lagging("there are no servers".to_owned()))
 }
 
 /// Describes the first key on which two servers differ.
@@ -94,7 +98,8 @@ fn difference(
     (server, data): (Server, &BTreeMap<String, String>),
     (other, other_data): (Server, &BTreeMap<String, String>),
 ) -> Option<String> {
-    let key = data.keys().chain(other_data.keys()).find(|key| data.get(*key) != other_data.get(*key))?;
+    let key =
+        data.keys().chain(other_data.keys()).find(|key| data.get(*key) != other_data.get(*key))?;
     let value = |data: &BTreeMap<String, String>| {
         data.get(key).map_or("nothing".to_owned(), |value| format!("{value:?}"))
     };
@@ -107,10 +112,14 @@ pub(crate) async fn read(node: &NodeClient) -> Result<AppliedState> {
     let mut after = None;
     let mut index = None;
     loop {
-        let page = node.list(context(), String::new(), after.take(), u32::MAX, Consistency::Stale).await;
+        let page =
+            node.list(context(), String::new(), after.take(), u32::MAX, Consistency::Stale).await;
         let page = page.map_err(|error| anyhow!(describe_rpc_error(&error)))?;
         let page = page.map_err(|error| anyhow!("{error}"))?;
-        ensure!(*index.get_or_insert(page.how.index) == page.how.index, "its state is still changing");
+        ensure!(
+            *index.get_or_insert(page.how.index) == page.how.index,
+            "its state is still changing"
+        );
         data.extend(page.keys);
         if !page.more {
             return Ok((page.how.index, data));

@@ -2,16 +2,17 @@
 //!
 //! Invariants
 //! - Each transaction writes the same value to two keys, so that a partial transaction is detected.
-//! - The lock is a key that is created only if it does not exist, and is attached to its holder's lease. A client holds
-//!   the lock until it revokes the lease, or until the lease expires by the client's own clock.
+//! - The lock is a key that is created only if it does not exist, and is attached to its holder's
+//!   lease. A client holds the lock until it revokes the lease, or until the lease expires by the
+//!   client's own clock.
 
 use crate::finding::Finding;
 use crate::phase::{Phase, should_continue};
 use kv_cluster::protocol::{Consistency, Events, NodeError, StoreResult};
 use kv_cluster::{Cluster, NodeClient};
 use kv_store::{
-    Answer, Command, CommandError, Compare, Done, Event, Keys, LeaseId, Operand, Operation, Put, Read,
-    Relation, Revision, Txn,
+    Answer, Command, CommandError, Compare, Done, Event, Keys, LeaseId, Operand, Operation, Put,
+    Read, Relation, Revision, Txn,
 };
 use labrpc::context;
 use rand::{RngExt, SeedableRng};
@@ -69,7 +70,12 @@ async fn execute(cluster: &Cluster, command: Command) -> Result<Answer, NodeErro
 }
 
 fn put(key: &str, value: &str, lease: LeaseId) -> Operation {
-    Operation::Put(Put { key: key.into(), value: Some(value.into()), lease: Some(lease), previous: false })
+    Operation::Put(Put {
+        key: key.into(),
+        value: Some(value.into()),
+        lease: Some(lease),
+        previous: false,
+    })
 }
 
 async fn run_writer(
@@ -86,7 +92,8 @@ async fn run_writer(
         }
         let value = format!("{number}.{count}");
         let pair = random.random_range(0..5);
-        let puts = ["a", "b"].map(|half| put(&format!("{}{pair}/{half}", names.transactions), &value, 0));
+        let puts =
+            ["a", "b"].map(|half| put(&format!("{}{pair}/{half}", names.transactions), &value, 0));
         let txn = Txn { success: puts.to_vec(), ..Txn::default() };
         if let Ok(answer) = execute(&cluster, Command::Do(Operation::Txn(txn))).await {
             observations.borrow_mut().written.push((answer.revision, value));
@@ -115,10 +122,15 @@ async fn run_lock_client(
             is: Relation::Equal,
             to: Operand::Version(0),
         };
-        let txn =
-            Txn { compare: vec![compare], success: vec![put(&names.lock, "", lease)], failure: Vec::new() };
+        let txn = Txn {
+            compare: vec![compare],
+            success: vec![put(&names.lock, "", lease)],
+            failure: Vec::new(),
+        };
         let response = execute(&cluster, Command::Do(Operation::Txn(txn))).await;
-        if matches!(response, Ok(Answer { done: Done::Txn(true, _), .. })) && Instant::now() < expires_at {
+        if matches!(response, Ok(Answer { done: Done::Txn(true, _), .. }))
+            && Instant::now() < expires_at
+        {
             let from = Instant::now();
             sleep(Duration::from_millis(random.random_range(10..500))).await;
             observations.borrow_mut().lock_periods.push((from, Instant::now().min(expires_at)));
@@ -127,7 +139,8 @@ async fn run_lock_client(
     }
 }
 
-/// Watches the keys, rotating through the servers, until revision `last_revision` is known and has been received.
+/// Watches the keys, rotating through the servers, until revision `last_revision` is known and has
+/// been received.
 async fn run_watcher(
     cluster: Rc<Cluster>,
     names: KeyNames,
@@ -184,13 +197,15 @@ async fn run_watcher(
     }
 }
 
-/// Runs the clients until their phase ends, and then waits until the watchers have received everything.
+/// Runs the clients until their phase ends, and then waits until the watchers have received
+/// everything.
 pub(crate) async fn run_clients(
     cluster: Rc<Cluster>,
     key_prefix: char,
     phase: watch::Receiver<Phase>,
 ) -> Observations {
-    let names = KeyNames { transactions: format!("txn-{key_prefix}/"), lock: format!("lock-{key_prefix}") };
+    let names =
+        KeyNames { transactions: format!("txn-{key_prefix}/"), lock: format!("lock-{key_prefix}") };
     let observations = SharedObservations::default();
     observations.borrow_mut().received = vec![Vec::new(); WATCHERS];
     observations.borrow_mut().next_revision = vec![2; WATCHERS];
@@ -227,7 +242,8 @@ pub(crate) async fn run_clients(
     while workers.join_next().await.is_some() {}
     if *phase.borrow() == Phase::End {
         let read = Read { only_count: true, ..Read::of(Keys::all()) };
-        let call = async |node: &NodeClient| node.find(context(), read.clone(), Consistency::Strong).await;
+        let call =
+            async |node: &NodeClient| node.find(context(), read.clone(), Consistency::Strong).await;
         match cluster.send_once(Instant::now() + CATCH_UP_TIMEOUT, call).await {
             Ok(Ok(answer)) => {
                 last_revision.send_replace(answer.revision);
@@ -259,11 +275,13 @@ impl Observations {
             return violations.into_iter().map(|message| Finding::failed(message, "")).collect();
         }
         if self.written.is_empty() {
-            return vec![Finding::inconclusive("no transaction succeeded, so the watches were not tested")];
+            return vec![Finding::inconclusive(
+                "no transaction succeeded, so the watches were not tested",
+            )];
         }
         vec![Finding::passed(format!(
-            "{} transactions had unique revisions, {} watchers received every change exactly once and in order, and \
-             the lock was acquired {} times, never by two clients at once",
+            "{} transactions had unique revisions, {} watchers received every change exactly once \
+             and in order, and the lock was acquired {} times, never by two clients at once",
             self.written.len(),
             self.received.len(),
             self.lock_periods.len()
@@ -284,7 +302,8 @@ impl Observations {
                 let [(before, earlier_key, _), (after, later_key, _)] = pair else { continue };
                 if before > after || (before == after && earlier_key >= later_key) {
                     return Some(format!(
-                        "watcher {number} received {later_key} at revision {after} after {earlier_key} at {before}"
+                        "watcher {number} received {later_key} at revision {after} after \
+                         {earlier_key} at {before}"
                     ));
                 }
             }
@@ -292,19 +311,23 @@ impl Observations {
             events.iter().for_each(|(revision, _, value)| {
                 values_by_revision.entry(*revision).or_default().push(value)
             });
-            if let Some((revision, halves)) =
-                values_by_revision.iter().find(|(_, halves)| halves.len() != 2 || halves[0] != halves[1])
+            if let Some((revision, halves)) = values_by_revision
+                .iter()
+                .find(|(_, halves)| halves.len() != 2 || halves[0] != halves[1])
             {
                 return Some(format!(
-                    "watcher {number} received a partial transaction at revision {revision}: {halves:?}"
+                    "watcher {number} received a partial transaction at revision {revision}: \
+                     {halves:?}"
                 ));
             }
             let is_lost = |(revision, value): &&(Revision, String)| {
-                revision < until && values_by_revision.get(revision).is_none_or(|halves| *halves[0] != *value)
+                revision < until
+                    && values_by_revision.get(revision).is_none_or(|halves| *halves[0] != *value)
             };
             if let Some((revision, value)) = self.written.iter().find(is_lost) {
                 return Some(format!(
-                    "watcher {number} did not receive {value}, which was acknowledged at revision {revision}"
+                    "watcher {number} did not receive {value}, which was acknowledged at revision \
+                     {revision}"
                 ));
             }
         }
@@ -365,7 +388,10 @@ mod tests {
             &observations_with(|observations| drop(observations.received[0].pop())),
             "a partial transaction",
         );
-        assert_fails_with(&observations_with(|observations| observations.written[1].0 = 2), "assigned twice");
+        assert_fails_with(
+            &observations_with(|observations| observations.written[1].0 = 2),
+            "assigned twice",
+        );
         let now = Instant::now();
         let ms = Duration::from_millis;
         let mut overlapping = sample_observations();

@@ -1,5 +1,5 @@
-//! Checks which faults this machine supports. Most need nothing special; some need permissions or programs that not
-//! every machine has.
+//! Checks which faults this machine supports. Most need nothing special; some need permissions or
+//! programs that not every machine has.
 
 use crate::conditions::Conditions;
 use crate::disks::{DiskThrottle, unshare_mounts};
@@ -17,14 +17,15 @@ use std::thread;
 /// Returns an error that says what is missing.
 pub fn check_hosts_supported() -> Result<()> {
     // Try every kind of rule that a fault may need.
-    let fault_conditions = Conditions { cut: true, lost: 1, bytes_per_second: 1, ..Conditions::default() };
+    let fault_conditions =
+        Conditions { cut: true, lost: 1, bytes_per_second: 1, ..Conditions::default() };
     Network::open(1, true, 0)
         .and_then(|network| network.begin(0, vec![(0, 1)], fault_conditions))
         .map_err(|error| anyhow!("requires root, and the programs `ip` and `nft` ({error})"))
 }
 
-/// Checks whether this machine supports a kind of fault, given the servers' data folder and whether they run on
-/// separate hosts.
+/// Checks whether this machine supports a kind of fault, given the servers' data folder and whether
+/// they run on separate hosts.
 ///
 /// # Errors
 /// Returns an error that says what is missing.
@@ -44,9 +45,13 @@ pub fn check_fault_supported(kind: Kind, folder: &Path, use_hosts: bool) -> Resu
             Ok(())
         }
         Kind::SlowDisk => DiskThrottle::new(folder).map(drop).map_err(|error| {
-            anyhow!("requires root, cgroups v1 and a real disk under {} ({error})", folder.display())
+            anyhow!(
+                "requires root, cgroups v1 and a real disk under {} ({error})",
+                folder.display()
+            )
         }),
-        // Mount namespaces are per thread, so probe on a new thread to leave the current one unaffected.
+        // Mount namespaces are per thread, so probe on a new thread to leave the current one
+        // unaffected.
         Kind::FullDisk => thread::spawn(unshare_mounts)
             .join()
             .unwrap_or_else(|_| Err(io::Error::other("it panicked")))

@@ -13,7 +13,9 @@ use crate::loss::{Action, DiskLoss};
 use crate::network::Network;
 use crate::network_fault::{NetworkFault, map_to_range};
 use crate::removal::TemporaryRemoval;
-use crate::servers::{Clock, Server, SharedSettings, Shutdown, is_late_exit_after_full_disk, last_errors};
+use crate::servers::{
+    Clock, Server, SharedSettings, Shutdown, is_late_exit_after_full_disk, last_errors,
+};
 use raftlab_types::Server as Id;
 use std::collections::BTreeMap;
 use std::fs;
@@ -67,11 +69,19 @@ pub(crate) struct Testbed {
 
 impl Testbed {
     /// Starts a fault. Returns `None` if no server is eligible.
-    pub(crate) fn begin(&mut self, number: usize, planned: PlannedFault) -> io::Result<Option<&ActiveFault>> {
-        // A clone cannot be distinguished from an original that is isolated or down, so no other fault is allowed at
-        // the same time.
+    pub(crate) fn begin(
+        &mut self,
+        number: usize,
+        planned: PlannedFault,
+    ) -> io::Result<Option<&ActiveFault>> {
+        // A clone cannot be distinguished from an original that is isolated or down, so no other
+        // fault is allowed at the same time.
         let is_exclusive = |kind| matches!(kind, Kind::CopiedFolder | Kind::OutdatedCopy);
-        if self.active.iter().any(|active| is_exclusive(planned.kind) || is_exclusive(active.planned.kind)) {
+        if self
+            .active
+            .iter()
+            .any(|active| is_exclusive(planned.kind) || is_exclusive(active.planned.kind))
+        {
             return Ok(None);
         }
         let leader = lock(&self.cluster_status).leader();
@@ -86,20 +96,24 @@ impl Testbed {
                 candidates.find(|victim| self.is_unaffected(*victim))
             }
             // Only a real disk can be slowed down.
-            Kind::SlowDisk => candidates
-                .find(|victim| self.is_unaffected(*victim) && !self.small_disks.contains_key(victim)),
-            Kind::FullDisk => {
-                candidates.find(|victim| self.is_unaffected(*victim) && self.small_disks.contains_key(victim))
+            Kind::SlowDisk => candidates.find(|victim| {
+                self.is_unaffected(*victim) && !self.small_disks.contains_key(victim)
+            }),
+            Kind::FullDisk => candidates.find(|victim| {
+                self.is_unaffected(*victim) && self.small_disks.contains_key(victim)
+            }),
+            Kind::Rolling => {
+                candidates.all(|server| self.is_unaffected(server)).then_some(preferred_slot)
             }
-            Kind::Rolling => candidates.all(|server| self.is_unaffected(server)).then_some(preferred_slot),
             Kind::LostDisk
             | Kind::LostMajority
             | Kind::CopiedFolder
             | Kind::OutdatedCopy
             | Kind::DamagedSnapshot => {
-                let is_possible =
-                    self.has_full_membership() && usize::from(self.last_id) + count < u8::MAX.into();
-                (is_possible && candidates.all(|server| self.is_unaffected(server))).then_some(preferred_slot)
+                let is_possible = self.has_full_membership()
+                    && usize::from(self.last_id) + count < u8::MAX.into();
+                (is_possible && candidates.all(|server| self.is_unaffected(server)))
+                    .then_some(preferred_slot)
             }
             // Losing another server could mean losing quorum permanently.
             Kind::Members => (!self.has_unrecovered_disk_loss()).then_some(preferred_slot),
@@ -124,9 +138,12 @@ impl Testbed {
         } else {
             self.inject(number, planned, victim, &names)?
         };
-        let is_symmetric = affects_all || matches!(planned.kind, Kind::Rolling | Kind::Delay | Kind::Loss);
+        let is_symmetric =
+            affects_all || matches!(planned.kind, Kind::Rolling | Kind::Delay | Kind::Loss);
         let role = match leader {
-            Some(leader) if loss.lost_servers().contains(&leader) => format!(" ({} leads)", names[leader]),
+            Some(leader) if loss.lost_servers().contains(&leader) => {
+                format!(" ({} leads)", names[leader])
+            }
             Some(leader) if leader == victim && !is_symmetric => " (leads)".to_owned(),
             _ => String::new(),
         };
@@ -156,7 +173,8 @@ impl Testbed {
             || self.active.iter().any(|active| !active.loss.steps.is_empty())
     }
 
-    /// Returns whether every server is a voter according to the leader, with no membership change in progress.
+    /// Returns whether every server is a voter according to the leader, with no membership change
+    /// in progress.
     pub(crate) fn has_full_membership(&self) -> bool {
         let cluster_status = lock(&self.cluster_status);
         let Some((_, status)) =
@@ -198,7 +216,8 @@ impl Testbed {
     ) -> io::Result<String> {
         let draw = planned.draw;
         let name = &names[victim];
-        let NetworkFault { links, conditions, text } = NetworkFault::new(planned.kind, draw, victim, names);
+        let NetworkFault { links, conditions, text } =
+            NetworkFault::new(planned.kind, draw, victim, names);
         if !links.is_empty() {
             self.network.begin(number, links, conditions)?;
         }
@@ -217,7 +236,9 @@ impl Testbed {
             Kind::Rolling => Ok("restart the servers one at a time".to_owned()),
             Kind::SlowDisk => {
                 let writes = map_to_range(draw, 3, 60);
-                if let (Some(throttle), Some(process)) = (&self.throttle, self.servers[victim].pid()) {
+                if let (Some(throttle), Some(process)) =
+                    (&self.throttle, self.servers[victim].pid())
+                {
                     throttle.throttle(process, writes)?;
                 }
                 Ok(format!("limit {name} to {writes} writes per second"))
@@ -229,7 +250,8 @@ impl Testbed {
                 let network = &self.network;
                 let id = self.servers[victim].id;
                 let host = network.host(client_host);
-                let removal = TemporaryRemoval::begin(&settings.cluster, &network.servers, id, host)?;
+                let removal =
+                    TemporaryRemoval::begin(&settings.cluster, &network.servers, id, host)?;
                 self.removals.insert(number, removal);
                 Ok(format!("remove {name}"))
             }
@@ -274,9 +296,10 @@ impl Testbed {
         let ActiveFault { planned, victim, affects_all, loss, .. } = fault;
         self.network.end(number)?;
         match planned.kind {
-            Kind::Kill if affects_all => {
-                self.servers.iter_mut().try_for_each(|server| server.start(&self.settings, Clock::Normal))
-            }
+            Kind::Kill if affects_all => self
+                .servers
+                .iter_mut()
+                .try_for_each(|server| server.start(&self.settings, Clock::Normal)),
             Kind::Kill | Kind::Vanish => self.servers[victim].start(&self.settings, Clock::Normal),
             Kind::Pause => self.servers[victim].resume(),
             Kind::Clock => {
@@ -289,7 +312,9 @@ impl Testbed {
             }
             Kind::LostDisk | Kind::OutdatedCopy => self.replace(&loss.lost_servers(), true),
             Kind::CopiedFolder => self.end_copy(number, planned.draw.is_multiple_of(2)),
-            Kind::DamagedSnapshot if self.servers[victim].pid().is_none() => self.replace(&[victim], true),
+            Kind::DamagedSnapshot if self.servers[victim].pid().is_none() => {
+                self.replace(&[victim], true)
+            }
             Kind::SlowDisk => self.throttle.as_ref().map_or(Ok(()), DiskThrottle::release),
             Kind::FullDisk => {
                 self.small_disks.get(&victim).map_or(Ok(()), SmallDisk::clear)?;
@@ -319,7 +344,8 @@ impl Testbed {
         remove(&copy.disk(&self.settings))
     }
 
-    /// Monitors the servers: continues a rolling restart, and restarts servers that stopped unexpectedly.
+    /// Monitors the servers: continues a rolling restart, and restarts servers that stopped
+    /// unexpectedly.
     pub(crate) fn supervise(&mut self, now_ms: u64) -> io::Result<()> {
         let mut active = std::mem::take(&mut self.active);
         let result = active.iter_mut().try_for_each(|active| self.run_due_steps(active, now_ms));
@@ -338,8 +364,8 @@ impl Testbed {
         for (number, server) in self.servers.iter_mut().enumerate() {
             let stop_requested = server.stop_requested;
             let Some(status) = server.exit_status() else { continue };
-            // A server that cannot write or has lost its data may stop. It is restarted or replaced when the fault
-            // ends.
+            // A server that cannot write or has lost its data may stop. It is restarted or replaced
+            // when the fault ends.
             let may_exit = |active: &ActiveFault| {
                 matches!(active.planned.kind, Kind::FullDisk | Kind::DamagedSnapshot)
                     && active.victim == number
@@ -349,8 +375,11 @@ impl Testbed {
                 continue;
             }
             if !stop_requested || !status.success() {
-                let failure =
-                    if stop_requested { "failed to shut down cleanly" } else { "stopped unexpectedly" };
+                let failure = if stop_requested {
+                    "failed to shut down cleanly"
+                } else {
+                    "stopped unexpectedly"
+                };
                 let errors = last_errors(&server.log_path(&self.settings));
                 if !server
                     .disk_cleared_at
@@ -370,8 +399,12 @@ impl Testbed {
         let planned = active.planned;
         let progress_per_mille =
             now_ms.saturating_sub(planned.at_ms).saturating_mul(1000) / planned.duration_ms.max(1);
-        while let Some((_, action, slot)) =
-            active.loss.steps.get(active.steps_done).copied().filter(|(at, ..)| *at <= progress_per_mille)
+        while let Some((_, action, slot)) = active
+            .loss
+            .steps
+            .get(active.steps_done)
+            .copied()
+            .filter(|(at, ..)| *at <= progress_per_mille)
         {
             active.steps_done += 1;
             let server = &mut self.servers[slot];
@@ -394,7 +427,9 @@ impl Testbed {
                     self.lose_disk(slot)?
                 }
             }
-            if planned.kind == Kind::LostMajority && active.loss.lost_servers().last() == Some(&slot) {
+            if planned.kind == Kind::LostMajority
+                && active.loss.lost_servers().last() == Some(&slot)
+            {
                 self.majority_lost_at.get_or_insert_with(Instant::now);
             }
         }
@@ -412,8 +447,8 @@ impl Testbed {
         Ok(())
     }
 
-    /// Replaces these servers with new ones, as described in the operators' manual. `swap_member` means that the old
-    /// servers are still members and must be swapped out.
+    /// Replaces these servers with new ones, as described in the operators' manual. `swap_member`
+    /// means that the old servers are still members and must be swapped out.
     pub(crate) fn replace(&mut self, slots: &[usize], swap_member: bool) -> io::Result<()> {
         for slot in slots {
             self.lose_disk(*slot)?;
@@ -435,7 +470,8 @@ impl Testbed {
                 Shutdown::Failed(_) if server.lost_data => {}
                 Shutdown::Failed(status) => {
                     let errors = last_errors(&server.log_path(&self.settings));
-                    self.failures.push(format!("{name} failed to shut down cleanly ({status}): {errors}"));
+                    self.failures
+                        .push(format!("{name} failed to shut down cleanly ({status}): {errors}"));
                 }
                 Shutdown::Killed(timeout) => slow_shutdowns.push(format!(
                     "{name} was still running {} s after it was told to stop",

@@ -39,7 +39,8 @@ impl Ticker<'_> {
 
     pub(crate) fn next(&mut self) -> Result<(), RunError> {
         thread::sleep(TICK_INTERVAL);
-        self.longest_stall = self.longest_stall.max(self.last_tick.elapsed().saturating_sub(TICK_INTERVAL));
+        self.longest_stall =
+            self.longest_stall.max(self.last_tick.elapsed().saturating_sub(TICK_INTERVAL));
         self.last_tick = Instant::now();
         if self.interrupted.load(Ordering::Relaxed) { Err(RunError::Interrupted) } else { Ok(()) }
     }

@@ -1,4 +1,5 @@
-//! Merges the traces from all servers, incarnations and clients into one run, and checks it against the rules.
+//! Merges the traces from all servers, incarnations and clients into one run, and checks it against
+//! the rules.
 
 use anyhow::{Context, Result, anyhow};
 use std::collections::BTreeMap;
@@ -14,13 +15,15 @@ use tracecheck::{Offline, Verdict, explain_violation};
 pub(crate) struct RuleResults {
     /// How many rules were exercised and held, and how often they were checked in total.
     pub(crate) held: (usize, u64),
-    /// The violated rules, each with a one-sentence description and the events that prove the violation.
+    /// The violated rules, each with a one-sentence description and the events that prove the
+    /// violation.
     pub(crate) broken: Vec<(String, String)>,
     /// The inconclusive rules, with the reason.
     pub(crate) inconclusive: Vec<String>,
 }
 
-/// Returns the header of a cluster's traces. The first `voters` of its `servers` are the initial members.
+/// Returns the header of a cluster's traces. The first `voters` of its `servers` are the initial
+/// members.
 pub(crate) fn header(cluster: &str, voters: u8, servers: u8) -> Header {
     Header {
         schema: SCHEMA,
@@ -42,8 +45,8 @@ pub(crate) fn judge(folder: &Path, header: &Header) -> Result<RuleResults> {
     for path in files(folder)? {
         read(&path, header, &mut records)?;
     }
-    // Sorting minimizes the number of records that have to wait for their causes. Records with equal times keep their
-    // per-process order.
+    // Sorting minimizes the number of records that have to wait for their causes. Records with
+    // equal times keep their per-process order.
     records.sort_by_key(|record| (record.t_ns, record.at));
     let t_ns = records.last().map_or(0, |record| record.t_ns);
     let at = Stamp { node: Node::Run, inc: 1, seq: 1 };
@@ -55,8 +58,11 @@ pub(crate) fn judge(folder: &Path, header: &Header) -> Result<RuleResults> {
     }
     let (verdicts, _) = offline_judge.finish(false);
     let mut results = RuleResults::default();
-    let witness_stamps: Vec<Stamp> =
-        verdicts.failed().flat_map(|violation| &violation.witnesses).map(|witness| witness.at).collect();
+    let witness_stamps: Vec<Stamp> = verdicts
+        .failed()
+        .flat_map(|violation| &violation.witnesses)
+        .map(|witness| witness.at)
+        .collect();
     let witnesses: BTreeMap<Stamp, &Record> = records
         .iter()
         .filter(|record| witness_stamps.contains(&record.at))
@@ -66,8 +72,8 @@ pub(crate) fn judge(folder: &Path, header: &Header) -> Result<RuleResults> {
         match verdict {
             Verdict::Pass(checks) => results.held = (results.held.0 + 1, results.held.1 + checks),
             Verdict::Vacuous => {}
-            // K6 is linearizability. All clients of a run belong to one process, and their history is checked
-            // separately.
+            // K6 is linearizability. All clients of a run belong to one process, and their history
+            // is checked separately.
             Verdict::Unknown(_) if rule.id == "K6" => {}
             Verdict::Unknown(reason) => results.inconclusive.push(format!("{}: {reason}", rule.id)),
             Verdict::Fail(violation) => {
@@ -82,13 +88,15 @@ pub(crate) fn judge(folder: &Path, header: &Header) -> Result<RuleResults> {
 fn files(folder: &Path) -> Result<Vec<PathBuf>> {
     let entries = folder.read_dir().with_context(|| format!("cannot read {}", folder.display()))?;
     let paths = entries.flatten().map(|entry| entry.path());
-    let mut paths: Vec<PathBuf> =
-        paths.filter(|path| path.extension().is_some_and(|extension| extension == "jsonl")).collect();
+    let mut paths: Vec<PathBuf> = paths
+        .filter(|path| path.extension().is_some_and(|extension| extension == "jsonl"))
+        .collect();
     paths.sort();
     Ok(paths)
 }
 
-/// The trace that a server's next process will write. Its name contains an incarnation that only the server knows.
+/// The trace that a server's next process will write. Its name contains an incarnation that only
+/// the server knows.
 pub(crate) struct NextTrace {
     folder: PathBuf,
     prefix: String,
@@ -98,14 +106,20 @@ pub(crate) struct NextTrace {
 impl NextTrace {
     pub(crate) fn new(folder: &Path, server: &str) -> NextTrace {
         let existing = files(folder).unwrap_or_default();
-        NextTrace { folder: folder.to_owned(), prefix: format!("{server}-"), existing_files: existing }
+        NextTrace {
+            folder: folder.to_owned(),
+            prefix: format!("{server}-"),
+            existing_files: existing,
+        }
     }
 
     /// Returns whether the trace exists, and has a complete record after its header.
     pub(crate) fn has_records(&self) -> bool {
         files(&self.folder).unwrap_or_default().iter().any(|path| {
             !self.existing_files.contains(path)
-                && path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(&self.prefix))
+                && path
+                    .file_name()
+                    .is_some_and(|name| name.to_string_lossy().starts_with(&self.prefix))
                 && File::open(path).is_ok_and(|file| BufReader::new(file).lines().nth(2).is_some())
         })
     }

@@ -155,7 +155,9 @@ impl From<NodeError> for ApiError {
             NodeError::Auth(error) if error.needs_login() => StatusCode::UNAUTHORIZED,
             NodeError::Auth(error) if error.is_denial() => StatusCode::FORBIDDEN,
             NodeError::Auth(AuthError::UserExists | AuthError::RoleExists) => StatusCode::CONFLICT,
-            NodeError::Auth(AuthError::UserNotFound | AuthError::RoleNotFound) => StatusCode::NOT_FOUND,
+            NodeError::Auth(AuthError::UserNotFound | AuthError::RoleNotFound) => {
+                StatusCode::NOT_FOUND
+            }
             NodeError::Auth(_) => StatusCode::BAD_REQUEST,
         };
         ApiError::new(status, error.to_string())
@@ -173,8 +175,8 @@ impl App {
             Ok(Err(RpcError::Shutdown | RpcError::Send(_))) => Err(NodeError::Stopping.into()),
             Ok(Err(_)) | Err(_) => Err(ApiError::new(
                 StatusCode::GATEWAY_TIMEOUT,
-                "the server did not respond in time, so the outcome is unknown. Read the key before you \
-                 retry",
+                "the server did not respond in time, so the outcome is unknown. Read the key \
+                 before you retry",
             )),
         }
     }

@@ -20,13 +20,17 @@ impl FromRequestParts<App> for App {
 
     async fn from_request_parts(parts: &mut Parts, shared: &App) -> Result<App, ApiError> {
         let Some(sessions) = &shared.backend.sessions else { return Ok(shared.clone()) };
-        let mut client = parts.extensions.get::<Client>().cloned().expect("the connection adds its client");
-        client.credentials =
-            parts.headers.get(AUTHORIZATION).map(|header| Credentials::from_header(header.as_bytes()));
+        let mut client =
+            parts.extensions.get::<Client>().cloned().expect("the connection adds its client");
+        client.credentials = parts
+            .headers
+            .get(AUTHORIZATION)
+            .map(|header| Credentials::from_header(header.as_bytes()));
         let must_log_in = client.channel.is_unproven();
         let app = App { node: sessions(client), ..shared.clone() };
         if must_log_in {
-            // Status and health checks need no permission, but they do need a certificate or a login.
+            // Status and health checks need no permission, but they do need a certificate or a
+            // login.
             app.await_response(app.node.auth(context(), AuthRequest::WhoAmI)).await??;
         }
         Ok(app)
@@ -93,8 +97,9 @@ pub(crate) async fn set_password(
     Path(user): Path<String>,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let password =
-        read_password(&app, request).await?.ok_or(ApiError::bad_request("the password must not be null"))?;
+    let password = read_password(&app, request)
+        .await?
+        .ok_or(ApiError::bad_request("the password must not be null"))?;
     send(&app, AuthRequest::SetPassword(user, password)).await
 }
 
@@ -135,9 +140,10 @@ pub(crate) async fn grant(
     request: Request,
 ) -> Result<Response, ApiError> {
     let (access, keys) = read_permission(&app, request).await?;
-    let access =
-        access.ok_or(ApiError::bad_request("`access` is missing; expected read, write or readwrite"))?;
-    change(&app, AuthChange::GrantPermission { role, permission: Permission { access, keys } }).await
+    let access = access
+        .ok_or(ApiError::bad_request("`access` is missing; expected read, write or readwrite"))?;
+    change(&app, AuthChange::GrantPermission { role, permission: Permission { access, keys } })
+        .await
 }
 
 pub(crate) async fn revoke(

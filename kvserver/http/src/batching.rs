@@ -1,7 +1,8 @@
 //! Runs an HTTP thread's calls to the server in a single task.
 //!
-//! That task gets its turn after all connections that are ready, so their requests reach the server's thread together. The
-//! responses wake only this task. Otherwise each request and each response would wake the other thread with a system call.
+//! That task gets its turn after all connections that are ready, so their requests reach the
+//! server's thread together. The responses wake only this task. Otherwise each request and each
+//! response would wake the other thread with a system call.
 
 use futures::StreamExt;
 use futures::future::{BoxFuture, poll_fn};

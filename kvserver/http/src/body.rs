@@ -14,12 +14,16 @@ use kv_cluster::protocol::MAX_REQUEST_BYTES;
 const MAX_BODY_BYTES: usize = 6 * MAX_REQUEST_BYTES + 1024;
 
 pub(crate) fn too_large_error() -> ApiError {
-    let message = format!("a key and its value must not exceed {MAX_REQUEST_BYTES} bytes. Split the value");
+    let message =
+        format!("a key and its value must not exceed {MAX_REQUEST_BYTES} bytes. Split the value");
     ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, message)
 }
 
 /// Reads the body of a write, which must not have parameters.
-pub(crate) async fn collect_for_write(app: &App, request: Request) -> Result<(Parts, Bytes), ApiError> {
+pub(crate) async fn collect_for_write(
+    app: &App,
+    request: Request,
+) -> Result<(Parts, Bytes), ApiError> {
     let (parts, body) = request.into_parts();
     Query::parse_for_write(&parts.uri)?;
     let body = collect(app, &parts.headers, body).await?;
@@ -28,7 +32,8 @@ pub(crate) async fn collect_for_write(app: &App, request: Request) -> Result<(Pa
 
 /// Reads a complete body, enforcing the size and time limits.
 pub(crate) async fn collect(app: &App, headers: &HeaderMap, body: Body) -> Result<Bytes, ApiError> {
-    let declared_length = headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+    let declared_length =
+        headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
     if declared_length.is_some_and(|length: u64| length > MAX_BODY_BYTES as u64) {
         return Err(too_large_error());
     }

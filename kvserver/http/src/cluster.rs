@@ -46,7 +46,11 @@ pub(crate) async fn leader(app: App, uri: Uri) -> Result<Response, ApiError> {
     let member = status.members.into_iter().find(|member| member.server == leader);
     let (address, http) = member.map_or((None, None), |member| (Some(member.address), member.http));
     let index = status.applied_index;
-    Ok(json_with_index(StatusCode::OK, index, &Leader { leader, term: status.term, address, http, index }))
+    Ok(json_with_index(
+        StatusCode::OK,
+        index,
+        &Leader { leader, term: status.term, address, http, index },
+    ))
 }
 
 /// Returns the members of the cluster with their roles and lag.
@@ -122,8 +126,11 @@ pub(crate) async fn transfer(app: App, uri: Uri, body: Bytes) -> Result<Response
         index: Index,
     }
     Query::parse(&uri, &[])?;
-    let request =
-        if body.is_empty() { Ok(TransferRequest::default()) } else { serde_json::from_slice(&body) };
+    let request = if body.is_empty() {
+        Ok(TransferRequest::default())
+    } else {
+        serde_json::from_slice(&body)
+    };
     let TransferRequest { to } = request.map_err(|error| {
         ApiError::bad_request(format!(r#"expected {{"to":"s2"}} or an empty body: {error}"#))
     })?;
@@ -158,7 +165,8 @@ async fn resolve_server(app: &App, name: &str) -> Result<Server, ApiError> {
     })
 }
 
-/// Reports that a membership change is complete, or that it is still in progress and the client should retry.
+/// Reports that a membership change is complete, or that it is still in progress and the client
+/// should retry.
 async fn change_response(app: &App, outcome: Result<(), NodeError>) -> Result<Response, ApiError> {
     #[derive(Serialize)]
     struct ChangeResponse {
@@ -210,5 +218,8 @@ impl App {
 pub(crate) async fn token(app: App) -> Result<Response, ApiError> {
     const TOKEN_TTL_SECONDS: u64 = 3_600;
     let token = app.await_response(app.node.join_token(context(), TOKEN_TTL_SECONDS)).await??;
-    Ok(json(StatusCode::OK, &serde_json::json!({"token": token.to_text(), "seconds": TOKEN_TTL_SECONDS})))
+    Ok(json(
+        StatusCode::OK,
+        &serde_json::json!({"token": token.to_text(), "seconds": TOKEN_TTL_SECONDS}),
+    ))
 }

@@ -1,7 +1,7 @@
 //! Rejects unsupported conditional headers and unexpected bodies.
 //!
-//! Invariant: every condition is either checked or causes the request to be rejected. Ignoring one could delete a key
-//! that should have been kept.
+//! Invariant: every condition is either checked or causes the request to be rejected. Ignoring one
+//! could delete a key that should have been kept.
 
 use crate::App;
 use crate::answer::ApiError;
@@ -12,11 +12,14 @@ use axum::http::{HeaderMap, HeaderName, Method};
 use axum::middleware::Next;
 use axum::response::Response;
 
-const CONDITIONS: [HeaderName; 4] = [IF_MATCH, IF_NONE_MATCH, IF_MODIFIED_SINCE, IF_UNMODIFIED_SINCE];
+const CONDITIONS: [HeaderName; 4] =
+    [IF_MATCH, IF_NONE_MATCH, IF_MODIFIED_SINCE, IF_UNMODIFIED_SINCE];
 
-/// Returns whether [`check`] would pass the request on unchanged. Skipping it saves several allocations.
+/// Returns whether [`check`] would pass the request on unchanged. Skipping it saves several
+/// allocations.
 pub(crate) fn can_skip_check(request: &Request) -> bool {
-    !CONDITIONS.iter().any(|name| request.headers().contains_key(name)) && !is_read_with_body(request)
+    !CONDITIONS.iter().any(|name| request.headers().contains_key(name))
+        && !is_read_with_body(request)
 }
 
 fn is_read_with_body(request: &Request) -> bool {
@@ -27,14 +30,15 @@ fn is_read_with_body(request: &Request) -> bool {
 pub(crate) async fn check(app: App, request: Request, next: Next) -> Result<Response, ApiError> {
     let method = request.method();
     let headers = request.headers();
-    let is_write =
-        (method == Method::PUT || method == Method::POST) && request.uri().path().starts_with("/kv/");
+    let is_write = (method == Method::PUT || method == Method::POST)
+        && request.uri().path().starts_with("/kv/");
     let is_met = |name: &HeaderName| name == IF_NONE_MATCH && is_write && only_if_absent(headers);
-    if let Some(name) = CONDITIONS.iter().find(|name| headers.contains_key(*name) && !is_met(name)) {
+    if let Some(name) = CONDITIONS.iter().find(|name| headers.contains_key(*name) && !is_met(name))
+    {
         return Err(ApiError::bad_request(format!(
-            "`{name}` is not supported, because keys have no ETags or dates. To write or delete a key only \
-             if its value is `old`, use {{\"if\":\"old\"}} in the body; to create it only if it does not \
-             exist, use {{\"if\":null}}"
+            "`{name}` is not supported, because keys have no ETags or dates. To write or delete a \
+             key only if its value is `old`, use {{\"if\":\"old\"}} in the body; to create it only \
+             if it does not exist, use {{\"if\":null}}"
         )));
     }
     if !is_read_with_body(&request) {
@@ -50,7 +54,8 @@ pub(crate) fn only_if_absent(headers: &HeaderMap) -> bool {
     headers.get(IF_NONE_MATCH).is_some_and(|value| value.as_bytes() == b"*")
 }
 
-/// Rejects a body that would otherwise be ignored. Some clients declare a body but send an empty one.
+/// Rejects a body that would otherwise be ignored. Some clients declare a body but send an empty
+/// one.
 pub(crate) async fn require_empty_body(app: &App, body: Body) -> Result<(), ApiError> {
     match tokio::time::timeout(app.limits.body, axum::body::to_bytes(body, 0)).await {
         Ok(Ok(_)) => Ok(()),

@@ -23,7 +23,8 @@ use tokio::time::Instant;
 const RESERVED_CONNECTIONS: usize = 64;
 /// How long a new connection may stay silent before it can be closed.
 const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(1);
-/// A connection with no traffic for this long is considered dead. Every response takes less than half this time.
+/// A connection with no traffic for this long is considered dead. Every response takes less than
+/// half this time.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What a connection is doing, in eviction order: earlier variants are closed first.
@@ -121,7 +122,8 @@ impl Connections {
     /// Returns a slot for a new connection, closing another one if necessary.
     pub(crate) async fn admit(self: &Arc<Self>) -> Slot {
         loop {
-            // Register for notifications first, so that a connection that closes in the meantime is not missed.
+            // Register for notifications first, so that a connection that closes in the meantime is
+            // not missed.
             let closed = self.closed.notified();
             if let Some(slot) = self.try_admit() {
                 return slot;
@@ -136,8 +138,8 @@ impl Connections {
         if count >= self.limit {
             if !std::mem::replace(&mut table.warned, true) {
                 tracing::warn!(
-                    "reached the limit of {count} HTTP connections (api.max-connections); each new one \
-                     replaces an idle one"
+                    "reached the limit of {count} HTTP connections (api.max-connections); each new \
+                     one replaces an idle one"
                 );
             }
             let is_idle = |(activity, since): (Activity, Instant)| match activity {
@@ -154,7 +156,8 @@ impl Connections {
         } else if count < self.limit / 2 {
             table.warned = false;
         }
-        let state = Mutex::new(State { activity: Activity::Accepted, since: Instant::now(), permit: None });
+        let state =
+            Mutex::new(State { activity: Activity::Accepted, since: Instant::now(), permit: None });
         let connection = Connection { state, close: Notify::new(), refused: Notify::new() };
         let id = table.next_id;
         let connection = Arc::new(connection);
@@ -169,7 +172,8 @@ impl Connections {
         if !std::mem::replace(&mut table.warned, true) {
             let count = table.open.len();
             tracing::warn!(
-                "cannot accept more than {count} HTTP connections, so idle ones are being closed: {error}"
+                "cannot accept more than {count} HTTP connections, so idle ones are being closed: \
+                 {error}"
             );
         }
         table.close_idle(|(activity, _)| activity <= Activity::Receiving);
@@ -177,10 +181,13 @@ impl Connections {
 }
 
 impl ConnectionTable {
-    /// Closes the least active connection for which `may_close` returns true, preferring the oldest.
+    /// Closes the least active connection for which `may_close` returns true, preferring the
+    /// oldest.
     fn close_idle(&mut self, may_close: impl Fn((Activity, Instant)) -> bool) -> bool {
         let activities = self.open.iter().map(|(id, connection)| (connection.activity(), *id));
-        let Some(((activity, _), id)) = activities.filter(|(activity, _)| may_close(*activity)).min() else {
+        let Some(((activity, _), id)) =
+            activities.filter(|(activity, _)| may_close(*activity)).min()
+        else {
             return false;
         };
         // Stop counting the connection now, even though closing it takes a moment.
@@ -221,8 +228,8 @@ impl Slot {
                 permit = permits.acquire_owned() => permit.ok(),
                 () = connection.refused.notified() => return Err(ApiError::new(
                     StatusCode::SERVICE_UNAVAILABLE,
-                    "too many requests in flight (api.max-connections). Nothing was changed; retry in a \
-                     moment",
+                    "too many requests in flight (api.max-connections). Nothing was changed; retry \
+                     in a moment",
                 )),
             }
         };

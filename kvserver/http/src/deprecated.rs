@@ -5,7 +5,8 @@
 use crate::{Backend, HttpServer};
 
 pub use crate::{
-    Backend as Behind, Forwarder as Ask, HttpServer as Doors, ListenAddress as Place, ServerOptions as Entry,
+    Backend as Behind, Forwarder as Ask, HttpServer as Doors, ListenAddress as Place,
+    ServerOptions as Entry,
 };
 
 #[doc(hidden)]

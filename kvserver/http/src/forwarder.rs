@@ -1,8 +1,9 @@
 //! The connection from the HTTP API to the server: any function that forwards a call.
 //!
-//! Decision: wrap the `kv-cluster` calls in a single type whose futures are `Send`, as axum requires.
-//! Rejected: making everything here generic over the client, because the compiler cannot prove that its futures are
-//! `Send`.
+//! Decision: wrap the `kv-cluster` calls in a single type whose futures are `Send`, as axum
+//! requires.
+//! Rejected: making everything here generic over the client, because the compiler cannot prove that
+//! its futures are `Send`.
 
 use crate::batching;
 use futures::future::BoxFuture;
@@ -23,7 +24,9 @@ pub struct Forwarder(Arc<dyn Fn(Context, NodeRpcRequest) -> ResponseFuture + Sen
 
 impl Forwarder {
     /// Forwards calls through this function.
-    pub fn with(forward: impl Fn(Context, NodeRpcRequest) -> ResponseFuture + Send + Sync + 'static) -> Node {
+    pub fn with(
+        forward: impl Fn(Context, NodeRpcRequest) -> ResponseFuture + Send + Sync + 'static,
+    ) -> Node {
         Node::from(Forwarder(Arc::new(forward)))
     }
 }
@@ -32,10 +35,15 @@ impl Stub for Forwarder {
     type Req = NodeRpcRequest;
     type Resp = NodeRpcResponse;
 
-    async fn call(&self, context: Context, request: NodeRpcRequest) -> Result<NodeRpcResponse, RpcError> {
+    async fn call(
+        &self,
+        context: Context,
+        request: NodeRpcRequest,
+    ) -> Result<NodeRpcResponse, RpcError> {
         batching::run((self.0)(context, request)).await
     }
 }
 
-/// Returns the server as one client sees it, so that the server can check that client's permissions.
+/// Returns the server as one client sees it, so that the server can check that client's
+/// permissions.
 pub type Sessions = Arc<dyn Fn(Client) -> Node + Send + Sync>;

@@ -1,12 +1,12 @@
-//! Protects against requests from other websites in a browser on this machine: cross-site request forgery and DNS
-//! rebinding.
+//! Protects against requests from other websites in a browser on this machine: cross-site request
+//! forgery and DNS rebinding.
 //!
-//! A web page can send requests to `localhost`, and a website can point its own domain name at 127.0.0.1. In both
-//! cases, the headers differ from what curl and other programs send.
+//! A web page can send requests to `localhost`, and a website can point its own domain name at
+//! 127.0.0.1. In both cases, the headers differ from what curl and other programs send.
 //!
-//! Invariant: requests from non-browser clients are never rejected here if they address the server by IP address, as
-//! `localhost`, or by a configured name. A server that is reachable from other machines may have other names, which it
-//! can only learn from the settings.
+//! Invariant: requests from non-browser clients are never rejected here if they address the server
+//! by IP address, as `localhost`, or by a configured name. A server that is reachable from other
+//! machines may have other names, which it can only learn from the settings.
 
 use crate::answer::ApiError;
 use axum::http::header::{HOST, ORIGIN};
@@ -43,8 +43,9 @@ pub(crate) struct Guard {
 }
 
 impl Guard {
-    /// Creates the guard for a socket. On a socket that other machines can reach, the configured names are enforced
-    /// only if the socket gives access to keys, because Prometheus and orchestrators use their own host names.
+    /// Creates the guard for a socket. On a socket that other machines can reach, the configured
+    /// names are enforced only if the socket gives access to keys, because Prometheus and
+    /// orchestrators use their own host names.
     pub(crate) fn for_socket(address: SocketAddr, hosts: Arc<Hosts>, health_only: bool) -> Guard {
         let is_restricted = address.ip().is_loopback() || (!health_only && !hosts.0.is_empty());
         Guard { is_restricted, hosts }
@@ -53,14 +54,14 @@ impl Guard {
     pub(crate) fn check<B>(&self, request: &Request<B>) -> Result<(), ApiError> {
         let headers = request.headers();
         let host = header_text(headers, HOST);
-        if let Some(host) =
-            host.filter(|host| self.is_restricted && !is_local_host(host) && !self.hosts.contains(host))
+        if let Some(host) = host
+            .filter(|host| self.is_restricted && !is_local_host(host) && !self.hosts.contains(host))
         {
             return Err(ApiError::new(
                 StatusCode::MISDIRECTED_REQUEST,
                 format!(
-                    "host name {} is not allowed. Use localhost or an IP address, or add the name to the api.hosts \
-                     setting (for example, when using a proxy)",
+                    "host name {} is not allowed. Use localhost or an IP address, or add the name \
+                     to the api.hosts setting (for example, when using a proxy)",
                     host_name(host).escape_debug()
                 ),
             ));
@@ -68,12 +69,14 @@ impl Guard {
         let is_cross_site = header_text(headers, ORIGIN).is_some_and(|origin| {
             let origin_host = origin.split_once("://").map(|(_, origin_host)| origin_host);
             // A proxy may use a different host name or port than the browser.
-            origin_host != host && !origin_host.is_some_and(|origin_host| self.hosts.contains(origin_host))
+            origin_host != host
+                && !origin_host.is_some_and(|origin_host| self.hosts.contains(origin_host))
         });
         if is_cross_site {
             return Err(ApiError::new(
                 StatusCode::FORBIDDEN,
-                "cross-site requests are not allowed. Use a non-browser client, or a page served by this server",
+                "cross-site requests are not allowed. Use a non-browser client, or a page served \
+                 by this server",
             ));
         }
         Ok(())

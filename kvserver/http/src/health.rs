@@ -1,9 +1,10 @@
 //! Health checks, metrics, and the API description.
 //!
-//! - *Alive* means that the server responds. Use it to decide whether to restart a server: a missing leader does not
-//!   justify a restart.
-//! - *Ready* means that the server belongs to its cluster, knows the leader, has caught up and has free disk space. Use
-//!   it to decide whether to route requests to the server. The server itself performs these checks.
+//! - *Alive* means that the server responds. Use it to decide whether to restart a server: a
+//!   missing leader does not justify a restart.
+//! - *Ready* means that the server belongs to its cluster, knows the leader, has caught up and has
+//!   free disk space. Use it to decide whether to route requests to the server. The server itself
+//!   performs these checks.
 
 use crate::App;
 use crate::answer::{ApiError, json, set_content_headers};
@@ -60,7 +61,8 @@ pub(crate) fn is_health_path(path: &str) -> bool {
 
 /// Handles requests during startup, while the server is waiting for an address or reading its disk.
 pub(crate) fn startup_router() -> Router {
-    const NOT_STARTED_MESSAGE: &str = "the server has not started yet; check its log for the reason";
+    const NOT_STARTED_MESSAGE: &str =
+        "the server has not started yet; check its log for the reason";
     Router::new()
         .route("/livez", any(async || text(StatusCode::OK, "ok\n".to_owned())))
         .fallback(async || ApiError::new(StatusCode::SERVICE_UNAVAILABLE, NOT_STARTED_MESSAGE))
@@ -99,7 +101,8 @@ pub(crate) async fn ready(app: App, uri: Uri) -> Result<Response, ApiError> {
     for check in checks.iter().filter(|check| verbose || !is_passing(check)) {
         let sign = if is_passing(check) { '+' } else { '-' };
         let detail = check.problem.as_deref().unwrap_or("ok");
-        writeln!(report, "[{sign}] {}: {detail}", check.name).expect("writing to a string cannot fail");
+        writeln!(report, "[{sign}] {}: {detail}", check.name)
+            .expect("writing to a string cannot fail");
     }
     report.push_str(if ready { "ok\n" } else { "not ready\n" });
     Ok(text(status, report))
@@ -112,7 +115,8 @@ pub(crate) async fn metrics(app: App, headers: HeaderMap) -> Result<Response, Ap
     if let Some(tls) = &app.backend.tls {
         metrics.set_certificate_expiry(&tls.expiry());
     }
-    let accept: Vec<_> = headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok()).collect();
+    let accept: Vec<_> =
+        headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok()).collect();
     let format = Format::from_accept_header(&accept.join(","));
     let mut response = Response::new(Body::from(metrics.render_as(format, &status)));
     set_content_headers(&mut response, format.content_type());
@@ -138,8 +142,8 @@ pub(crate) async fn not_found(uri: Uri) -> ApiError {
 
 /// Explains that this socket serves only health checks.
 pub(crate) async fn health_only_fallback() -> ApiError {
-    let message = "this port serves only GET /livez, /readyz, /health and /metrics. Keys are available at the address \
-         in `api.listen`";
+    let message = "this port serves only GET /livez, /readyz, /health and /metrics. Keys are \
+                   available at the address in `api.listen`";
     ApiError::new(StatusCode::NOT_FOUND, message)
 }
 

@@ -2,7 +2,8 @@
 
 use crate::App;
 use crate::answer::{
-    ApiError, ReadFields, add_index_header, add_read_headers, consistency_name, json, set_content_headers,
+    ApiError, ReadFields, add_index_header, add_read_headers, consistency_name, json,
+    set_content_headers,
 };
 use crate::body::collect_for_write;
 use crate::conditions::only_if_absent;
@@ -57,9 +58,10 @@ pub(crate) async fn read(app: App, uri: Uri) -> Result<Response, ApiError> {
             );
             response
         }
-        Some(pair) => {
-            json(StatusCode::OK, &ValueResponse { value: key_value(None, Some(&pair.value)), read_fields })
-        }
+        Some(pair) => json(
+            StatusCode::OK,
+            &ValueResponse { value: key_value(None, Some(&pair.value)), read_fields },
+        ),
     };
     add_read_headers(&mut response, &read_info);
     Ok(response)
@@ -91,7 +93,10 @@ async fn execute_write(app: &App, uri: &Uri, write: Write) -> Result<Response, A
     let (status, error) = if success {
         (StatusCode::OK, None)
     } else {
-        (StatusCode::CONFLICT, Some("the key's current value does not match `if`; nothing was changed"))
+        (
+            StatusCode::CONFLICT,
+            Some("the key's current value does not match `if`; nothing was changed"),
+        )
     };
     let mut response = json(status, &WriteResponse { success, error, index });
     add_index_header(&mut response, index);
@@ -133,7 +138,8 @@ pub(crate) async fn list(app: App, uri: Uri) -> Result<Response, ApiError> {
 
 /// Returns the path of the page after this key.
 fn next_page_path(query: &Query, after: &[u8], limit: u32) -> String {
-    let [prefix, after] = [&query.prefix, after].map(|bytes| percent_encode(bytes, NON_ALPHANUMERIC));
+    let [prefix, after] =
+        [&query.prefix, after].map(|bytes| percent_encode(bytes, NON_ALPHANUMERIC));
     let consistency = consistency_name(query.consistency);
     format!("/kv?prefix={prefix}&after={after}&limit={limit}&consistency={consistency}")
 }

@@ -1,4 +1,5 @@
-//! The HTTP API of a server: keys, cluster management and health checks, for `curl` and other programs.
+//! The HTTP API of a server: keys, cluster management and health checks, for `curl` and other
+//! programs.
 //!
 //! ```text
 //! listen (sockets) ─▶ server (connections) ─▶ guard (browsers) ─▶ keys · store · services · transfer · cluster · health ─▶ forwarder ─▶ the node
@@ -6,8 +7,8 @@
 //!
 //! Invariants
 //! - It runs on a separate thread and never blocks the server's thread.
-//! - Every error is JSON with a message that explains what to do. Responses contain the applied index, or the store's
-//!   revision.
+//! - Every error is JSON with a message that explains what to do. Responses contain the applied
+//!   index, or the store's revision.
 //! - Stored data is always returned as text or JSON, never as a web page.
 //!
 //! This crate contains no store logic. It sends requests to the server like any other client.
@@ -56,7 +57,8 @@ struct App {
     imports: std::sync::Arc<tokio::sync::Semaphore>,
 }
 
-/// Returns all routes. Without `checks`, they accept only [ordinary](conditions::can_skip_check) requests.
+/// Returns all routes. Without `checks`, they accept only [ordinary](conditions::can_skip_check)
+/// requests.
 fn router(app: App, checks: bool) -> Router {
     let conditions = axum::middleware::from_fn_with_state(app.clone(), conditions::check);
     let routes = Router::new()
@@ -64,7 +66,10 @@ fn router(app: App, checks: bool) -> Router {
         .route("/openapi.json", get(health::openapi))
         .route("/kv", get(keys::list))
         .route("/kv/", get(keys::list))
-        .route("/kv/{*key}", get(keys::read).put(keys::write).post(keys::write).delete(keys::delete))
+        .route(
+            "/kv/{*key}",
+            get(keys::read).put(keys::write).post(keys::write).delete(keys::delete),
+        )
         .route("/pairs", get(store::pairs))
         .route("/txn", post(store::txn))
         .route("/watch", get(store::watch))
@@ -90,7 +95,10 @@ fn router(app: App, checks: bool) -> Router {
         .route("/auth/enable", post(auth::enable))
         .route("/auth/disable", post(auth::disable))
         .route("/auth/token", post(auth::token))
-        .route("/auth/users/{user}", put(auth::add_user).post(auth::set_password).delete(auth::delete_user))
+        .route(
+            "/auth/users/{user}",
+            put(auth::add_user).post(auth::set_password).delete(auth::delete_user),
+        )
         .route("/auth/users/{user}/roles/{role}", put(auth::grant_role).delete(auth::revoke_role))
         .route("/auth/roles/{role}", put(auth::add_role).delete(auth::delete_role))
         .route("/auth/roles/{role}/permissions", post(auth::grant).delete(auth::revoke));

@@ -1,11 +1,12 @@
-//! The listening address: an IP address, or a host name that may not resolve at first and whose addresses may change.
+//! The listening address: an IP address, or a host name that may not resolve at first and whose
+//! addresses may change.
 //!
-//! A machine may boot before its name resolves, and a container gets a new address when its network is reattached.
-//! Names are therefore resolved periodically, and the server listens on every address found. Existing sockets stay open
-//! for clients that still use them.
+//! A machine may boot before its name resolves, and a container gets a new address when its network
+//! is reattached. Names are therefore resolved periodically, and the server listens on every
+//! address found. Existing sockets stay open for clients that still use them.
 //!
-//! Invariant: if the server is restricted to local access, it never listens on an externally reachable address, even if
-//! the name later resolves to one.
+//! Invariant: if the server is restricted to local access, it never listens on an externally
+//! reachable address, even if the name later resolves to one.
 
 use futures::future::poll_fn;
 use std::io::{self, ErrorKind};
@@ -37,8 +38,8 @@ impl ListenAddress {
     /// Resolves the address. Blocks during the DNS lookup.
     ///
     /// # Errors
-    /// Returns an error if the name cannot be resolved yet, or [`ErrorKind::PermissionDenied`] if access is restricted
-    /// to this machine but other machines could reach the address.
+    /// Returns an error if the name cannot be resolved yet, or [`ErrorKind::PermissionDenied`] if
+    /// access is restricted to this machine but other machines could reach the address.
     pub fn resolve(&self) -> io::Result<Vec<SocketAddr>> {
         let addresses: Vec<SocketAddr> = self.address.to_socket_addrs()?.collect();
         match addresses.iter().find(|address| self.loopback_only && !address.ip().is_loopback()) {
@@ -53,8 +54,9 @@ impl ListenAddress {
         }
     }
 
-    /// Spawns a thread that listens on each new address that the name resolves to, and sends the sockets to
-    /// `sender` until the receiver is dropped. `known` lists the addresses already in use.
+    /// Spawns a thread that listens on each new address that the name resolves to, and sends the
+    /// sockets to `sender` until the receiver is dropped. `known` lists the addresses already in
+    /// use.
     ///
     /// # Errors
     /// Returns an error if the thread cannot be started.
@@ -71,11 +73,17 @@ impl ListenAddress {
         Ok(())
     }
 
-    fn poll_dns(&self, mut known_addresses: Vec<SocketAddr>, sender: &mpsc::UnboundedSender<TcpListener>) {
+    fn poll_dns(
+        &self,
+        mut known_addresses: Vec<SocketAddr>,
+        sender: &mpsc::UnboundedSender<TcpListener>,
+    ) {
         let mut last_problem = None;
         while !sender.is_closed() {
-            let problem =
-                self.open_new_sockets(&mut known_addresses, sender).err().map(|error| error.to_string());
+            let problem = self
+                .open_new_sockets(&mut known_addresses, sender)
+                .err()
+                .map(|error| error.to_string());
             if let Some(reason) = problem.as_ref().filter(|_| problem != last_problem) {
                 tracing::warn!("cannot listen on a new address for {}: {reason}", self.address);
             }
@@ -103,12 +111,17 @@ impl ListenAddress {
             }
             match TcpListener::bind(address) {
                 Ok(socket) => {
-                    tracing::info!("{} now also resolves to {address}; listening there", self.address);
+                    tracing::info!(
+                        "{} now also resolves to {address}; listening there",
+                        self.address
+                    );
                     known_addresses.push(address);
                     // The receiver may have been dropped.
                     let _ = sender.send(socket);
                 }
-                Err(error) => result = Err(io::Error::new(error.kind(), format!("{address}: {error}"))),
+                Err(error) => {
+                    result = Err(io::Error::new(error.kind(), format!("{address}: {error}")))
+                }
             }
         }
         result
@@ -122,14 +135,18 @@ pub(crate) struct Listener {
 }
 
 impl Listener {
-    /// Accepts connections on this socket and on any new addresses that `listen_address` resolves to. The
-    /// listener must be created in the runtime that uses it.
-    pub(crate) fn new(first: TcpListener, listen_address: Option<ListenAddress>) -> io::Result<Listener> {
+    /// Accepts connections on this socket and on any new addresses that `listen_address` resolves
+    /// to. The listener must be created in the runtime that uses it.
+    pub(crate) fn new(
+        first: TcpListener,
+        listen_address: Option<ListenAddress>,
+    ) -> io::Result<Listener> {
         let (sender, new_sockets) = mpsc::unbounded_channel();
         let address = first.local_addr()?;
         let mut listener = Listener { sockets: Vec::new(), new_sockets };
         listener.add(first)?;
-        listen_address.map_or(Ok(()), |listen_address| listen_address.watch_dns(vec![address], sender))?;
+        listen_address
+            .map_or(Ok(()), |listen_address| listen_address.watch_dns(vec![address], sender))?;
         Ok(listener)
     }
 

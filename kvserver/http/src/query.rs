@@ -1,7 +1,7 @@
 //! Parses the query string of a URL.
 //!
-//! Invariant: an unknown parameter is an error. Otherwise, a misspelt `consistency` would silently result in a strong
-//! read.
+//! Invariant: an unknown parameter is an error. Otherwise, a misspelt `consistency` would silently
+//! result in a strong read.
 
 use crate::answer::ApiError;
 use axum::http::Uri;
@@ -74,7 +74,10 @@ fn parse_flag(name: &str, value: &str) -> Result<bool, ApiError> {
     }
 }
 
-fn parse_positive<T: FromStr + Default + PartialOrd>(name: &str, value: &str) -> Result<T, ApiError> {
+fn parse_positive<T: FromStr + Default + PartialOrd>(
+    name: &str,
+    value: &str,
+) -> Result<T, ApiError> {
     let number = value.parse().ok().filter(|number| *number > T::default());
     number.ok_or_else(|| ApiError::bad_request(format!("`{name}` must be a positive integer")))
 }

@@ -1,9 +1,10 @@
 //! The HTTP server: accepts connections within limits, on a separate thread.
 //!
 //! Invariants
-//! - The number of connections never exceeds the limit by more than a small margin: see `connections`.
-//! - A connection is closed if a request header takes too long to arrive, or if the connection stays idle for the same
-//!   length of time.
+//! - The number of connections never exceeds the limit by more than a small margin: see
+//!   `connections`.
+//! - A connection is closed if a request header takes too long to arrive, or if the connection
+//!   stays idle for the same length of time.
 //! - [`HttpServer::stop`] waits for in-flight requests, up to a timeout.
 
 use crate::connections::{Connections, Slot};
@@ -40,20 +41,28 @@ use tracing::Instrument;
 pub struct Backend {
     /// The server.
     pub node: Node,
-    /// The server as each client sees it. Without this, all clients have the rights of `node`, and cannot log in.
+    /// The server as each client sees it. Without this, all clients have the rights of `node`, and
+    /// cannot log in.
     pub sessions: Option<Sessions>,
     /// Its metrics.
     pub metrics: Arc<Metrics>,
     /// The known HTTP addresses of the servers.
     pub http_addresses: BTreeMap<Server, String>,
-    /// The TLS configuration. If set, every connection is encrypted and requires a client certificate or a login.
+    /// The TLS configuration. If set, every connection is encrypted and requires a client
+    /// certificate or a login.
     pub tls: Option<Tls>,
 }
 
 impl From<Node> for Backend {
     /// Creates a backend without any additional cluster information.
     fn from(node: Node) -> Backend {
-        Backend { node, sessions: None, metrics: Arc::default(), http_addresses: BTreeMap::new(), tls: None }
+        Backend {
+            node,
+            sessions: None,
+            metrics: Arc::default(),
+            http_addresses: BTreeMap::new(),
+            tls: None,
+        }
     }
 }
 
@@ -66,7 +75,8 @@ pub struct Limits {
     pub header: Duration,
     /// Maximum delay between consecutive chunks of a body.
     pub body: Duration,
-    /// Timeout for the server's response. It must be longer than it takes the server to detect that there is no leader.
+    /// Timeout for the server's response. It must be longer than it takes the server to detect that
+    /// there is no leader.
     pub answer: Duration,
     /// Maximum number of concurrent imports.
     pub imports: usize,
@@ -85,10 +95,11 @@ impl Default for Limits {
 pub struct ServerOptions {
     /// The address of the socket, if it may change.
     pub listen_address: Option<ListenAddress>,
-    /// The TLS configuration. If set, every connection is encrypted and requires a client certificate or a login.
+    /// The TLS configuration. If set, every connection is encrypted and requires a client
+    /// certificate or a login.
     pub tls: Option<Tls>,
-    /// The accepted host names. If empty, this machine's names are accepted, or any name if the socket is reachable
-    /// from other machines.
+    /// The accepted host names. If empty, this machine's names are accepted, or any name if the
+    /// socket is reachable from other machines.
     pub hosts: Vec<String>,
     /// Whether to serve only health checks.
     pub only_health: bool,
@@ -126,7 +137,11 @@ impl HttpServer {
     ///
     /// # Errors
     /// Returns an error if the thread cannot be started or the socket is invalid.
-    pub fn open(socket: TcpListener, backend: impl Into<Backend>, limits: Limits) -> io::Result<HttpServer> {
+    pub fn open(
+        socket: TcpListener,
+        backend: impl Into<Backend>,
+        limits: Limits,
+    ) -> io::Result<HttpServer> {
         let backend = backend.into();
         let server = HttpServer::open_early(
             socket,
@@ -136,7 +151,8 @@ impl HttpServer {
         Ok(server)
     }
 
-    /// Starts serving before the backend is available. In the meantime, it reports that the process is alive.
+    /// Starts serving before the backend is available. In the meantime, it reports that the process
+    /// is alive.
     ///
     /// # Errors
     /// Fails in the same cases as [`HttpServer::open`].
@@ -149,15 +165,25 @@ impl HttpServer {
         };
         let (stop, stopped) = oneshot::channel();
         let startup = health::startup_router();
-        let routes =
-            Arc::new(RwLock::new(Routers { checked: startup.clone(), unchecked: startup, metrics: None }));
+        let routes = Arc::new(RwLock::new(Routers {
+            checked: startup.clone(),
+            unchecked: startup,
+            metrics: None,
+        }));
         let only_health = options.only_health;
         let limits = options.limits.clone();
         let current_routes = routes.clone();
         let thread = std::thread::Builder::new()
             .name("http".to_owned())
             .spawn(move || runtime.block_on(serve(listener, options, current_routes, stopped)))?;
-        Ok(HttpServer { address, only_health, limits, routes, stop: Some(stop), thread: Some(thread) })
+        Ok(HttpServer {
+            address,
+            only_health,
+            limits,
+            routes,
+            stop: Some(stop),
+            thread: Some(thread),
+        })
     }
 
     /// Forwards requests to this backend from now on.
@@ -167,8 +193,9 @@ impl HttpServer {
         let node = backend.node.clone();
         let metrics = backend.sessions.as_ref().map(|_| backend.metrics.clone());
         let app = App { node, backend, limits: self.limits.clone(), imports };
-        let routes =
-            |checks| if self.only_health { health_router(app.clone()) } else { router(app.clone(), checks) };
+        let routes = |checks| {
+            if self.only_health { health_router(app.clone()) } else { router(app.clone(), checks) }
+        };
         *self.routes.write().unwrap_or_else(PoisonError::into_inner) =
             Routers { checked: routes(true), unchecked: routes(false), metrics };
     }
@@ -208,7 +235,11 @@ async fn serve(
     loop {
         let accepted = async {
             let accepted = listener.accept().await;
-            if accepted.is_ok() { (accepted, Some(connections.admit().await)) } else { (accepted, None) }
+            if accepted.is_ok() {
+                (accepted, Some(connections.admit().await))
+            } else {
+                (accepted, None)
+            }
         };
         let (stream, local_address, slot) = tokio::select! {
             biased;
@@ -226,7 +257,11 @@ async fn serve(
         let _ = labrpc::tcp::configure(&stream);
         let slot = Arc::new(slot);
         let mut context = ConnectionContext {
-            client: Client { address: stream.peer_addr().ok(), channel: Channel::Plain, credentials: None },
+            client: Client {
+                address: stream.peer_addr().ok(),
+                channel: Channel::Plain,
+                credentials: None,
+            },
             slot: slot.clone(),
             routes: routes.clone(),
             guard: Guard::for_socket(local_address, hosts.clone(), only_health),
@@ -239,17 +274,23 @@ async fn serve(
                 match tls {
                     None => serve_connection(stream, context, watcher).await,
                     Some(tls) => {
-                        match tokio::time::timeout(header, tls.accept_with(stream, context.accept_options()))
-                            .await
+                        match tokio::time::timeout(
+                            header,
+                            tls.accept_with(stream, context.accept_options()),
+                        )
+                        .await
                         {
                             Ok(Ok((stream, certificate))) => {
-                                context.client.channel = PeerCertificate::channel(certificate.as_ref());
+                                context.client.channel =
+                                    PeerCertificate::channel(certificate.as_ref());
                                 tokio::select! {
                                     () = serve_connection(stream, context, watcher) => {}
                                     () = Trust::new(&tls, certificate).ended() => {}
                                 }
                             }
-                            Ok(Err(error)) => log_refused_certificate(context.client.address, &error),
+                            Ok(Err(error)) => {
+                                log_refused_certificate(context.client.address, &error)
+                            }
                             Err(_) => {}
                         }
                     }
@@ -297,7 +338,8 @@ impl ConnectionContext {
         };
         let request = request.map(Body::new);
         // The checks also make clients without a certificate log in, whichever route they request.
-        let is_ordinary = conditions::can_skip_check(&request) && !self.client.channel.is_unproven();
+        let is_ordinary =
+            conditions::can_skip_check(&request) && !self.client.channel.is_unproven();
         let mut routes = {
             let routers = self.routes.read().unwrap_or_else(PoisonError::into_inner);
             if is_ordinary { routers.unchecked.clone() } else { routers.checked.clone() }
@@ -332,7 +374,7 @@ async fn serve_connection(
         .timer(TokioTimer::new())
         .header_read_timeout(header)
         .serve_connection(TokioIo::new(stream), service);
-    // An error means that the client disconnected, was too slow or sent invalid HTTP. It has already received a
-    // response.
+    // An error means that the client disconnected, was too slow or sent invalid HTTP. It has
+    // already received a response.
     let _ = watcher.watch(connection).await;
 }

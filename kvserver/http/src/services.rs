@@ -35,7 +35,8 @@ async fn read_registrations(app: &App, keys: Keys) -> Result<(Revision, Vec<Pair
 
 /// Returns the lease attached to a registered address.
 async fn find_lease(app: &App, name: &str, address: &str) -> Result<LeaseId, ApiError> {
-    let (_, pairs) = read_registrations(app, Keys::One(services::key(name, address).as_str().into())).await?;
+    let (_, pairs) =
+        read_registrations(app, Keys::One(services::key(name, address).as_str().into())).await?;
     pairs.first().map(|pair| pair.lease).ok_or_else(|| not_registered_error(name, address))
 }
 
@@ -43,7 +44,8 @@ async fn list(app: &App, uri: &Uri, name: Option<&str>) -> Result<Response, ApiE
     Query::parse(uri, &[])?;
     let (revision, pairs) = read_registrations(app, services::keys(name)).await?;
     let entries = pairs.iter().filter_map(|pair| services::parse_key(&pair.key));
-    let entries: Vec<Value> = entries.map(|(name, address)| service_json(&name, &address)).collect();
+    let entries: Vec<Value> =
+        entries.map(|(name, address)| service_json(&name, &address)).collect();
     Ok(json(StatusCode::OK, &object!({ "revision": revision, "services": entries })))
 }
 
@@ -51,7 +53,11 @@ pub(crate) async fn list_all(app: App, uri: Uri) -> Result<Response, ApiError> {
     list(&app, &uri, None).await
 }
 
-pub(crate) async fn list_one(app: App, Path(name): Path<String>, uri: Uri) -> Result<Response, ApiError> {
+pub(crate) async fn list_one(
+    app: App,
+    Path(name): Path<String>,
+    uri: Uri,
+) -> Result<Response, ApiError> {
     list(&app, &uri, Some(&services::validate_name(&name).map_err(ApiError::invalid)?)).await
 }
 
@@ -74,7 +80,9 @@ pub(crate) async fn register(
     } else {
         let request = serde_json::from_slice::<RegisterRequest>(&body);
         request
-            .map_err(|error| ApiError::bad_request(format!(r#"expected {{"seconds":30}}: {error}"#)))?
+            .map_err(|error| {
+                ApiError::bad_request(format!(r#"expected {{"seconds":30}}: {error}"#))
+            })?
             .seconds
             .max(1)
     };

@@ -17,7 +17,8 @@ use serde::Deserialize;
 use serde_json::{Value, json as object};
 use std::io;
 
-/// Maximum time that the server may hold a watch request. After that, the stream sends a keep-alive line.
+/// Maximum time that the server may hold a watch request. After that, the stream sends a keep-alive
+/// line.
 const WATCH_TIMEOUT_MS: u64 = 4_000;
 
 impl From<CommandError> for ApiError {
@@ -36,14 +37,18 @@ pub(crate) async fn execute(app: &App, command: Command) -> Result<Answer, ApiEr
     Ok(app.await_response(app.node.execute(context(), command)).await???)
 }
 
-pub(crate) async fn find(app: &App, read: Read, consistency: Consistency) -> Result<Answer, ApiError> {
+pub(crate) async fn find(
+    app: &App,
+    read: Read,
+    consistency: Consistency,
+) -> Result<Answer, ApiError> {
     Ok(app.await_response(app.node.find(context(), read, consistency)).await???)
 }
 
 pub(crate) async fn txn(app: App, request: Request) -> Result<Response, ApiError> {
     let (_, body) = collect_for_write(&app, request).await?;
-    let text =
-        std::str::from_utf8(&body).map_err(|_| ApiError::bad_request("the transaction must be JSON text"))?;
+    let text = std::str::from_utf8(&body)
+        .map_err(|_| ApiError::bad_request("the transaction must be JSON text"))?;
     let txn = json::parse_transaction(text).map_err(ApiError::invalid)?;
     let answer = execute(&app, Command::Do(Operation::Txn(txn))).await?;
     Ok(json(StatusCode::OK, &json::answer(&answer)))
@@ -68,7 +73,12 @@ pub(crate) async fn pairs(app: App, uri: Uri) -> Result<Response, ApiError> {
 }
 
 /// Returns the next events for these keys.
-async fn events(app: &App, keys: &Keys, from: Option<Revision>, timeout_ms: u64) -> Result<Events, ApiError> {
+async fn events(
+    app: &App,
+    keys: &Keys,
+    from: Option<Revision>,
+    timeout_ms: u64,
+) -> Result<Events, ApiError> {
     Ok(app.await_response(app.node.events(context(), keys.clone(), from, timeout_ms)).await???)
 }
 
@@ -88,7 +98,8 @@ pub(crate) async fn watch(app: App, uri: Uri) -> Result<Response, ApiError> {
                 let next = events(&app, &keys, Some(batch.next), WATCH_TIMEOUT_MS).await;
                 next.map_err(|error| io::Error::other(format!("{error:?}")))?
             };
-            let to_line = |event| serde_json::to_string(&json::event(event)).unwrap_or_default() + "\n";
+            let to_line =
+                |event| serde_json::to_string(&json::event(event)).unwrap_or_default() + "\n";
             let mut text: String = batch.events.iter().map(to_line).collect();
             if text.is_empty() && !is_first {
                 text.push('\n');
@@ -129,7 +140,8 @@ pub(crate) async fn grant(app: App, request: Request) -> Result<Response, ApiErr
 pub(crate) async fn leases(app: App, uri: Uri) -> Result<Response, ApiError> {
     Query::parse(&uri, &[])?;
     let leases = app.await_response(app.node.leases(context())).await??;
-    let leases: Vec<Value> = leases.into_iter().map(|(lease, seconds)| lease_json(lease, seconds)).collect();
+    let leases: Vec<Value> =
+        leases.into_iter().map(|(lease, seconds)| lease_json(lease, seconds)).collect();
     Ok(json(StatusCode::OK, &object!({ "leases": leases })))
 }
 

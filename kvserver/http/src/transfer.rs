@@ -2,8 +2,8 @@
 //!
 //! Invariants
 //! - Both hold at most one page of keys in memory, regardless of the size of the store or the body.
-//! - An export that fails is truncated, so that the result is invalid JSON and cannot be mistaken for a complete
-//!   export.
+//! - An export that fails is truncated, so that the result is invalid JSON and cannot be mistaken
+//!   for a complete export.
 //! - An import sets keys in the order they appear in the body, so it is safe to retry.
 
 use crate::App;
@@ -43,20 +43,31 @@ pub(crate) async fn export(app: App, uri: Uri) -> Result<Response, ApiError> {
     if read_info.may_miss_writes() {
         return Err(ApiError::new(
             StatusCode::SERVICE_UNAVAILABLE,
-            "this server has no leader, so the export could be missing committed writes. To save its data anyway, \
-             run `kv --consistency stale export`",
+            "this server has no leader, so the export could be missing committed writes. To save \
+             its data anyway, run `kv --consistency stale export`",
         ));
     }
     let mut prologue = Vec::new();
     let export = Export::begin(read_info.index, &mut prologue);
-    let state = Some((export, first_page, prologue, Stage { needs_binary_pass: false, is_text_pass: true }));
+    let state = Some((
+        export,
+        first_page,
+        prologue,
+        Stage { needs_binary_pass: false, is_text_pass: true },
+    ));
     let pages = futures::stream::try_unfold(state, move |state| {
         let app = app.clone();
         let prefix = prefix.clone();
         async move {
-            let Some((mut export, current_page, mut json, mut stage)) = state else { return Ok(None) };
+            let Some((mut export, current_page, mut json, mut stage)) = state else {
+                return Ok(None);
+            };
             stage.write(&current_page.pairs, start_revision, &mut export, &mut json);
-            let after = current_page.pairs.last().filter(|_| current_page.more).map(|pair| pair.key.clone());
+            let after = current_page
+                .pairs
+                .last()
+                .filter(|_| current_page.more)
+                .map(|pair| pair.key.clone());
             if after.is_none() && !(stage.is_text_pass && stage.needs_binary_pass) {
                 export.end(&mut json);
                 return Ok(Some((Bytes::from(json), None)));
@@ -73,15 +84,21 @@ pub(crate) async fn export(app: App, uri: Uri) -> Result<Response, ApiError> {
     Ok(response)
 }
 
-/// The stage of an export. The first pass writes the text pairs. A second pass, if needed, writes the pairs that are
-/// empty or not text.
+/// The stage of an export. The first pass writes the text pairs. A second pass, if needed, writes
+/// the pairs that are empty or not text.
 struct Stage {
     is_text_pass: bool,
     needs_binary_pass: bool,
 }
 
 impl Stage {
-    fn write(&mut self, pairs: &[Pair], start_revision: Revision, export: &mut Export, json: &mut Vec<u8>) {
+    fn write(
+        &mut self,
+        pairs: &[Pair],
+        start_revision: Revision,
+        export: &mut Export,
+        json: &mut Vec<u8>,
+    ) {
         for pair in pairs {
             match pair.text().filter(|(_, value)| !value.is_empty()) {
                 Some((key, value)) if self.is_text_pass => export.add(key, value, json),
@@ -100,7 +117,9 @@ async fn fetch_page(
     after: Option<kv_store::Bytes>,
     consistency: Consistency,
 ) -> Result<Pairs, ApiError> {
-    Ok(app.await_response(app.node.pairs(context(), prefix.clone(), after, PAGE_SIZE, consistency)).await??)
+    Ok(app
+        .await_response(app.node.pairs(context(), prefix.clone(), after, PAGE_SIZE, consistency))
+        .await??)
 }
 
 pub(crate) async fn import(app: App, request: Request) -> Result<Response, ApiError> {
@@ -118,8 +137,13 @@ pub(crate) async fn import(app: App, request: Request) -> Result<Response, ApiEr
     }
     let (parts, body) = request.into_parts();
     Query::parse(&parts.uri, &[])?;
-    let Ok(_permit) = app.imports.clone().try_acquire_owned() else { return Err(NodeError::Busy.into()) };
-    let is_csv = parts.headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"text/csv"));
+    let Ok(_permit) = app.imports.clone().try_acquire_owned() else {
+        return Err(NodeError::Busy.into());
+    };
+    let is_csv = parts
+        .headers
+        .get(CONTENT_TYPE)
+        .is_some_and(|kind| kind.as_bytes().starts_with(b"text/csv"));
     let format = if is_csv { Format::Csv { delimiter: None } } else { Format::Json };
     let mut progress = ImportProgress::default();
     write_all(&app, body, format, &mut progress)
@@ -158,15 +182,20 @@ async fn write_all(
             &batch_sender,
         );
     });
-    // When writing ends, the channel closes. This stops the parser, and with it the task that feeds the parser.
+    // When writing ends, the channel closes. This stops the parser, and with it the task that feeds
+    // the parser.
     let write_loop = async move {
         while let Some(batch) = batches.recv().await {
-            let (batch, mut binary) =
-                batch.map_err(|error| ApiError::bad_request(format!("cannot import the data: {error}")))?;
-            let to_call = |key: &str, value: &str| Write::Put(value.into()).to_legacy_call(key.as_bytes());
+            let (batch, mut binary) = batch.map_err(|error| {
+                ApiError::bad_request(format!("cannot import the data: {error}"))
+            })?;
+            let to_call =
+                |key: &str, value: &str| Write::Put(value.into()).to_legacy_call(key.as_bytes());
             let (batch, rest): (Batch, Batch) =
                 batch.into_iter().partition(|(key, value)| to_call(key, value).is_some());
-            binary.extend(rest.into_iter().map(|(key, value)| (key.into_bytes(), value.into_bytes())));
+            binary.extend(
+                rest.into_iter().map(|(key, value)| (key.into_bytes(), value.into_bytes())),
+            );
             write_binary(app, binary, progress).await?;
             let writes = batch.into_iter().map(|(key, value)| async {
                 app.await_response(app.node.operate(context(), KvCall::Put { key, value }))
@@ -175,16 +204,21 @@ async fn write_all(
             });
             let results = try_join_all(writes).await?;
             progress.imported += results.len() as u64;
-            progress.index = results.iter().map(|results| results.index).max().unwrap_or(progress.index);
+            progress.index =
+                results.iter().map(|results| results.index).max().unwrap_or(progress.index);
         }
         Ok(())
     };
     futures::join!(feed(body, chunk_sender, app.limits.body), write_loop).1
 }
 
-/// Sets keys to arbitrary bytes. If the cluster does not run the store, skips keys with an empty value and rejects all
-/// others.
-async fn write_binary(app: &App, binary: BinaryBatch, progress: &mut ImportProgress) -> Result<(), ApiError> {
+/// Sets keys to arbitrary bytes. If the cluster does not run the store, skips keys with an empty
+/// value and rejects all others.
+async fn write_binary(
+    app: &App,
+    binary: BinaryBatch,
+    progress: &mut ImportProgress,
+) -> Result<(), ApiError> {
     if binary.is_empty() {
         return Ok(());
     }
@@ -192,7 +226,10 @@ async fn write_binary(app: &App, binary: BinaryBatch, progress: &mut ImportProgr
         let mut empty = Batch::new();
         for (key, value) in binary {
             let key = String::from_utf8(key).ok().filter(|_| value.is_empty());
-            empty.insert(key.ok_or_else(|| ApiError::bad_request(TEXT_ONLY_MESSAGE))?, String::new());
+            empty.insert(
+                key.ok_or_else(|| ApiError::bad_request(TEXT_ONLY_MESSAGE))?,
+                String::new(),
+            );
         }
         progress.left_out.take_from(&mut empty);
         return Ok(());
@@ -206,11 +243,17 @@ async fn write_binary(app: &App, binary: BinaryBatch, progress: &mut ImportProgr
 }
 
 /// Feeds a body to the parser, chunk by chunk, until it ends or the parser stops.
-async fn feed(mut body: BodyDataStream, sender: mpsc::Sender<io::Result<Bytes>>, timeout: Duration) {
+async fn feed(
+    mut body: BodyDataStream,
+    sender: mpsc::Sender<io::Result<Bytes>>,
+    timeout: Duration,
+) {
     loop {
         let chunk = match tokio::time::timeout(timeout, body.next()).await {
             Ok(None) => return,
-            Ok(Some(chunk)) => chunk.map_err(|_| io::Error::other("the request body is incomplete")),
+            Ok(Some(chunk)) => {
+                chunk.map_err(|_| io::Error::other("the request body is incomplete"))
+            }
             Err(_) => Err(io::Error::other("timed out while reading the request body")),
         };
         let failed = chunk.is_err();

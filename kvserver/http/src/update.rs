@@ -5,9 +5,12 @@ use crate::answer::ApiError;
 use crate::body::too_large_error;
 use crate::store::{execute, find};
 use crate::write::Write;
-use kv_cluster::protocol::{Consistency, MAX_REQUEST_BYTES, NodeError, OperationResult, TEXT_ONLY_MESSAGE};
+use kv_cluster::protocol::{
+    Consistency, MAX_REQUEST_BYTES, NodeError, OperationResult, TEXT_ONLY_MESSAGE,
+};
 use kv_store::{
-    Bytes, Command, Compare, Delete, Done, Keys, Operand, Operation, Put, Read, ReadResult, Relation, Txn,
+    Bytes, Command, Compare, Delete, Done, Keys, Operand, Operation, Put, Read, ReadResult,
+    Relation, Txn,
 };
 use labrpc::context;
 use raftlab_types::{KvCall, KvOutcome};
@@ -32,14 +35,16 @@ pub(crate) async fn update(app: &App, key: Bytes, write: Write) -> Result<(bool,
     if let Some(result) = update_store(app, &key, &write).await? {
         return Ok((result, app.await_response(app.node.status(context())).await?.applied_index));
     }
-    let call = write.to_legacy_call(&key).ok_or_else(|| ApiError::bad_request(TEXT_ONLY_MESSAGE))?;
+    let call =
+        write.to_legacy_call(&key).ok_or_else(|| ApiError::bad_request(TEXT_ONLY_MESSAGE))?;
     Ok(operate(app, call).await??)
 }
 
 async fn operate(app: &App, call: KvCall) -> Result<Result<(bool, u64), NodeError>, ApiError> {
     let result = app.await_response(app.node.operate(context(), call)).await?;
-    Ok(result
-        .map(|OperationResult { outcome, index }| (outcome != KvOutcome::Swapped { swapped: false }, index)))
+    Ok(result.map(|OperationResult { outcome, index }| {
+        (outcome != KvOutcome::Swapped { swapped: false }, index)
+    }))
 }
 
 /// Executes a write on the store. Returns `None` if the cluster does not run the store.
@@ -60,7 +65,9 @@ async fn update_store(app: &App, key: &Bytes, write: &Write) -> Result<Option<bo
             }
         };
         let current = read_result.pairs.first();
-        let Some(value) = write.new_value(current.map(|pair| &pair.value)) else { return Ok(Some(false)) };
+        let Some(value) = write.new_value(current.map(|pair| &pair.value)) else {
+            return Ok(Some(false));
+        };
         if key.len() + value.as_ref().map_or(0, |value| value.len()) > MAX_REQUEST_BYTES {
             return Err(too_large_error());
         }
@@ -91,7 +98,9 @@ pub(crate) fn put(key: Bytes, value: Bytes) -> Operation {
 
 /// Whether the cluster runs the store.
 pub(crate) async fn runs_store(app: &App) -> Result<bool, ApiError> {
-    match app.await_response(app.node.execute(context(), Command::Do(Operation::Txn(Txn::default())))).await?
+    match app
+        .await_response(app.node.execute(context(), Command::Do(Operation::Txn(Txn::default()))))
+        .await?
     {
         Err(NodeError::Invalid(_)) => Ok(false),
         answer => Ok(answer.map(|_| true)?),

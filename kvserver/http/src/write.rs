@@ -1,14 +1,15 @@
 //! Parses the body of a write, and converts it for the store or the legacy service.
 //!
-//! - A JSON body is an object: `{"value":"new"}`, with `"if":"old"` to set the key only if it has that value (`null`:
-//!   only if it does not exist), or `{"append":"more"}`. Binary data goes in `valueBase64`, `ifBase64` and
-//!   `appendBase64`.
+//! - A JSON body is an object: `{"value":"new"}`, with `"if":"old"` to set the key only if it has
+//!   that value (`null`: only if it does not exist), or `{"append":"more"}`. Binary data goes in
+//!   `valueBase64`, `ifBase64` and `appendBase64`.
 //! - Any other body is the value itself.
 //! - A deletion has no body, or `{"if":"old"}`.
 //!
-//! curl labels every body as a form by default, so a body that is not declared as `application/json` or `text/…` is
-//! treated as JSON if it starts with `{`. To store such text verbatim, the client must send `Content-Type: text/plain`.
-//! Guessing whether an object is meant as a value was rejected, because a misspelt field would become part of a value.
+//! curl labels every body as a form by default, so a body that is not declared as
+//! `application/json` or `text/…` is treated as JSON if it starts with `{`. To store such text
+//! verbatim, the client must send `Content-Type: text/plain`. Guessing whether an object is meant
+//! as a value was rejected, because a misspelt field would become part of a value.
 
 use crate::answer::ApiError;
 use kv_cluster::json::bytes;
@@ -22,7 +23,8 @@ use serde::Deserialize;
 pub(crate) enum Write {
     Put(Bytes),
     Append(Bytes),
-    /// Sets or deletes the key if its value equals the first field. If that field is `None`, the key must not exist.
+    /// Sets or deletes the key if its value equals the first field. If that field is `None`, the
+    /// key must not exist.
     Swap(Option<Bytes>, Option<Bytes>),
     Delete,
 }
@@ -75,8 +77,9 @@ pub(crate) fn parse_write(body: &[u8], content_type: Option<&str>) -> Result<Wri
     let content_type = content_type.unwrap_or_default();
     let media_type = content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
     let is_declared_json = media_type == "application/json" || media_type.ends_with("+json");
-    let is_type_undeclared =
-        !is_declared_json && !media_type.starts_with("text/") && media_type != "application/octet-stream";
+    let is_type_undeclared = !is_declared_json
+        && !media_type.starts_with("text/")
+        && media_type != "application/octet-stream";
     let json = strip_bom(body);
     let starts_like_json = json.trim_ascii_start().first() == Some(&b'{');
     if is_declared_json || (is_type_undeclared && starts_like_json) {
@@ -127,7 +130,8 @@ pub(crate) fn parse_deletion(body: &[u8]) -> Result<Write, ApiError> {
             r#"expected an empty body, or {{"if":"old"}} to delete the key only if it has that value: {error}"#
         ))
     };
-    let body: Body = serde_json::from_slice(strip_bom(body)).map_err(|error| invalid_body_error(&error))?;
+    let body: Body =
+        serde_json::from_slice(strip_bom(body)).map_err(|error| invalid_body_error(&error))?;
     let from = condition(body.only_if, body.if_base64)?;
     from.map(|from| Write::Swap(from, None)).ok_or_else(|| invalid_body_error(&"`if` is missing"))
 }
@@ -139,8 +143,8 @@ impl Write {
             Write::Put(value) => Ok(Write::Swap(None, Some(value))),
             Write::Swap(None, Some(_)) => Ok(self),
             _ => Err(ApiError::bad_request(
-                "`If-None-Match: *` can only be combined with a new value. Remove either the header or the other \
-                 fields in the body",
+                "`If-None-Match: *` can only be combined with a new value. Remove either the \
+                 header or the other fields in the body",
             )),
         }
     }
@@ -153,25 +157,30 @@ impl Write {
         }
     }
 
-    /// Returns the equivalent call for the legacy service, which supports only text and treats an empty value as a
-    /// missing key. `None` if there is no equivalent.
+    /// Returns the equivalent call for the legacy service, which supports only text and treats an
+    /// empty value as a missing key. `None` if there is no equivalent.
     pub(crate) fn to_legacy_call(&self, key: &[u8]) -> Option<KvCall> {
         let text = |bytes: &[u8]| std::str::from_utf8(bytes).ok().map(str::to_owned);
         let to_non_empty_text = |bytes: &[u8]| text(bytes).filter(|text| !text.is_empty());
-        let from = |from: &Option<Bytes>| from.as_ref().map_or(Some(String::new()), |from| text(from));
+        let from =
+            |from: &Option<Bytes>| from.as_ref().map_or(Some(String::new()), |from| text(from));
         let key = text(key)?;
         let call = match self {
             Write::Put(value) => KvCall::Put { key, value: to_non_empty_text(value)? },
             Write::Append(value) => KvCall::Append { key, value: to_non_empty_text(value)? },
             Write::Swap(old, None) => KvCall::Cas { key, from: from(old)?, to: String::new() },
-            Write::Swap(old, Some(to)) => KvCall::Cas { key, from: from(old)?, to: to_non_empty_text(to)? },
+            Write::Swap(old, Some(to)) => {
+                KvCall::Cas { key, from: from(old)?, to: to_non_empty_text(to)? }
+            }
             Write::Delete => KvCall::Delete { key },
         };
         let compared_bytes = if let Write::Swap(Some(from), _) = self { from.len() } else { 0 };
-        Some(call).filter(|call| call.key().len() + self.len() + compared_bytes <= MAX_OPERATION_BYTES)
+        Some(call)
+            .filter(|call| call.key().len() + self.len() + compared_bytes <= MAX_OPERATION_BYTES)
     }
 
-    /// Returns the new value for the store, `Some(None)` to delete the key, or `None` if the condition is not met.
+    /// Returns the new value for the store, `Some(None)` to delete the key, or `None` if the
+    /// condition is not met.
     pub(crate) fn new_value(&self, current: Option<&Bytes>) -> Option<Option<Bytes>> {
         match self {
             Write::Put(value) => Some(Some(value.clone())),

@@ -1,8 +1,9 @@
-//! A production server: runs the students' Raft with either the store or the lab service, on a real disk and a real
-//! network.
+//! A production server: runs the students' Raft with either the store or the lab service, on a real
+//! disk and a real network.
 //!
-//! [`ServerThread::start`] starts a dedicated thread for the server, because nothing in it is `Send`. Other threads, such as
-//! the HTTP server's, send requests through [`ServerThread::client`]; other programs use `kv-cluster`.
+//! [`ServerThread::start`] starts a dedicated thread for the server, because nothing in it is
+//! `Send`. Other threads, such as the HTTP server's, send requests through
+//! [`ServerThread::client`]; other programs use `kv-cluster`.
 //!
 //! ```text
 //! listeners ─▶ acceptor (handshake) ─▶ Raft, key/value protocol, NodeRpc, files of snapshots
@@ -12,16 +13,18 @@
 //! ```
 //!
 //! Invariants
-//! - The students' code runs here just as it does in the simulation. In the lab service, forwarding, sessions and reads
-//!   are implemented entirely by that code.
+//! - The students' code runs here just as it does in the simulation. In the lab service,
+//!   forwarding, sessions and reads are implemented entirely by that code.
 //! - Long operations, such as writing, encoding or sending a snapshot, run on other threads.
 //! - A server that cannot write to its disk stops.
-//! - A server without data creates a cluster only if every other server in its member list has responded and has no
-//!   data either.
-//! - A server with data votes only after its peers have verified that it still has everything it acknowledged.
+//! - A server without data creates a cluster only if every other server in its member list has
+//!   responded and has no data either.
+//! - A server with data votes only after its peers have verified that it still has everything it
+//!   acknowledged.
 //!
-//! Only `node` and `offline` use the operating system directly. Everything below them is a [`Process`], which also runs in
-//! the simulation (`kvserver/simulation`). HTTP and configuration loading are handled outside this crate.
+//! Only `node` and `offline` use the operating system directly. Everything below them is a
+//! [`Process`], which also runs in the simulation (`kvserver/simulation`). HTTP and configuration
+//! loading are handled outside this crate.
 
 mod access;
 mod api;

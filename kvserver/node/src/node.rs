@@ -47,8 +47,12 @@ impl Handle {
         request: NodeRpcRequest,
     ) -> Result<NodeRpcResponse, RpcError> {
         let (sender, receiver) = oneshot::channel();
-        let stopped_error =
-            || RpcError::Server(ServerError::new(ErrorKind::NotConnected, "the server has stopped".into()));
+        let stopped_error = || {
+            RpcError::Server(ServerError::new(
+                ErrorKind::NotConnected,
+                "the server has stopped".into(),
+            ))
+        };
         self.0.send((client, request, sender)).map_err(|_| stopped_error())?;
         receiver.await.map_err(|_| stopped_error())
     }
@@ -91,8 +95,9 @@ impl ServerThread {
             )
         };
         let thread = std::thread::Builder::new().name(name).spawn(run);
-        let thread = thread
-            .map_err(|error| StartError::Other(format!("cannot start the server's thread: {error}")))?;
+        let thread = thread.map_err(|error| {
+            StartError::Other(format!("cannot start the server's thread: {error}"))
+        })?;
         match startup_receiver.recv() {
             Ok(Ok(address)) => Ok(ServerThread {
                 handle: Handle(handle),
@@ -104,7 +109,9 @@ impl ServerThread {
                 thread: Some(thread),
             }),
             Ok(Err(error)) => Err(error),
-            Err(_) => Err(thread_result(thread.join()).err().unwrap_or(StartError::Other(String::new()))),
+            Err(_) => {
+                Err(thread_result(thread.join()).err().unwrap_or(StartError::Other(String::new())))
+            }
         }
     }
 
@@ -133,7 +140,8 @@ impl ServerThread {
         self.address
     }
 
-    /// Returns a channel for adding peer and client sockets, for example when the host name resolves to a new address.
+    /// Returns a channel for adding peer and client sockets, for example when the host name
+    /// resolves to a new address.
     pub fn sockets(&self) -> mpsc::UnboundedSender<TcpListener> {
         self.added_sockets.clone()
     }

@@ -12,8 +12,8 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::pin::pin;
 
-/// Returns the term and index of a server's last log entry. In any majority, the server with the most up-to-date log
-/// (by term, then by index) has every committed entry.
+/// Returns the term and index of a server's last log entry. In any majority, the server with the
+/// most up-to-date log (by term, then by index) has every committed entry.
 ///
 /// # Errors
 /// Returns an error in the same cases as [`recover`].
@@ -25,28 +25,31 @@ pub fn last_entry(settings: &Settings) -> Result<(Term, Index), StartError> {
 /// Creates a cluster with this server as its only member. The server must not be running.
 ///
 /// # Errors
-/// Returns an error if the directory has never been used, is in use by a running server, or the disk fails.
+/// Returns an error if the directory has never been used, is in use by a running server, or the
+/// disk fails.
 pub fn recover(settings: &Settings) -> Result<RecoveryReport, StartError> {
     in_directory(settings, async |dir| dir.recover(settings).await)
 }
 
 /// Prepares a new cluster from a backup, in an empty data directory. Returns the number of keys.
 ///
-/// If the server is the only one in its list, this creates the cluster. Otherwise the listed servers create it when
-/// they start.
+/// If the server is the only one in its list, this creates the cluster. Otherwise the listed
+/// servers create it when they start.
 ///
 /// # Errors
-/// Returns an error if the directory already has data, the backup cannot be read, or the disk fails.
+/// Returns an error if the directory already has data, the backup cannot be read, or the disk
+/// fails.
 pub fn restore(settings: &Settings, backup: impl Read) -> Result<u64, StartError> {
     make_folder(&settings.data).map_err(failed_to("create the data directory"))?;
     in_directory(settings, async |dir| dir.restore(settings, backup).await)
 }
 
-/// Accepts a copied data directory as the replacement for the original, which must never be used again.
+/// Accepts a copied data directory as the replacement for the original, which must never be used
+/// again.
 ///
 /// # Errors
-/// Returns an error if the directory has no data, is not a copy, or was copied while its server was running. In the
-/// last case, acknowledged writes may be missing.
+/// Returns an error if the directory has no data, is not a copy, or was copied while its server was
+/// running. In the last case, acknowledged writes may be missing.
 pub fn adopt(settings: &Settings) -> Result<(), StartError> {
     in_directory(settings, async |dir| dir.adopt(settings))
 }
@@ -65,8 +68,8 @@ fn in_directory<T>(
     Ok(result)
 }
 
-/// Chowns the files to the owner of the data directory. Otherwise, files created as root would not be writable by the
-/// server's user.
+/// Chowns the files to the owner of the data directory. Otherwise, files created as root would not
+/// be writable by the server's user.
 #[cfg(unix)]
 fn chown_to_dir_owner(data: &Path) -> io::Result<()> {
     use std::os::unix::fs::{MetadataExt, chown};
@@ -80,7 +83,8 @@ fn chown_to_dir_owner(data: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Creates a directory and any missing parents, with the same owner as the nearest existing ancestor.
+/// Creates a directory and any missing parents, with the same owner as the nearest existing
+/// ancestor.
 #[cfg(unix)]
 fn make_folder(data: &Path) -> io::Result<()> {
     make_folder_with_mode(data, 0o700)
@@ -92,7 +96,8 @@ fn make_folder_with_mode(data: &Path, mode: u32) -> io::Result<()> {
     if data.exists() {
         return Ok(());
     }
-    let parent = data.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let parent =
+        data.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     make_folder_with_mode(parent, 0o777)?;
     fs::DirBuilder::new().mode(mode).create(data)?;
     let owner = parent.metadata()?;

@@ -1,5 +1,5 @@
-//! Executes a step. The state may have changed since it was observed, so Kubernetes compares object versions and the
-//! servers validate each request.
+//! Executes a step. The state may have changed since it was observed, so Kubernetes compares object
+//! versions and the servers validate each request.
 
 use crate::api::{Api, StepError, cluster_key};
 use crate::certificates::provide_token;
@@ -17,7 +17,8 @@ pub(crate) async fn execute_step(
     observation: &Observation,
     step: &Step,
 ) -> Result<(), StepError> {
-    let voters = observation.observed.cluster.iter().flat_map(|cluster| cluster.voters.iter().copied());
+    let voters =
+        observation.observed.cluster.iter().flat_map(|cluster| cluster.voters.iter().copied());
     let voters: Vec<Server> = voters.collect();
     let template_for = |server: &Server| {
         let recorded_template =
@@ -39,7 +40,9 @@ pub(crate) async fn execute_step(
         Step::CreateVolume(server) if is_record_unchanged(api, objects, observation).await? => {
             api.create(&objects.volume(*server)).await
         }
-        Step::CreatePod(server, start) if is_record_unchanged(api, objects, observation).await? => {
+        Step::CreatePod(server, start)
+            if is_record_unchanged(api, objects, observation).await? =>
+        {
             api.create(&objects.server_pod(*server, *start, &voters, &template_for(server))).await
         }
         Step::DeletePod(server) => {
@@ -66,7 +69,8 @@ pub(crate) async fn execute_step(
             api.create(&objects.backup_pod(BACKUP_COMMANDS[attempt], &voters)).await
         }
         Step::Recover(server) => {
-            let last_id = observation.observed.record.as_ref().map_or(*server, |record| record.last_id);
+            let last_id =
+                observation.observed.record.as_ref().map_or(*server, |record| record.last_id);
             api.create(&objects.recovery_pod(*server, last_id, &template_for(server))).await
         }
         Step::CreateVolume(_)
@@ -90,14 +94,16 @@ async fn provide_token_if_new(
     let is_new = newcomer.is_some_and(|newcomer| newcomer.server == server)
         && !observation.servers.statuses.contains_key(&server);
     // Only a cluster with a leader can create a token, and it may need this server to elect one.
-    let has_leader = observation.observed.cluster.as_ref().is_some_and(|cluster| cluster.leader.is_some());
+    let has_leader =
+        observation.observed.cluster.as_ref().is_some_and(|cluster| cluster.leader.is_some());
     if is_new && has_leader && objects.enrolled_servers.contains(&server) {
         provide_token(api, objects, &observation.servers, server).await?;
     }
     Ok(())
 }
 
-/// Makes recorded volumes outlive the resource. This precedes every step, so it happens before a pod uses them.
+/// Makes recorded volumes outlive the resource. This precedes every step, so it happens before a
+/// pod uses them.
 async fn keep_recorded_volumes(api: &Api, observation: &Observation) -> Result<(), StepError> {
     for (server, uid) in observation.observed.record.iter().flat_map(|record| &record.volumes) {
         if let Some(claim) = observation
@@ -111,7 +117,8 @@ async fn keep_recorded_volumes(api: &Api, observation: &Observation) -> Result<(
     Ok(())
 }
 
-/// Returns whether the record is unchanged. This check avoids resurrecting a server that another operator has removed.
+/// Returns whether the record is unchanged. This check avoids resurrecting a server that another
+/// operator has removed.
 async fn is_record_unchanged(
     api: &Api,
     objects: &Objects<'_>,
@@ -131,7 +138,10 @@ async fn check_new_templates(
         let recorded_template =
             observation.observed.record.as_ref().and_then(|record| record.templates.get(server));
         if recorded_template.is_some_and(|recorded_template| recorded_template != template) {
-            match api.dry_run(&objects.server_pod(*server, StartMode::Join(None), &[], template)).await {
+            match api
+                .dry_run(&objects.server_pod(*server, StartMode::Join(None), &[], template))
+                .await
+            {
                 // The quota still counts the pod that the new one will replace.
                 Err(StepError::Refused(refusal)) if refusal.reason == QUOTA_EXCEEDED => {}
                 result => result?,
@@ -154,13 +164,22 @@ async fn write_record(
     observation: &Observation,
     record: &Record,
 ) -> Result<(), StepError> {
-    let text = serde_json::to_string(record).map_err(|error| StepError::Transient(error.to_string()))?;
-    let empty_map =
-        || ConfigMap { metadata: objects.retained_metadata(&objects.record_name()), ..ConfigMap::default() };
+    let text =
+        serde_json::to_string(record).map_err(|error| StepError::Transient(error.to_string()))?;
+    let empty_map = || ConfigMap {
+        metadata: objects.retained_metadata(&objects.record_name()),
+        ..ConfigMap::default()
+    };
     let mut map = observation.record.clone().unwrap_or_else(empty_map);
     map.labels_mut().insert(cluster_key(), objects.name());
-    let entries = [(RECORD_KEY.to_owned(), text), (SUBDOMAIN_KEY.to_owned(), objects.subdomain.clone())];
+    let entries =
+        [(RECORD_KEY.to_owned(), text), (SUBDOMAIN_KEY.to_owned(), objects.subdomain.clone())];
     map.data.get_or_insert_default().extend(entries);
-    // If another operator creates the record first, that record is kept and is read in the next round.
-    if observation.record.is_some() { api.replace(&map).await.map(drop) } else { api.create(&map).await }
+    // If another operator creates the record first, that record is kept and is read in the next
+    // round.
+    if observation.record.is_some() {
+        api.replace(&map).await.map(drop)
+    } else {
+        api.create(&map).await
+    }
 }

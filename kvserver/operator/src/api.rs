@@ -44,7 +44,10 @@ pub(crate) trait Object: Namespaced + Clone + Debug + Serialize + DeserializeOwn
 
 impl<K: Namespaced + Clone + Debug + Serialize + DeserializeOwned> Object for K {}
 
-pub(crate) trait Namespaced: Resource<DynamicType = (), Scope = NamespaceResourceScope> {}
+pub(crate) trait Namespaced:
+    Resource<DynamicType = (), Scope = NamespaceResourceScope>
+{
+}
 
 impl<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>> Namespaced for K {}
 
@@ -58,9 +61,13 @@ pub(crate) fn cluster_key() -> String {
     format!("{GROUP}/cluster")
 }
 
-/// Checks that an object belongs to a cluster. Version 0.1 did not label all of them; `is_legacy` says whether the
-/// object looks like one of those.
-pub(crate) fn check_owner<K: Object>(object: &K, cluster: &str, is_legacy: bool) -> Result<(), StepError> {
+/// Checks that an object belongs to a cluster. Version 0.1 did not label all of them; `is_legacy`
+/// says whether the object looks like one of those.
+pub(crate) fn check_owner<K: Object>(
+    object: &K,
+    cluster: &str,
+    is_legacy: bool,
+) -> Result<(), StepError> {
     let owner = object.labels().get(&cluster_key());
     if owner.map_or(is_legacy, |owner| owner == cluster) {
         return Ok(());
@@ -72,7 +79,9 @@ pub(crate) fn check_owner<K: Object>(object: &K, cluster: &str, is_legacy: bool)
 fn to_step_error<K: Object>(verb: &str, name: &str, error: kube::Error) -> StepError {
     let action = format!("{verb} {} {name}", K::kind(&()));
     match &error {
-        kube::Error::Api(status) => StepRefusal::from_api(action.trim_end(), status.code, &status.message),
+        kube::Error::Api(status) => {
+            StepRefusal::from_api(action.trim_end(), status.code, &status.message)
+        }
         _ => None,
     }
     .map_or(error.into(), StepError::Refused)
@@ -89,7 +98,10 @@ impl Api {
     }
 
     pub(crate) async fn get<K: Object>(&self, name: &str) -> Result<Option<K>, StepError> {
-        self.typed_api().get_opt(name).await.map_err(|error| to_step_error::<K>("read", name, error))
+        self.typed_api()
+            .get_opt(name)
+            .await
+            .map_err(|error| to_step_error::<K>("read", name, error))
     }
 
     pub(crate) async fn list<K: Object>(&self, selector: &str) -> Result<Vec<K>, StepError> {
@@ -113,7 +125,9 @@ impl Api {
     /// Creates an object, unless its cluster already has one with that name.
     pub(crate) async fn create<K: Object>(&self, object: &K) -> Result<(), StepError> {
         let name = object.name_any();
-        let Err(error) = self.typed_api().create(&PostParams::default(), object).await else { return Ok(()) };
+        let Err(error) = self.typed_api().create(&PostParams::default(), object).await else {
+            return Ok(());
+        };
         // Quotas are checked before names, so any refusal may concern an object that exists.
         match (self.get::<K>(&name).await, object.labels().get(&cluster_key())) {
             (Ok(Some(existing)), Some(cluster)) => check_owner(&existing, cluster, false),
@@ -125,7 +139,11 @@ impl Api {
 
     /// Asks Kubernetes whether it would accept an object, apart from its name.
     pub(crate) async fn dry_run<K: Object>(&self, object: &K) -> Result<(), StepError> {
-        match self.typed_api().create(&PostParams { dry_run: true, ..PostParams::default() }, object).await {
+        match self
+            .typed_api()
+            .create(&PostParams { dry_run: true, ..PostParams::default() }, object)
+            .await
+        {
             Err(error) if !has_status(&error, 409) => {
                 Err(to_step_error::<K>("recreate", &object.name_any(), error))
             }
@@ -139,19 +157,24 @@ impl Api {
             Err(error) if has_status(&error, 409) => {
                 Err(StepError::Transient("the object was modified concurrently".to_owned()))
             }
-            result => result.map_err(|error| to_step_error::<K>("update", &object.name_any(), error)),
+            result => {
+                result.map_err(|error| to_step_error::<K>("update", &object.name_any(), error))
+            }
         }
     }
 
     /// Removes the owner references of exactly this object.
     pub(crate) async fn remove_owners<K: Object>(&self, object: &K) -> Result<(), StepError> {
-        let patch =
-            Patch::Merge(serde_json::json!({ "metadata": { "uid": object.uid(), "ownerReferences": null } }));
-        let result = self.typed_api::<K>().patch(&object.name_any(), &PatchParams::default(), &patch).await;
+        let patch = Patch::Merge(
+            serde_json::json!({ "metadata": { "uid": object.uid(), "ownerReferences": null } }),
+        );
+        let result =
+            self.typed_api::<K>().patch(&object.name_any(), &PatchParams::default(), &patch).await;
         result.map(drop).map_err(|error| to_step_error::<K>("update", &object.name_any(), error))
     }
 
-    /// Deletes exactly this object. If `only_if_unchanged` is set, the object is deleted only if it is unchanged.
+    /// Deletes exactly this object. If `only_if_unchanged` is set, the object is deleted only if it
+    /// is unchanged.
     pub(crate) async fn delete<K: Object>(
         &self,
         object: &K,
@@ -161,7 +184,8 @@ impl Api {
             uid: object.uid(),
             resource_version: object.resource_version().filter(|_| only_if_unchanged),
         };
-        let params = DeleteParams { preconditions: Some(preconditions), ..DeleteParams::background() };
+        let params =
+            DeleteParams { preconditions: Some(preconditions), ..DeleteParams::background() };
         match self.typed_api::<K>().delete(&object.name_any(), &params).await {
             // The object is gone or has changed, which the next round will detect.
             Err(error) if !has_status(&error, 404) && !has_status(&error, 409) => {

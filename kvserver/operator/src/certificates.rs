@@ -1,11 +1,13 @@
 //! Manages a cluster's certificates: issues them for new servers and renews them every year.
 //!
-//! The certificate authority's key is in a separate secret. All other certificates are in one secret, from which each
-//! pod mounts only its own files. Both secrets are kept when the resource is deleted.
+//! The certificate authority's key is in a separate secret. All other certificates are in one
+//! secret, from which each pod mounts only its own files. Both secrets are kept when the resource
+//! is deleted.
 //!
-//! With `spec.joinTokens`, servers hold the authority's key, and a new server gets a join token instead of a certificate.
-//! Invariant: once the secret has a certificate for a server, its new pods use it. Issuing one is therefore always safe,
-//! and is the way back to images that do not support tokens.
+//! With `spec.joinTokens`, servers hold the authority's key, and a new server gets a join token
+//! instead of a certificate.
+//! Invariant: once the secret has a certificate for a server, its new pods use it. Issuing one is
+//! therefore always safe, and is the way back to images that do not support tokens.
 
 use crate::api::{Api, StepError, check_owner, cluster_key};
 use crate::objects::{Objects, token_key, uses_tokens};
@@ -30,7 +32,8 @@ type SecretData = BTreeMap<String, ByteString>;
 /// Changes whenever certificates get more host names, so that existing ones are renewed.
 const NAMES_VERSION: &str = "2";
 
-/// How long a join token is valid. It is replaced much earlier, in case a pod has used it and then lost its identity.
+/// How long a join token is valid. It is replaced much earlier, in case a pod has used it and then
+/// lost its identity.
 const TOKEN_LIFETIME: Duration = Duration::from_secs(900);
 const TOKEN_RENEWAL_INTERVAL: Duration = Duration::from_secs(120);
 
@@ -42,8 +45,8 @@ pub(crate) struct Certificates {
     pub(crate) tls: Tls,
 }
 
-/// Ensures that each server has a certificate issued this year, or is noted in `objects` as one that uses a token.
-/// `cached` is the previous result.
+/// Ensures that each server has a certificate issued this year, or is noted in `objects` as one
+/// that uses a token. `cached` is the previous result.
 pub(crate) async fn prepare(
     api: &Api,
     objects: &mut Objects<'_>,
@@ -53,25 +56,37 @@ pub(crate) async fn prepare(
     let year = current_year();
     let mut secret = get_or_create(api, objects, "certificates", || Ok(SecretData::new())).await?;
     let contents = secret.data.get_or_insert_default();
-    // The initial members have no cluster to ask, and only servers that hold the authority's key can create tokens.
+    // The initial members have no cluster to ask, and only servers that hold the authority's key
+    // can create tokens.
     let can_enroll = |server: &Server| {
-        record.is_some_and(|record| *server > record.founders && record.templates.values().all(uses_tokens))
-            && uses_tokens(&objects.template())
+        record.is_some_and(|record| {
+            *server > record.founders && record.templates.values().all(uses_tokens)
+        }) && uses_tokens(&objects.template())
             && !contents.contains_key(&format!("{server}.pem"))
     };
     let servers = record.iter().flat_map(|record| record.volumes.keys().copied());
     let (enrolled, servers): (BTreeSet<_>, _) = servers.partition(can_enroll);
     objects.enrolled_servers = enrolled;
-    let holder =
-        |server: Server| Holder { name: server.to_string(), server: true, hosts: objects.hosts(server) };
-    // `kv` is for applications. The operator is `root`, so that it keeps working when authentication is enabled.
-    let clients =
-        ["kv", "root"].map(|name| Holder { name: name.to_owned(), server: false, hosts: Vec::new() });
+    let holder = |server: Server| Holder {
+        name: server.to_string(),
+        server: true,
+        hosts: objects.hosts(server),
+    };
+    // `kv` is for applications. The operator is `root`, so that it keeps working when
+    // authentication is enabled.
+    let clients = ["kv", "root"].map(|name| Holder {
+        name: name.to_owned(),
+        server: false,
+        hosts: Vec::new(),
+    });
     let holders: Vec<_> = clients.into_iter().chain(servers.into_iter().map(holder)).collect();
     let has_certificate = |holder: &&Holder| contents.contains_key(&format!("{}.pem", holder.name));
-    let (existing, missing): (Vec<_>, Vec<_>) = holders.iter().partition(|holder| has_certificate(holder));
-    let expected_annotations =
-        [(format!("{GROUP}/year"), year.to_string()), (format!("{GROUP}/names"), NAMES_VERSION.to_owned())];
+    let (existing, missing): (Vec<_>, Vec<_>) =
+        holders.iter().partition(|holder| has_certificate(holder));
+    let expected_annotations = [
+        (format!("{GROUP}/year"), year.to_string()),
+        (format!("{GROUP}/names"), NAMES_VERSION.to_owned()),
+    ];
     let annotations = secret.metadata.annotations.get_or_insert_default();
     let needs_renewal = !existing.is_empty()
         && expected_annotations.iter().any(|(key, value)| annotations.get(key) != Some(value));
@@ -134,7 +149,8 @@ async fn get_or_create(
     let name = &format!("{}-{suffix}", objects.name());
     let metadata = objects.retained_metadata(name);
     if let Some(mut secret) = api.get::<Secret>(name).await? {
-        let files: Vec<&str> = secret.data.iter().flatten().map(|(file, _)| file.as_str()).collect();
+        let files: Vec<&str> =
+            secret.data.iter().flatten().map(|(file, _)| file.as_str()).collect();
         let is_legacy =
             files.is_empty() || files == ["ca-key.pem", "ca.pem"] || files.contains(&"kv-key.pem");
         check_owner(&secret, &objects.name(), is_legacy)?;
@@ -148,10 +164,7 @@ async fn get_or_create(
     let secret = Secret { metadata, data, ..Secret::default() };
     api.create(&secret).await?;
     api.get(name).await?.ok_or_else(|| {
-        StepError::Transient(format!(
-            "the secret {name} was deleted right after it \
-        was created"
-        ))
+        StepError::Transient(format!("the secret {name} was deleted right after it was created"))
     })
 }
 
@@ -162,10 +175,15 @@ fn open(cached: Option<Certificates>, secret: &Secret) -> Result<Certificates, S
     }
     let folder = temp_dir()?;
     let mut operator_files = secret.data.clone().unwrap_or_default();
-    operator_files.retain(|file, _| ["ca.pem", "root.pem", "root-key.pem"].contains(&file.as_str()));
+    operator_files
+        .retain(|file, _| ["ca.pem", "root.pem", "root-key.pem"].contains(&file.as_str()));
     write(folder.path(), &operator_files)?;
     let file = |name: &str| folder.path().join(name);
-    let files = Files { authority: file("ca.pem"), certificate: file("root.pem"), key: file("root-key.pem") };
+    let files = Files {
+        authority: file("ca.pem"),
+        certificate: file("root.pem"),
+        key: file("root-key.pem"),
+    };
     let tls = Tls::open(files).map_err(|error| StepError::Transient(error.to_string()))?;
     Ok(Certificates { _folder: folder, version, tls })
 }
@@ -177,7 +195,9 @@ fn temp_dir() -> Result<TempDir, StepError> {
 fn write(folder: &Path, contents: &SecretData) -> Result<(), StepError> {
     contents
         .iter()
-        .try_for_each(|(name, text)| labrpc::private::create(&folder.join(name))?.write_all(&text.0))
+        .try_for_each(|(name, text)| {
+            labrpc::private::create(&folder.join(name))?.write_all(&text.0)
+        })
         .map_err(StepError::from_certificate_io)
 }
 

@@ -1,5 +1,5 @@
-//! The `kv-operator` program: runs the clusters in its namespace. With `--lessons`, it runs only the clusters that
-//! deliberately lose data.
+//! The `kv-operator` program: runs the clusters in its namespace. With `--lessons`, it runs only
+//! the clusters that deliberately lose data.
 
 use kube::{Client, Config};
 use operator::{Api, run};
@@ -12,7 +12,10 @@ fn main() -> ExitCode {
         [] => {}
         [option] if option == "--lessons" => operator::resource::enable_lesson_mode(),
         arguments => {
-            tracing::error!("unknown argument {}; the only option is --lessons", arguments.join(" "));
+            tracing::error!(
+                "unknown argument {}; the only option is --lessons",
+                arguments.join(" ")
+            );
             return ExitCode::from(2);
         }
     }

@@ -1,7 +1,7 @@
 //! A cluster's Kubernetes objects, with their names and labels.
 //!
-//! Pods, services and the disruption budget are deleted with the resource. Volumes, the record and the certificates are
-//! kept, so recreating the resource restores the same cluster.
+//! Pods, services and the disruption budget are deleted with the resource. Volumes, the record and
+//! the certificates are kept, so recreating the resource restores the same cluster.
 
 mod pods;
 
@@ -36,7 +36,8 @@ fn storage_key() -> String {
     format!("{GROUP}/storage")
 }
 
-/// Returns the key of the label that holds a pod's role: `server`, or `task` if it runs to completion.
+/// Returns the key of the label that holds a pod's role: `server`, or `task` if it runs to
+/// completion.
 pub(crate) fn role_key() -> String {
     format!("{GROUP}/role")
 }
@@ -67,13 +68,15 @@ pub(crate) fn template_of(pod: &Pod) -> Template {
 }
 
 fn split_template(mut fields: BTreeMap<String, Value>) -> Template {
-    let image = fields.remove("image").as_ref().and_then(Value::as_str).unwrap_or_default().to_owned();
+    let image =
+        fields.remove("image").as_ref().and_then(Value::as_str).unwrap_or_default().to_owned();
     Template { image, settings: json!(fields).to_string() }
 }
 
 /// Returns a template as one JSON object, the form in which pods store it.
 fn join_template(template: &Template) -> Value {
-    let mut fields: BTreeMap<String, Value> = serde_json::from_str(&template.settings).unwrap_or_default();
+    let mut fields: BTreeMap<String, Value> =
+        serde_json::from_str(&template.settings).unwrap_or_default();
     fields.insert("image".to_owned(), template.image.clone().into());
     json!(fields)
 }
@@ -88,7 +91,8 @@ pub(crate) fn token_key(server: Server) -> String {
     format!("{server}.token")
 }
 
-/// Returns whether no pod has used a volume yet. Until then it belongs to the resource, and is deleted with it.
+/// Returns whether no pod has used a volume yet. Until then it belongs to the resource, and is
+/// deleted with it.
 pub(crate) fn is_unused(claim: &PersistentVolumeClaim) -> bool {
     claim.owner_references().iter().any(|owner| owner.api_version.starts_with(GROUP))
 }
@@ -103,10 +107,11 @@ fn from_json<T: DeserializeOwned>(json: Value) -> T {
 }
 
 impl<'a> Objects<'a> {
-    /// Returns the objects of a new cluster. An existing one keeps the subdomain that is stored with its record.
+    /// Returns the objects of a new cluster. An existing one keeps the subdomain that is stored
+    /// with its record.
     pub(crate) fn new(resource: &'a RaftCluster) -> Self {
-        // With this rule, no two clusters need the same service: `kv-http` belongs to `kv`, so the servers of a cluster
-        // named `kv-http` use `kv-http-peers`.
+        // With this rule, no two clusters need the same service: `kv-http` belongs to `kv`, so the
+        // servers of a cluster named `kv-http` use `kv-http-peers`.
         let name = resource.name_any();
         let is_reserved = ["-http", "-etcd", "-peers"].iter().any(|suffix| name.ends_with(suffix));
         let subdomain = if is_reserved { format!("{name}-peers") } else { name };
@@ -119,7 +124,11 @@ impl<'a> Objects<'a> {
 
     /// Returns the cluster name that the servers use. For a lesson, the name includes the mode.
     pub(crate) fn cluster_name(&self) -> String {
-        if is_lesson_mode() { format!("{}-{}", self.resource.spec.mode, self.name()) } else { self.name() }
+        if is_lesson_mode() {
+            format!("{}-{}", self.resource.spec.mode, self.name())
+        } else {
+            self.name()
+        }
     }
 
     /// Returns the name of a server's pod and volume.
@@ -204,7 +213,10 @@ impl<'a> Objects<'a> {
             Some(requested) => serde_json::from_str(requested).ok().as_ref() != Some(storage),
             None => {
                 storage.class.is_some()
-                    && claim.spec.as_ref().is_some_and(|spec| spec.storage_class_name != storage.class)
+                    && claim
+                        .spec
+                        .as_ref()
+                        .is_some_and(|spec| spec.storage_class_name != storage.class)
             }
         };
         storage_changed && claim_phase(claim) == Some("Pending")
@@ -226,8 +238,8 @@ impl<'a> Objects<'a> {
         }))
     }
 
-    /// Returns the services: one that gives each server a host name, one that routes HTTP requests to the servers that
-    /// are ready, and one for etcd clients if enabled.
+    /// Returns the services: one that gives each server a host name, one that routes HTTP requests
+    /// to the servers that are ready, and one for etcd clients if enabled.
     pub(crate) fn services(&self) -> Vec<Service> {
         let service = |name: String, extra_spec: Value| {
             let mut service = json!({
@@ -243,7 +255,10 @@ impl<'a> Objects<'a> {
         };
         let mut services = vec![
             // The servers contact each other before they are ready.
-            service(self.subdomain.clone(), json!({ "clusterIP": "None", "publishNotReadyAddresses": true })),
+            service(
+                self.subdomain.clone(),
+                json!({ "clusterIP": "None", "publishNotReadyAddresses": true }),
+            ),
             service(format!("{}-http", self.name()), json!({})),
         ];
         if self.resource.spec.etcd {
@@ -277,7 +292,11 @@ impl<'a> Objects<'a> {
                 host,
             ]
         };
-        let hosts = [format!("{name}-http"), format!("{name}-etcd"), format!("{server}.{}", self.subdomain)];
+        let hosts = [
+            format!("{name}-http"),
+            format!("{name}-etcd"),
+            format!("{server}.{}", self.subdomain),
+        ];
         ["localhost", "127.0.0.1"]
             .map(str::to_owned)
             .into_iter()

@@ -34,10 +34,11 @@ pub(crate) struct Observation {
 
 /// The key of the record in its config map.
 pub(crate) const RECORD_KEY: &str = "record";
-/// The key of the servers' subdomain in the same config map. Without it, the subdomain is the cluster's name.
+/// The key of the servers' subdomain in the same config map. Without it, the subdomain is the
+/// cluster's name.
 pub(crate) const SUBDOMAIN_KEY: &str = "subdomain";
-/// The commands that can take a backup. Clusters that run the first release do not support `backup`, so their keys are
-/// exported instead.
+/// The commands that can take a backup. Clusters that run the first release do not support
+/// `backup`, so their keys are exported instead.
 pub(crate) const BACKUP_COMMANDS: [&str; 2] = ["backup", "export"];
 
 /// Reads the config map that holds the record, and sets the subdomain that is stored there.
@@ -53,8 +54,13 @@ pub(crate) async fn read_record(
 }
 
 /// Parses the record in a config map.
-fn parse_record(map: Option<&ConfigMap>, objects: &Objects<'_>) -> Result<Option<Record>, StepError> {
-    let Some(text) = map.and_then(|map| map.data.as_ref()?.get(RECORD_KEY)) else { return Ok(None) };
+fn parse_record(
+    map: Option<&ConfigMap>,
+    objects: &Objects<'_>,
+) -> Result<Option<Record>, StepError> {
+    let Some(text) = map.and_then(|map| map.data.as_ref()?.get(RECORD_KEY)) else {
+        return Ok(None);
+    };
     serde_json::from_str(text).map(Some).map_err(|error| {
         let name = objects.record_name();
         StepError::Refused(StepRefusal::general(format!(
@@ -94,10 +100,13 @@ impl Observation {
         let pods = by_server(all_pods);
 
         let certificates =
-            certificates::prepare(api, objects, record.as_ref(), cached_certificates.take()).await?;
+            certificates::prepare(api, objects, record.as_ref(), cached_certificates.take())
+                .await?;
         let running = pods.iter().filter(|(_, pod)| is_running(pod));
-        let addresses = running.filter_map(|(server, pod)| Some((*server, address(pod)?))).collect();
-        let servers = Servers::query(&objects.cluster_name(), addresses, certificates.tls.clone()).await;
+        let addresses =
+            running.filter_map(|(server, pod)| Some((*server, address(pod)?))).collect();
+        let servers =
+            Servers::query(&objects.cluster_name(), addresses, certificates.tls.clone()).await;
         *cached_certificates = Some(certificates);
 
         let pod = |(server, pod): (&Server, &Pod)| {
@@ -137,7 +146,8 @@ impl Observation {
 
     /// Returns the first volume or pod that Kubernetes has accepted but cannot provide.
     pub(crate) async fn find_refusal(&self, api: &Api) -> Result<Option<StepRefusal>, StepError> {
-        let backup_volume = self.backup_volume.iter().filter(|_| self.observed.backup == Task::Running);
+        let backup_volume =
+            self.backup_volume.iter().filter(|_| self.observed.backup == Task::Running);
         let claims = self.volumes.values().chain(backup_volume);
         for claim in claims.filter(|claim| claim_phase(claim) == Some("Pending")) {
             let events = api.events(&claim.uid().unwrap_or_default()).await?;
@@ -147,14 +157,16 @@ impl Observation {
         }
         // A failed backup is retried with another command, and has a message of its own.
         let backups = self.backups.iter().flatten().filter(|pod| phase(pod) == "Pending");
-        let mut pods = self.pods.values().chain(&self.image_check).chain(backups).chain(&self.recovery);
+        let mut pods =
+            self.pods.values().chain(&self.image_check).chain(backups).chain(&self.recovery);
         Ok(pods.find_map(StepRefusal::from_pod))
     }
 }
 
 /// Returns what the plan needs to know about a server's pod.
 fn observe_pod(pod: &Pod, is_server_ready: bool, objects: &Objects<'_>) -> crate::plan::Pod {
-    let policy = pod.spec.as_ref().and_then(|spec| spec.containers.first()?.image_pull_policy.as_deref());
+    let policy =
+        pod.spec.as_ref().and_then(|spec| spec.containers.first()?.image_pull_policy.as_deref());
     // A different pull policy may provide the image.
     let can_retry = failure(pod) == Some(Failure::Image) && policy != Some(objects.pull_policy());
     crate::plan::Pod {
@@ -171,7 +183,8 @@ fn observe_pod(pod: &Pod, is_server_ready: bool, objects: &Objects<'_>) -> crate
 fn observe_volume(claim: &PersistentVolumeClaim, objects: &Objects<'_>) -> Volume {
     Volume {
         uid: claim.uid().unwrap_or_default(),
-        terminating: claim.metadata.deletion_timestamp.is_some() || claim_phase(claim) == Some("Lost"),
+        terminating: claim.metadata.deletion_timestamp.is_some()
+            || claim_phase(claim) == Some("Lost"),
         outdated: objects.is_outdated(claim),
         unused: is_unused(claim),
     }
@@ -203,7 +216,10 @@ fn is_running(pod: &Pod) -> bool {
 
 fn is_ready(pod: &Pod) -> bool {
     let conditions = pod.status.as_ref().and_then(|status| status.conditions.as_ref());
-    conditions.into_iter().flatten().any(|condition| condition.type_ == "Ready" && condition.status == "True")
+    conditions
+        .into_iter()
+        .flatten()
+        .any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
 /// Returns the state of a task for which these pods are tried in order.

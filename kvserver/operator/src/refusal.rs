@@ -1,7 +1,7 @@
 //! Explains why Kubernetes refuses an object or cannot run it, and what to do about it.
 //!
-//! Kubernetes has no machine-readable causes for most refusals, so they are recognized by their text. An unknown text is
-//! still reported, with a general remedy.
+//! Kubernetes has no machine-readable causes for most refusals, so they are recognized by their
+//! text. An unknown text is still reported, with a general remedy.
 
 use crate::plan::Failure;
 use k8s_openapi::api::core::v1::{ContainerState, Event, Pod};
@@ -35,13 +35,17 @@ impl StepRefusal {
         StepRefusal { reason: "CannotBeDone", message }
     }
 
-    /// Explains an error from the API server, unless it is temporary. `action` is, for example, "create Pod kv-s1".
+    /// Explains an error from the API server, unless it is temporary. `action` is, for example,
+    /// "create Pod kv-s1".
     pub(crate) fn from_api(action: &str, code: u16, text: &str) -> Option<StepRefusal> {
         let contains = |substring: &str| text.contains(substring);
         let is_volume = action.contains("PersistentVolumeClaim");
         let (reason, remedy) = match code {
-            // Both end by themselves: the first while a quota or a namespace is new, the second with the namespace.
-            403 if contains("status unknown for quota") || contains("being terminated") => return None,
+            // Both end by themselves: the first while a quota or a namespace is new, the second
+            // with the namespace.
+            403 if contains("status unknown for quota") || contains("being terminated") => {
+                return None;
+            }
             403 if contains("exceeded quota") && contains("storage=") => {
                 (QUOTA_EXCEEDED, "Raise the namespace's quota, or lower spec.storage.size")
             }
@@ -49,18 +53,24 @@ impl StepRefusal {
                 (QUOTA_EXCEEDED, "Raise the namespace's quota, or lower spec.resources")
             }
             403 if contains("exceeded quota") => (QUOTA_EXCEEDED, "Raise the namespace's quota"),
-            403 if contains("failed quota") => ("ResourcesRequired", "Set these values in spec.resources"),
+            403 if contains("failed quota") => {
+                ("ResourcesRequired", "Set these values in spec.resources")
+            }
             403 if contains("PodSecurity") => (
                 "PodSecurity",
                 "The pods meet the `restricted` profile of Kubernetes 1.34; enforce that version",
             ),
-            403 if contains(" cannot ") && contains(" resource ") => {
-                ("Forbidden", "Apply the manifests of this version of the operator, which include its role")
+            403 if contains(" cannot ") && contains(" resource ") => (
+                "Forbidden",
+                "Apply the manifests of this version of the operator, which include its role",
+            ),
+            400 | 403 | 422 if contains("webhook") || contains("AdmissionPolicy") => (
+                "AdmissionDenied",
+                "Change the spec to meet that policy, or exempt this cluster from it",
+            ),
+            400 | 403 | 422 if is_volume => {
+                ("InvalidStorage", "Correct spec.storage; a valid size is 10Gi")
             }
-            400 | 403 | 422 if contains("webhook") || contains("AdmissionPolicy") => {
-                ("AdmissionDenied", "Change the spec to meet that policy, or exempt this cluster from it")
-            }
-            400 | 403 | 422 if is_volume => ("InvalidStorage", "Correct spec.storage; a valid size is 10Gi"),
             400 | 403 | 422 if action.contains("Pod ") => {
                 ("InvalidPod", "Correct spec.resources or spec.image")
             }
@@ -68,20 +78,27 @@ impl StepRefusal {
             _ => return None,
         };
         // The API server repeats the object's name before the cause.
-        let markers = ["is forbidden: ", "is invalid: ", "cannot be handled as a PersistentVolumeClaim: "];
-        let cause =
-            markers.iter().find_map(|marker| text.split_once(marker)).map_or(text, |(_, cause)| cause);
-        Some(StepRefusal { reason, message: format!("Cannot {action}: {}. {remedy}", one_line(cause)) })
+        let markers =
+            ["is forbidden: ", "is invalid: ", "cannot be handled as a PersistentVolumeClaim: "];
+        let cause = markers
+            .iter()
+            .find_map(|marker| text.split_once(marker))
+            .map_or(text, |(_, cause)| cause);
+        Some(StepRefusal {
+            reason,
+            message: format!("Cannot {action}: {}. {remedy}", one_line(cause)),
+        })
     }
 
     pub(crate) fn name_taken(kind: &str, name: &str, owner: Option<&String>) -> StepRefusal {
         let message = match owner {
             Some(owner) => format!(
-                "Cannot create {kind} {name}: the cluster {owner} uses that name. Give this cluster another name"
+                "Cannot create {kind} {name}: the cluster {owner} uses that name. Give this \
+                 cluster another name"
             ),
             None => format!(
-                "Cannot create {kind} {name}: one exists that does not belong to this cluster. Rename it, or give \
-                 this cluster another name"
+                "Cannot create {kind} {name}: one exists that does not belong to this cluster. \
+                 Rename it, or give this cluster another name"
             ),
         };
         StepRefusal { reason: NAME_TAKEN, message }
@@ -89,16 +106,25 @@ impl StepRefusal {
 
     /// Explains why a volume claim is still pending, based on its events.
     pub(crate) fn from_claim_events(claim: &str, events: &[Event]) -> Option<StepRefusal> {
-        let is_failure =
-            |event: &&Event| matches!(event.reason.as_deref(), Some("ProvisioningFailed" | "FailedBinding"));
-        let latest = events.iter().filter(is_failure).max_by_key(|event| event.last_timestamp.clone())?;
-        let cause = one_line(latest.message.as_deref()?);
-        let (reason, remedy) = if cause.contains("storageclass") || cause.contains("no storage class") {
-            ("StorageClassNotFound", "Set spec.storage.class to one that `kubectl get storageclass` lists")
-        } else {
-            ("ProvisioningFailed", "Provide the storage, or change spec.storage")
+        let is_failure = |event: &&Event| {
+            matches!(event.reason.as_deref(), Some("ProvisioningFailed" | "FailedBinding"))
         };
-        Some(StepRefusal { reason, message: format!("Volume {claim} has no storage: {cause}. {remedy}") })
+        let latest =
+            events.iter().filter(is_failure).max_by_key(|event| event.last_timestamp.clone())?;
+        let cause = one_line(latest.message.as_deref()?);
+        let (reason, remedy) =
+            if cause.contains("storageclass") || cause.contains("no storage class") {
+                (
+                    "StorageClassNotFound",
+                    "Set spec.storage.class to one that `kubectl get storageclass` lists",
+                )
+            } else {
+                ("ProvisioningFailed", "Provide the storage, or change spec.storage")
+            };
+        Some(StepRefusal {
+            reason,
+            message: format!("Volume {claim} has no storage: {cause}. {remedy}"),
+        })
     }
 
     /// Explains why a pod cannot run, unless it is merely starting.
@@ -109,30 +135,37 @@ impl StepRefusal {
         let cause = pod_problem(pod).unwrap_or_default();
         let (reason, message) = match failure(pod)? {
             // The volume's own events have the cause, and usually it only takes a moment.
-            Failure::Placement if cause.contains("unbound immediate PersistentVolumeClaims") => return None,
+            Failure::Placement if cause.contains("unbound immediate PersistentVolumeClaims") => {
+                return None;
+            }
             Failure::Placement => (
                 "Unschedulable",
-                format!("No node can run {name}: {cause}. Add or uncordon a node, or lower spec.resources"),
+                format!(
+                    "No node can run {name}: {cause}. Add or uncordon a node, or lower \
+                     spec.resources"
+                ),
             ),
             Failure::Image => match missing_program(pod) {
                 Some(program) => (
                     "ImageUnusable",
                     format!(
-                        "Image {image} does not contain `{program}`. Set spec.image to an image that does"
+                        "Image {image} does not contain `{program}`. Set spec.image to an image \
+                         that does"
                     ),
                 ),
                 None => (
                     "ImageUnusable",
                     format!(
-                        "Cannot pull image {image}: {cause}. Correct spec.image, or make the image available"
+                        "Cannot pull image {image}: {cause}. Correct spec.image, or make the image \
+                         available"
                     ),
                 ),
             },
             Failure::Crash => (
                 "Crashing",
                 format!(
-                    "{name} exits with image {image}: {cause}. See `kubectl logs {name}`; if a change to the spec \
-                     caused this, undo it"
+                    "{name} exits with image {image}: {cause}. See `kubectl logs {name}`; if a \
+                     change to the spec caused this, undo it"
                 ),
             ),
         };
@@ -147,18 +180,22 @@ fn one_line(text: &str) -> String {
 
 /// Returns each container's name with its current and previous state.
 fn container_states(pod: &Pod) -> impl Iterator<Item = (&str, &ContainerState)> {
-    let containers = pod
-        .status
-        .iter()
-        .flat_map(|status| status.init_container_statuses.iter().chain(&status.container_statuses).flatten());
-    let stopped_containers =
-        containers.filter(|container| container.state.as_ref().is_none_or(|state| state.running.is_none()));
+    let containers = pod.status.iter().flat_map(|status| {
+        status.init_container_statuses.iter().chain(&status.container_statuses).flatten()
+    });
+    let stopped_containers = containers
+        .filter(|container| container.state.as_ref().is_none_or(|state| state.running.is_none()));
     stopped_containers.flat_map(|container| {
-        container.state.iter().chain(&container.last_state).map(|state| (container.name.as_str(), state))
+        container
+            .state
+            .iter()
+            .chain(&container.last_state)
+            .map(|state| (container.name.as_str(), state))
     })
 }
 
-/// Returns the program that the container runtime did not find. Containers are named after their programs.
+/// Returns the program that the container runtime did not find. Containers are named after their
+/// programs.
 fn missing_program(pod: &Pod) -> Option<&str> {
     container_states(pod).find_map(|(program, state)| {
         let text = state.terminated.as_ref().and_then(|termination| termination.message.as_ref());
@@ -177,13 +214,14 @@ pub(crate) fn failure(pod: &Pod) -> Option<Failure> {
             .and_then(|waiting| waiting.reason.as_deref())
             .is_some_and(|reason| pull_errors.contains(&reason))
     };
-    if missing_program(pod).is_some() || container_states(pod).any(|(_, state)| cannot_pull(state)) {
+    if missing_program(pod).is_some() || container_states(pod).any(|(_, state)| cannot_pull(state))
+    {
         Some(Failure::Image)
     } else if pod.metadata.deletion_timestamp.is_some() {
         None
-    } else if container_states(pod)
-        .any(|(_, state)| state.terminated.as_ref().is_some_and(|termination| termination.exit_code != 0))
-    {
+    } else if container_states(pod).any(|(_, state)| {
+        state.terminated.as_ref().is_some_and(|termination| termination.exit_code != 0)
+    }) {
         Some(Failure::Crash)
     } else {
         scheduling_problem(pod).map(|_| Failure::Placement)
@@ -200,11 +238,12 @@ fn scheduling_problem(pod: &Pod) -> Option<&str> {
     text.split(" preemption:").next()
 }
 
-/// A pod that is still terminating this many seconds after its grace period is assumed to be on an unresponsive node.
+/// A pod that is still terminating this many seconds after its grace period is assumed to be on an
+/// unresponsive node.
 const TERMINATION_SLACK_SECONDS: i64 = 60;
 
-/// Returns the reason Kubernetes gives for a pod failing to run or to terminate, falling back to its program's last
-/// output.
+/// Returns the reason Kubernetes gives for a pod failing to run or to terminate, falling back to
+/// its program's last output.
 pub(crate) fn pod_problem(pod: &Pod) -> Option<String> {
     let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_ref());
     let deadline = pod.metadata.deletion_timestamp.as_ref().map(|time| time.0.as_second());
@@ -212,11 +251,13 @@ pub(crate) fn pod_problem(pod: &Pod) -> Option<String> {
         && Timestamp::now().as_second() > deadline + TERMINATION_SLACK_SECONDS
     {
         return Some(format!(
-            "its node {node} is not responding. If the node is permanently lost, run: kubectl delete node {node}"
+            "its node {node} is not responding. If the node is permanently lost, run: kubectl \
+             delete node {node}"
         ));
     }
     let exit_reason = container_states(pod).find_map(|(_, state)| {
-        let termination = state.terminated.as_ref().filter(|termination| termination.exit_code != 0)?;
+        let termination =
+            state.terminated.as_ref().filter(|termination| termination.exit_code != 0)?;
         // The output of a program that was killed does not say why.
         termination
             .reason

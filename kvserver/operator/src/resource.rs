@@ -1,7 +1,8 @@
-//! The `RaftCluster` resource: the spec, written by the user, and the status, written by the operator. Its schema is in
-//! `deploy/crd.yaml`.
+//! The `RaftCluster` resource: the spec, written by the user, and the status, written by the
+//! operator. Its schema is in `deploy/crd.yaml`.
 //!
-//! In lesson mode, the operator manages `RaftLesson` instead, which differs only in its modes and its server binary.
+//! In lesson mode, the operator manages `RaftLesson` instead, which differs only in its modes and
+//! its server binary.
 
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -54,9 +55,11 @@ pub struct Spec {
     pub backup: bool,
     /// Whether to serve etcd clients, through the service `NAME-etcd`.
     pub etcd: bool,
-    /// Whether new servers get their certificates with a join token. All servers then hold the authority's key.
+    /// Whether new servers get their certificates with a join token. All servers then hold the
+    /// authority's key.
     pub join_tokens: bool,
-    /// The server whose volume is used to create a new cluster after a majority of the servers are permanently lost.
+    /// The server whose volume is used to create a new cluster after a majority of the servers are
+    /// permanently lost.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recover_from: Option<String>,
 }
@@ -101,12 +104,12 @@ impl Spec {
         let mode = &self.mode;
         match is_lesson_mode() {
             false if mode != SAFE_MODE => Some(format!(
-                "mode `{mode}` loses data, and this operator supports only `{SAFE_MODE}`. For a lesson, create a \
-                 RaftLesson"
+                "mode `{mode}` loses data, and this operator supports only `{SAFE_MODE}`. For a \
+                 lesson, create a RaftLesson"
             )),
             true if !UNSAFE_MODES.contains(&&**mode) => Some(format!(
-                "mode `{mode}` is not supported for a lesson; expected {}. For other modes, create a \
-                 RaftCluster",
+                "mode `{mode}` is not supported for a lesson; expected {}. For other modes, create \
+                 a RaftCluster",
                 UNSAFE_MODES.join(" or ")
             )),
             _ => None,
@@ -147,7 +150,8 @@ pub struct Status {
     pub step: String,
     /// What the operator is doing or waiting for.
     pub message: String,
-    /// The message of the `Refused` condition or else of the `Warning` condition, for `kubectl get`.
+    /// The message of the `Refused` condition or else of the `Warning` condition, for
+    /// `kubectl get`.
     pub problem: String,
     /// The objects that remain if the resource is deleted, each with its purpose.
     pub kept: Vec<String>,

@@ -23,7 +23,8 @@ use tokio::time::sleep;
 const ACTIVE_INTERVAL: Duration = Duration::from_millis(200);
 /// Interval between rounds while the cluster is stable.
 const STABLE_INTERVAL: Duration = Duration::from_secs(2);
-/// How long the plan continues without a pod that Kubernetes has refused. Longer than any interval between rounds.
+/// How long the plan continues without a pod that Kubernetes has refused. Longer than any interval
+/// between rounds.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Manages all clusters in the namespace. Must be called inside a `LocalSet`.
@@ -55,7 +56,8 @@ pub async fn run(api: Api) -> Result<(), StepError> {
     }
 }
 
-/// State that is kept between rounds. Losing it only causes some messages and requests to be repeated.
+/// State that is kept between rounds. Losing it only causes some messages and requests to be
+/// repeated.
 #[derive(Default)]
 struct RoundState {
     certificates: Option<Certificates>,
@@ -100,8 +102,8 @@ fn desired_state(cluster: &RaftCluster, objects: &Objects<'_>) -> Result<Desired
     let spec = &cluster.spec;
     let refuse = |reason| StepError::Refused(StepRefusal::general(reason));
     let recover = spec.recover_from.as_ref().map(|server| server.parse()).transpose();
-    let recover =
-        recover.map_err(|_| refuse("spec.recoverFrom must be a server ID, for example s1".to_owned()))?;
+    let recover = recover
+        .map_err(|_| refuse("spec.recoverFrom must be a server ID, for example s1".to_owned()))?;
     match spec.mode_error() {
         Some(error) => Err(refuse(error)),
         None => Ok(DesiredState {
@@ -113,8 +115,8 @@ fn desired_state(cluster: &RaftCluster, objects: &Objects<'_>) -> Result<Desired
     }
 }
 
-/// Creates the services and the disruption budget if they are missing. Returns the first refusal; the servers can be
-/// managed in spite of it, unless they are new and would have no host names.
+/// Creates the services and the disruption budget if they are missing. Returns the first refusal;
+/// the servers can be managed in spite of it, unless they are new and would have no host names.
 async fn create_services(
     api: &Api,
     objects: &Objects<'_>,
@@ -125,14 +127,18 @@ async fn create_services(
     for service in objects.services() {
         if existing.iter().all(|other| other.name_any() != service.name_any()) {
             match api.create(&service).await {
-                Err(error) if is_new && service.name_any() == objects.subdomain => return Err(error),
+                Err(error) if is_new && service.name_any() == objects.subdomain => {
+                    return Err(error);
+                }
                 result => results.push(result),
             }
         }
     }
     // Kubernetes 1.20 and earlier do not have this version of disruption budgets.
     match api.list::<PodDisruptionBudget>(&objects.selector()).await {
-        Ok(budgets) if budgets.is_empty() => results.push(api.create(&objects.disruption_budget()).await),
+        Ok(budgets) if budgets.is_empty() => {
+            results.push(api.create(&objects.disruption_budget()).await)
+        }
         Err(StepError::Kubernetes(error)) if has_status(&error, 404) => {}
         result => results.push(result.map(drop)),
     }
@@ -163,7 +169,8 @@ async fn clean_up_tasks(
     }
 }
 
-/// Runs one round: observes the cluster, selects a step and executes it. Returns the delay until the next round.
+/// Runs one round: observes the cluster, selects a step and executes it. Returns the delay until
+/// the next round.
 async fn run_round(
     api: &Api,
     cluster: &mut RaftCluster,
@@ -186,8 +193,10 @@ async fn run_round(
     round_state.refused_pods.retain(|server, (_, refused_at)| {
         !observation.pods.contains_key(server) && refused_at.elapsed() < 3 * RETRY_INTERVAL
     });
-    let recent_refusals =
-        round_state.refused_pods.iter().filter(|(_, (_, refused_at))| refused_at.elapsed() < RETRY_INTERVAL);
+    let recent_refusals = round_state
+        .refused_pods
+        .iter()
+        .filter(|(_, (_, refused_at))| refused_at.elapsed() < RETRY_INTERVAL);
     observation.observed.refused_pods = recent_refusals.map(|(server, _)| *server).collect();
     let step = plan(&observation.observed, &desired_state);
     let refusal = match (&step, round_state.refused_pods.values().next()) {
@@ -208,8 +217,10 @@ async fn execute_and_report(
     round_state: &mut RoundState,
 ) -> Result<Duration, StepError> {
     let mut messages = messages_before(step, observation);
-    let (name, text) =
-        messages.last().cloned().unwrap_or((NO_STEP, "Updating the record of the servers".to_owned()));
+    let (name, text) = messages
+        .last()
+        .cloned()
+        .unwrap_or((NO_STEP, "Updating the record of the servers".to_owned()));
     let is_idle = matches!(step, Step::Wait(_) | Step::Stop(_) | Step::Done);
     let is_retry = match step {
         Step::CreatePod(server, _) if round_state.refused_pods.contains_key(server) => true,

@@ -24,7 +24,11 @@ pub(crate) struct Servers {
 
 impl Servers {
     /// Queries all servers at once.
-    pub(crate) async fn query(name: &str, addresses: BTreeMap<Server, String>, tls: Tls) -> Servers {
+    pub(crate) async fn query(
+        name: &str,
+        addresses: BTreeMap<Server, String>,
+        tls: Tls,
+    ) -> Servers {
         let options = Options {
             cluster: Some(name.to_owned()),
             timeout: RESPONSE_TIMEOUT,
@@ -37,14 +41,16 @@ impl Servers {
         } else {
             cluster.broadcast(&addresses, async |node| node.status(context()).await).await
         };
-        let statuses = responses.into_iter().filter_map(|(server, response)| Some((server, response.ok()?)));
+        let statuses =
+            responses.into_iter().filter_map(|(server, response)| Some((server, response.ok()?)));
         // The address may now belong to another pod.
         let statuses = statuses.filter(|(server, status)| status.server == *server).collect();
         Servers { cluster, statuses }
     }
 
-    /// Returns the cluster as seen by the most up-to-date servers. A leader is reported only if a majority follows it:
-    /// otherwise it could be a partitioned former leader that is unaware of later membership changes.
+    /// Returns the cluster as seen by the most up-to-date servers. A leader is reported only if a
+    /// majority follows it: otherwise it could be a partitioned former leader that is unaware of
+    /// later membership changes.
     pub(crate) fn cluster_state(&self) -> Option<ClusterState> {
         let participants = self.statuses.values().filter(|status| !status.removed);
         let latest_status = participants
@@ -80,10 +86,14 @@ impl Servers {
         address: String,
         replaces: Option<Server>,
     ) -> Result<(), StepError> {
-        self.request(async |node| node.join(context(), server, Some(address.clone()), replaces).await).await
+        self.request(async |node| {
+            node.join(context(), server, Some(address.clone()), replaces).await
+        })
+        .await
     }
 
-    /// Creates a join token. Tries every server, because one may not have been restarted with the authority's key yet.
+    /// Creates a join token. Tries every server, because one may not have been restarted with the
+    /// authority's key yet.
     pub(crate) async fn join_token(&self, lifetime: Duration) -> Result<JoinToken, StepError> {
         self.request(async |node| {
             let token = node.join_token(context(), lifetime.as_secs()).await?;
@@ -100,9 +110,12 @@ impl Servers {
         self.request(async |node| node.bootstrap(context(), excluded.to_vec()).await).await
     }
 
-    /// Asks the cluster for permission to stop a server. A server that is not a member may always be stopped.
+    /// Asks the cluster for permission to stop a server. A server that is not a member may always
+    /// be stopped.
     pub(crate) async fn request_stop_permit(&self, server: Server) -> Result<(), StepError> {
-        let Some(state) = self.cluster_state().filter(|state| state.leader.is_some()) else { return Ok(()) };
+        let Some(state) = self.cluster_state().filter(|state| state.leader.is_some()) else {
+            return Ok(());
+        };
         if !state.voters.contains(&server) && !state.learners.contains(&server) {
             return Ok(());
         }

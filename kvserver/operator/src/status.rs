@@ -12,8 +12,9 @@ use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt};
 use serde_json::json;
 
-/// Writes the status if it has changed, and emits an event for each new message. `round` is what the operator has
-/// observed and decided; without it, the status keeps what it says about the servers.
+/// Writes the status if it has changed, and emits an event for each new message. `round` is what
+/// the operator has observed and decided; without it, the status keeps what it says about the
+/// servers.
 pub(crate) async fn publish(
     api: &Api,
     resource: &mut RaftCluster,
@@ -32,8 +33,11 @@ pub(crate) async fn publish(
     };
     if let Some((observation, step)) = round {
         let cluster = observation.observed.cluster.as_ref();
-        let is_bootstrapped =
-            observation.observed.record.as_ref().is_some_and(|record| record.stage == Stage::Founded);
+        let is_bootstrapped = observation
+            .observed
+            .record
+            .as_ref()
+            .is_some_and(|record| record.stage == Stage::Founded);
         status.phase = match step {
             Step::Stop(_) => "Stopped",
             _ if !is_bootstrapped => "Creating",
@@ -42,8 +46,10 @@ pub(crate) async fn publish(
         }
         .to_owned();
         status.replicas = cluster.map_or(0, |cluster| cluster.voters.len());
-        status.leader =
-            cluster.and_then(|cluster| cluster.leader).map(|leader| leader.to_string()).unwrap_or_default();
+        status.leader = cluster
+            .and_then(|cluster| cluster.leader)
+            .map(|leader| leader.to_string())
+            .unwrap_or_default();
         status.kept = retained_objects(observation);
     }
     if status.leader.is_empty() {
@@ -79,9 +85,12 @@ pub(crate) async fn publish(
 
 fn size_warning(size: u8) -> Option<String> {
     match size {
-        2 => Some("With 2 servers, writes stop if either one fails. Set spec.replicas to 3".to_owned()),
+        2 => Some(
+            "With 2 servers, writes stop if either one fails. Set spec.replicas to 3".to_owned(),
+        ),
         4.. if size.is_multiple_of(2) => Some(format!(
-            "{size} servers tolerate no more failures than {}, but need a larger majority. Use an odd number",
+            "{size} servers tolerate no more failures than {}, but need a larger majority. Use an \
+             odd number",
             size - 1
         )),
         _ => None,
@@ -99,9 +108,10 @@ fn retained_objects(observation: &Observation) -> Vec<String> {
         };
         (claim, purpose)
     });
-    let volumes = volumes.chain(observation.backup_volume.iter().map(|claim| (claim, "backups".to_owned())));
-    let remaining =
-        volumes.filter(|(claim, _)| claim.metadata.deletion_timestamp.is_none() && !is_unused(claim));
+    let volumes =
+        volumes.chain(observation.backup_volume.iter().map(|claim| (claim, "backups".to_owned())));
+    let remaining = volumes
+        .filter(|(claim, _)| claim.metadata.deletion_timestamp.is_none() && !is_unused(claim));
     let name = &observation.name;
     remaining
         .map(|(claim, purpose)| format!("persistentvolumeclaim/{}: {purpose}", claim.name_any()))
@@ -115,9 +125,10 @@ fn retained_objects(observation: &Observation) -> Vec<String> {
 
 fn condition(old: &Status, kind: &str, is_true: bool, reason: &str, message: &str) -> Condition {
     let status = if is_true { "True" } else { "False" };
-    let previous = old.conditions.iter().find(|previous| previous.kind == kind && previous.status == status);
-    let changed_at =
-        previous.map_or_else(|| now().to_string(), |previous| previous.last_transition_time.clone());
+    let previous =
+        old.conditions.iter().find(|previous| previous.kind == kind && previous.status == status);
+    let changed_at = previous
+        .map_or_else(|| now().to_string(), |previous| previous.last_transition_time.clone());
     Condition {
         kind: kind.to_owned(),
         status: status.to_owned(),
@@ -147,7 +158,8 @@ async fn emit(api: &Api, resource: &RaftCluster, kind: &str, reason: &str, messa
         "lastTimestamp": now().to_string(),
         "count": 1,
     });
-    let event: Event = serde_json::from_value(event).expect("the JSON matches the Kubernetes schema");
+    let event: Event =
+        serde_json::from_value(event).expect("the JSON matches the Kubernetes schema");
     // Events are informational, so continue if this fails.
     if let Err(error) = api.create(&event).await {
         tracing::warn!("{error}");

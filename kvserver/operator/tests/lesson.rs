@@ -29,10 +29,13 @@ fn lessons_run_the_unsafe_binary_and_reject_safe_mode() {
     api.lock()
         .create("raftlessons", make_lesson("kv", "unsafe-no-joint"))
         .expect("the lesson does not exist yet");
-    api.lock().create("raftlessons", make_lesson("other", "safe")).expect("the lesson does not exist yet");
+    api.lock()
+        .create("raftlessons", make_lesson("other", "safe"))
+        .expect("the lesson does not exist yet");
     let _node = FakeNode::start(api.clone());
-    let status_of =
-        |name: &str| api.lock().get("raftlessons", name).expect("the lesson exists")["status"].clone();
+    let status_of = |name: &str| {
+        api.lock().get("raftlessons", name).expect("the lesson exists")["status"].clone()
+    };
     labrpc::real::run(async {
         spawn_local(run(Api::new(kube::Client::new(api.clone(), "default"), "default".to_owned())));
         let start = Instant::now();

@@ -42,7 +42,11 @@ pub(crate) fn main(settings: &Settings) -> Result<(), Failure> {
             Err(SocketError::Unavailable(reason)) => {
                 warnings.push(format!("{reason}; the server would wait for it"))
             }
-            Err(SocketError::Invalid(reason) | SocketError::InUse(reason) | SocketError::Denied(reason)) => {
+            Err(
+                SocketError::Invalid(reason)
+                | SocketError::InUse(reason)
+                | SocketError::Denied(reason),
+            ) => {
                 return Err(Failure::usage(reason));
             }
         }

@@ -9,9 +9,10 @@ use std::env;
 use std::io::{self, Write};
 use std::path::PathBuf;
 
-const SETTINGS_HELP: &str = "Every setting can be specified in three ways: `--raft-heartbeat 50ms` is the same as \
-    `KVSERVER_RAFT_HEARTBEAT=50ms` in the environment and `heartbeat: 50ms` in the `raft:` section of the file. \
-    Options override the environment, which overrides the file.";
+const SETTINGS_HELP: &str = "Every setting can be specified in three ways: `--raft-heartbeat 50ms` \
+                             is the same as `KVSERVER_RAFT_HEARTBEAT=50ms` in the environment and \
+                             `heartbeat: 50ms` in the `raft:` section of the file. Options \
+                             override the environment, which overrides the file.";
 
 pub(crate) fn run() -> Result<(), Failure> {
     match command().get_matches().subcommand() {
@@ -25,11 +26,17 @@ pub(crate) fn run() -> Result<(), Failure> {
             service: options.get_one::<kv_node::Service>("service").copied(),
             extra_args: options.get_many("more").into_iter().flatten().cloned().collect(),
         }),
-        Some(("run", options)) => run::main(|| settings(options), options.get_flag("until-stdin-closes")),
+        Some(("run", options)) => {
+            run::main(|| settings(options), options.get_flag("until-stdin-closes"))
+        }
         Some(("check", options)) => check::main(&settings(options)?),
         Some(("restore", options)) => {
             let file = options.get_one::<PathBuf>("backup").cloned().unwrap_or_default();
-            restore::main(&settings(options)?, &expand_path(file)?, options.get_flag("bump-revision"))
+            restore::main(
+                &settings(options)?,
+                &expand_path(file)?,
+                options.get_flag("bump-revision"),
+            )
         }
         Some(("recover", options)) => recover::main(&settings(options)?, options.get_flag("yes")),
         Some(("adopt", options)) => adopt::main(&settings(options)?),
@@ -43,10 +50,14 @@ pub(crate) fn run() -> Result<(), Failure> {
             Ok(())
         }
         Some(("man", options)) => {
-            let folder = expand_path(options.get_one::<PathBuf>("folder").cloned().unwrap_or_default())?;
+            let folder =
+                expand_path(options.get_one::<PathBuf>("folder").cloned().unwrap_or_default())?;
             let result = clap_mangen::generate_to(command(), &folder);
             result.map_err(|error| {
-                Failure::usage(format!("cannot write manual pages to {}: {error}", folder.display()))
+                Failure::usage(format!(
+                    "cannot write manual pages to {}: {error}",
+                    folder.display()
+                ))
             })
         }
         _ => unreachable!("clap requires one of the commands"),
@@ -55,42 +66,51 @@ pub(crate) fn run() -> Result<(), Failure> {
 
 fn command() -> Command {
     let add_settings = |command: Command| {
-        let file = Arg::new("config").long("config").value_name("FILE").value_parser(value_parser!(PathBuf));
+        let file = Arg::new("config")
+            .long("config")
+            .value_name("FILE")
+            .value_parser(value_parser!(PathBuf));
         let file = file.help(format!("YAML settings file; can also be set with {CONFIG_VARIABLE}"));
         command.arg(file).args(SETTINGS.iter().map(option)).after_help(SETTINGS_HELP)
     };
     let ready = Arg::new("ready").long("ready").action(ArgAction::SetTrue);
     let yes_flag = Arg::new("yes").long("yes").action(ArgAction::SetTrue);
-    let until_stdin_closes =
-        Arg::new("until-stdin-closes").long("until-stdin-closes").action(ArgAction::SetTrue).hide(true);
+    let until_stdin_closes = Arg::new("until-stdin-closes")
+        .long("until-stdin-closes")
+        .action(ArgAction::SetTrue)
+        .hide(true);
     Command::new("kvserver")
         .version(env!("CARGO_PKG_VERSION"))
         .about("A replicated key/value store")
         .subcommand_required(true)
         .arg_required_else_help(true)
         .subcommand(dev_command())
-        .subcommand(add_settings(Command::new("run").about("Run one server of a cluster")).arg(until_stdin_closes))
+        .subcommand(
+            add_settings(Command::new("run").about("Run one server of a cluster"))
+                .arg(until_stdin_closes),
+        )
         .subcommand(add_settings(
             Command::new("check").about("Check the settings and show where each value was set"),
         ))
         .subcommand(
             add_settings(Command::new("recover").about(
-                "Create a new cluster from this server's data after a majority of the servers have been permanently \
-                 lost",
+                "Create a new cluster from this server's data after a majority of the servers have \
+                 been permanently lost",
             ))
-            .arg(yes_flag.help("Perform the recovery. Without this flag, the command only explains what would happen")),
+            .arg(yes_flag.help(
+                "Perform the recovery. Without this flag, the command only explains what would \
+                 happen",
+            )),
         )
         .subcommand(add_settings(Command::new("adopt").about(
-            "Use a copied data directory in place of the original, which is lost and must never be started \
-             again",
+            "Use a copied data directory in place of the original, which is lost and must never be \
+             started again",
         )))
         .subcommand(
-            add_settings(
-                Command::new("restore").about(
-                    "Create a new cluster in this server's empty data directory, from a `kv backup` file or an etcd \
-                     snapshot",
-                ),
-            )
+            add_settings(Command::new("restore").about(
+                "Create a new cluster in this server's empty data directory, from a `kv backup` \
+                 file or an etcd snapshot",
+            ))
             .arg(
                 Arg::new("backup")
                     .value_name("BACKUP")
@@ -99,14 +119,17 @@ fn command() -> Command {
                     .help("The file; `-` is standard input"),
             )
             .arg(Arg::new("bump-revision").long("bump-revision").action(ArgAction::SetTrue).help(
-                "Skip the revisions that may have been used after an etcd snapshot was taken, so that clients notice \
-                 the lost writes. Always done for a `kv backup` file",
+                "Skip the revisions that may have been used after an etcd snapshot was taken, so \
+                 that clients notice the lost writes. Always done for a `kv backup` file",
             )),
         )
         .subcommand(
-            Command::new("completion")
-                .about("Print a completion script for your shell")
-                .arg(Arg::new("shell").required(true).value_parser(value_parser!(Shell)).help("The shell")),
+            Command::new("completion").about("Print a completion script for your shell").arg(
+                Arg::new("shell")
+                    .required(true)
+                    .value_parser(value_parser!(Shell))
+                    .help("The shell"),
+            ),
         )
         .subcommand(
             Command::new("man").about("Write a manual page for each command to a directory").arg(
@@ -119,16 +142,18 @@ fn command() -> Command {
         )
         .subcommand(
             add_settings(Command::new("health").about(
-                "Check whether the server on this machine is alive. Exits with status 0 if it is, and 1 otherwise",
+                "Check whether the server on this machine is alive. Exits with status 0 if it is, \
+                 and 1 otherwise",
             ))
             .arg(ready.help("Also check whether it is ready for requests")),
         )
 }
 
 fn dev_command() -> Command {
-    let make_option = |name: &'static str, value: &'static str, default: &'static str, help: &'static str| {
-        Arg::new(name).long(name).value_name(value).default_value(default).help(help)
-    };
+    let make_option =
+        |name: &'static str, value: &'static str, default: &'static str, help: &'static str| {
+            Arg::new(name).long(name).value_name(value).default_value(default).help(help)
+        };
     Command::new("dev")
         .about("Run a whole cluster in this terminal for development")
         .arg(
@@ -136,13 +161,26 @@ fn dev_command() -> Command {
                 .value_parser(value_parser!(PathBuf)),
         )
         .arg(
-            make_option("servers", "COUNT", "3", "Number of servers: 3 servers tolerate one failure, 5 tolerate two")
-                .value_parser(value_parser!(u8).range(1..=9)),
+            make_option(
+                "servers",
+                "COUNT",
+                "3",
+                "Number of servers: 3 servers tolerate one failure, 5 tolerate two",
+            )
+            .value_parser(value_parser!(u8).range(1..=9)),
         )
-        .arg(make_option("http", "PORT", "8080", "First HTTP port").value_parser(value_parser!(u16).range(1..)))
         .arg(
-            make_option("peers", "PORT", "7001", "First port for server-to-server and `kv` traffic")
+            make_option("http", "PORT", "8080", "First HTTP port")
                 .value_parser(value_parser!(u16).range(1..)),
+        )
+        .arg(
+            make_option(
+                "peers",
+                "PORT",
+                "7001",
+                "First port for server-to-server and `kv` traffic",
+            )
+            .value_parser(value_parser!(u16).range(1..)),
         )
         .arg(
             make_option("etcd", "PORT", "2379", "First port for etcd clients")
@@ -160,16 +198,14 @@ fn dev_command() -> Command {
                 .value_name("SERVICE")
                 .value_parser(value_parser!(kv_node::Service))
                 .help(
-                    "Service for a new cluster: `store`, or `lab` for your code from labs 1 and 3 [default: store]",
+                    "Service for a new cluster: `store`, or `lab` for your code from labs 1 and 3 \
+                     [default: store]",
                 ),
         )
-        .arg(
-            Arg::new("more")
-                .last(true)
-                .num_args(0..)
-                .value_name("SETTINGS")
-                .help("Options to pass to `kvserver run` for every server, for example -- --raft-heartbeat 100ms"),
-        )
+        .arg(Arg::new("more").last(true).num_args(0..).value_name("SETTINGS").help(
+            "Options to pass to `kvserver run` for every server, for example -- --raft-heartbeat \
+             100ms",
+        ))
 }
 
 /// Returns the command-line option for a setting.
@@ -190,18 +226,27 @@ fn option(setting: &Setting) -> Arg {
         Kind::Service => "SERVICE",
     };
     let section = setting.name.split_once('.').map_or("Server", |(section, _)| section);
-    let default =
-        if setting.default.is_empty() { String::new() } else { format!(" [default: {}]", setting.default) };
+    let default = if setting.default.is_empty() {
+        String::new()
+    } else {
+        format!(" [default: {}]", setting.default)
+    };
     // clap requires static names; leaking is fine because this is built only once.
-    let arg = Arg::new(setting.name).long(&*setting.flag().leak()).value_name(name).help_heading(section);
+    let arg =
+        Arg::new(setting.name).long(&*setting.flag().leak()).value_name(name).help_heading(section);
     let arg = arg.help(format!("{}{default}", setting.help));
-    if setting.kind == Kind::Switch { arg.num_args(0..=1).default_missing_value("true") } else { arg }
+    if setting.kind == Kind::Switch {
+        arg.num_args(0..=1).default_missing_value("true")
+    } else {
+        arg
+    }
 }
 
 /// Returns the settings from the options, the environment and the file.
 fn settings(options: &ArgMatches) -> Result<Settings, Failure> {
     let env_path = env::var_os(CONFIG_VARIABLE).filter(|file| !file.is_empty()).map(PathBuf::from);
-    let file = options.get_one::<PathBuf>("config").cloned().or(env_path).map(expand_path).transpose()?;
+    let file =
+        options.get_one::<PathBuf>("config").cloned().or(env_path).map(expand_path).transpose()?;
     let option_value = |setting: &Setting| options.get_one::<String>(setting.name).cloned();
     let environment = environment::read(env::vars_os()).map_err(Failure::usage_errors)?;
     Settings::load(option_value, &environment, file.as_deref()).map_err(Failure::usage_errors)

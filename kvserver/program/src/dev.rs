@@ -1,11 +1,12 @@
 //! `kvserver dev`: runs a whole cluster in one terminal.
 //!
-//! Each server is a separate process, so it can be killed individually, and uses an ordinary settings file. That file
-//! is in the data directory, next to an address list that `kv` uses to find the servers.
+//! Each server is a separate process, so it can be killed individually, and uses an ordinary
+//! settings file. That file is in the data directory, next to an address list that `kv` uses to
+//! find the servers.
 //!
 //! Invariants
-//! - No server outlives this process. Each stops when its standard input is closed, which happens even if this process
-//!   is killed.
+//! - No server outlives this process. Each stops when its standard input is closed, which happens
+//!   even if this process is killed.
 //! - A server that exits is reported but not restarted.
 
 use crate::settings::environment;
@@ -36,8 +37,8 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    /// Returns whether to serve etcd clients. The lab service has no revisions, and users who configure the addresses
-    /// themselves do not need the defaults.
+    /// Returns whether to serve etcd clients. The lab service has no revisions, and users who
+    /// configure the addresses themselves do not need the defaults.
     fn has_etcd(&self) -> bool {
         self.service != Some(kv_node::Service::Lab)
             && !self.extra_args.iter().any(|argument| argument.starts_with("--etcd-listen"))
@@ -58,7 +59,8 @@ impl Options {
     }
 }
 
-/// Settings that differ from server to server. The corresponding environment variables are not passed on.
+/// Settings that differ from server to server. The corresponding environment variables are not
+/// passed on.
 const PER_SERVER_SETTINGS: [&str; 13] = [
     "CONFIG",
     "ID",
@@ -82,17 +84,20 @@ pub(crate) fn main(options: &Options) -> Result<(), Failure> {
     // Every server would reject invalid variables, so check them first.
     environment::read(env::vars_os()).map_err(Failure::usage_errors)?;
     labrpc::private::create_dir_all(&options.data).map_err(|error| {
-        Failure::failed(format!("cannot create the data directory {}: {error}", options.data.display()))
+        Failure::failed(format!(
+            "cannot create the data directory {}: {error}",
+            options.data.display()
+        ))
     })?;
     let _lock = lock(&options.data)?;
     let config = options.data.join("cluster.yaml");
     let servers_file = options.data.join("servers");
-    let previous_count =
-        fs::read_to_string(&servers_file).map_or(options.servers.into(), |list| list.lines().count());
+    let previous_count = fs::read_to_string(&servers_file)
+        .map_or(options.servers.into(), |list| list.lines().count());
     if previous_count != usize::from(options.servers) {
         return Err(Failure::usage(format!(
-            "{} contains a cluster that was created with --servers {previous_count}. Use the same number, or choose \
-             another directory with --data",
+            "{} contains a cluster that was created with --servers {previous_count}. Use the same \
+             number, or choose another directory with --data",
             options.data.display()
         )));
     }
@@ -117,7 +122,11 @@ pub(crate) fn main(options: &Options) -> Result<(), Failure> {
     });
     let mut servers = Vec::new();
     for id in 1..=options.servers {
-        servers.push(Server::start(id, &config, options.server_args(id, etcd.get(usize::from(id) - 1)))?);
+        servers.push(Server::start(
+            id,
+            &config,
+            options.server_args(id, etcd.get(usize::from(id) - 1)),
+        )?);
     }
     print_banner(options, &servers, &peers, &http, &etcd);
     announce_leader(http.clone());
@@ -134,19 +143,25 @@ pub(crate) fn main(options: &Options) -> Result<(), Failure> {
             servers.iter_mut().for_each(|server| drop(server.process.kill()));
         }
     }
-    servers.into_iter().flat_map(|server| server.output_threads).for_each(|printer| drop(printer.join()));
+    servers
+        .into_iter()
+        .flat_map(|server| server.output_threads)
+        .for_each(|printer| drop(printer.join()));
     if all_exited { Err(Failure::failed("all servers have exited")) } else { Ok(()) }
 }
 
 /// Locks the data directory against other instances of `kvserver dev` while the file is open.
 fn lock(data: &Path) -> Result<File, Failure> {
     let path = data.join("dev.lock");
-    let to_failure = |error: io::Error| Failure::failed(format!("cannot lock {}: {error}", path.display()));
-    let file = File::options().create(true).truncate(false).write(true).open(&path).map_err(to_failure)?;
+    let to_failure =
+        |error: io::Error| Failure::failed(format!("cannot lock {}: {error}", path.display()));
+    let file =
+        File::options().create(true).truncate(false).write(true).open(&path).map_err(to_failure)?;
     match fs4::FileExt::try_lock(&file) {
         Ok(()) => Ok(file),
         Err(fs4::TryLockError::WouldBlock) => Err(Failure::failed(format!(
-            "another `kvserver dev` is running in {}. Stop it, or choose another directory with --data",
+            "another `kvserver dev` is running in {}. Stop it, or choose another directory with \
+             --data",
             data.display()
         ))),
         Err(fs4::TryLockError::Error(error)) => Err(to_failure(error)),
@@ -169,7 +184,8 @@ fn watch(servers: &mut [Server], events: &mpsc::Receiver<()>, config: &Path) -> 
                 let extra_args: String =
                     server.extra_args.iter().map(|option| format!(" {option}")).collect();
                 print_line(&format!(
-                    "s{id} exited ({status}). To restart it: {program} run --config {config} --id s{id}{extra_args}"
+                    "s{id} exited ({status}). To restart it: {program} run --config {config} --id \
+                     s{id}{extra_args}"
                 ));
             }
         }
@@ -243,7 +259,9 @@ fn free_ports(first: u16, count: u8, reserved_ports: &[u16]) -> Result<Vec<u16>,
     };
     let ports: Vec<u16> = (first..=u16::MAX).filter(is_free).take(count.into()).collect();
     if ports.len() < usize::from(count) {
-        return Err(Failure::failed(format!("cannot find {count} free ports, starting at port {first}")));
+        return Err(Failure::failed(format!(
+            "cannot find {count} free ports, starting at port {first}"
+        )));
     }
     Ok(ports)
 }
@@ -274,23 +292,35 @@ fn invocation(name: &str) -> String {
     program_path.with_file_name(name).display().to_string()
 }
 
-fn print_banner(options: &Options, servers: &[Server], peer_ports: &[u16], http: &[u16], etcd_ports: &[u16]) {
+fn print_banner(
+    options: &Options,
+    servers: &[Server],
+    peer_ports: &[u16],
+    http: &[u16],
+    etcd_ports: &[u16],
+) {
     let data = options.data.display();
-    let count =
-        if options.servers == 1 { "1 server".to_owned() } else { format!("{} servers", options.servers) };
+    let count = if options.servers == 1 {
+        "1 server".to_owned()
+    } else {
+        format!("{} servers", options.servers)
+    };
     print_line(&format!("Started {count}. Data directory: {data}. Press Ctrl-C to stop."));
     for (server, (peer, port)) in servers.iter().zip(peer_ports.iter().zip(http)) {
         let id = server.id;
         let process = server.process.id();
-        let etcd_ports =
-            etcd_ports.get(usize::from(id) - 1).map(|port| format!("  etcd clients: 127.0.0.1:{port}"));
+        let etcd_ports = etcd_ports
+            .get(usize::from(id) - 1)
+            .map(|port| format!("  etcd clients: 127.0.0.1:{port}"));
         print_line(&format!(
-            "  s{id}  http://127.0.0.1:{port}  servers and kv: 127.0.0.1:{peer}{}  process {process}",
+            "  s{id}  http://127.0.0.1:{port}  servers and kv: 127.0.0.1:{peer}{}  process \
+             {process}",
             etcd_ports.unwrap_or_default()
         ));
     }
-    let has_moved =
-        |ports: &[u16], first: u16| ports.iter().zip(first..).any(|(port, expected)| *port != expected);
+    let has_moved = |ports: &[u16], first: u16| {
+        ports.iter().zip(first..).any(|(port, expected)| *port != expected)
+    };
     if has_moved(peer_ports, options.peers)
         || has_moved(http, options.http)
         || has_moved(etcd_ports, options.etcd)
@@ -304,7 +334,8 @@ fn announce_leader(http_ports: Vec<u16>) {
     // The thread runs until there is a leader or the program exits.
     thread::spawn(move || {
         let is_ready = |port: &&u16| {
-            health::get(&format!("127.0.0.1:{port}"), "/readyz", None).is_ok_and(|(status, _)| status == 200)
+            health::get(&format!("127.0.0.1:{port}"), "/readyz", None)
+                .is_ok_and(|(status, _)| status == 200)
         };
         loop {
             if let Some(port) = http_ports.iter().find(is_ready) {

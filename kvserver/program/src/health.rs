@@ -1,5 +1,5 @@
-//! `kvserver health`: checks a server on this machine over HTTP, so that a container image needs no separate tool for
-//! health checks.
+//! `kvserver health`: checks a server on this machine over HTTP, so that a container image needs no
+//! separate tool for health checks.
 
 use crate::Failure;
 use crate::settings::Settings;
@@ -18,25 +18,33 @@ pub(crate) fn main(settings: &Settings, ready: bool) -> Result<(), Failure> {
     let plan = settings.plan().map_err(Failure::usage_errors)?;
     let (address, tls) = match (plan.sockets.health, plan.sockets.http) {
         (Some(socket), _) => (socket.listen_address.address, None),
-        (None, Some(socket)) => (socket.listen_address.address, plan.tls.map(|tls| (tls, plan.server.me))),
+        (None, Some(socket)) => {
+            (socket.listen_address.address, plan.tls.map(|tls| (tls, plan.server.me)))
+        }
         (None, None) => {
-            let reason = "cannot check the server over HTTP, because api.listen and health.listen are off";
+            let reason =
+                "cannot check the server over HTTP, because api.listen and health.listen are off";
             return Err(Failure::usage(reason));
         }
     };
     match get(&address, if ready { "/readyz" } else { "/livez" }, tls) {
         Ok((200, _)) => Ok(()),
-        Ok((_, body)) => Err(Failure::failed(format!("the server at {address} reports: {}", body.trim()))),
+        Ok((_, body)) => {
+            Err(Failure::failed(format!("the server at {address} reports: {}", body.trim())))
+        }
         Err(error) => Err(Failure::failed(format!("no response from {address}: {error}"))),
     }
 }
 
 /// Sends a request to a server on this machine. Returns the status and the body.
-pub(crate) fn get(address: &str, path: &str, tls: Option<(Tls, Server)>) -> io::Result<(u16, String)> {
-    let mut address = address
-        .to_socket_addrs()?
-        .next()
-        .ok_or_else(|| io::Error::new(ErrorKind::NotFound, "the host name did not resolve to any address"))?;
+pub(crate) fn get(
+    address: &str,
+    path: &str,
+    tls: Option<(Tls, Server)>,
+) -> io::Result<(u16, String)> {
+    let mut address = address.to_socket_addrs()?.next().ok_or_else(|| {
+        io::Error::new(ErrorKind::NotFound, "the host name did not resolve to any address")
+    })?;
     if address.ip().is_unspecified() {
         address = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), address.port());
     }
@@ -46,12 +54,15 @@ pub(crate) fn get(address: &str, path: &str, tls: Option<(Tls, Server)>) -> io::
             match tls {
                 None => exchange(socket, path).await,
                 // The server accepts its own certificate.
-                Some((tls, me)) => exchange(tls.connect(socket, &server_name(me)).await?, path).await,
+                Some((tls, me)) => {
+                    exchange(tls.connect(socket, &server_name(me)).await?, path).await
+                }
             }
         })
         .await
     })?;
-    let response = result.map_err(|_| io::Error::new(ErrorKind::TimedOut, "request timed out"))??;
+    let response =
+        result.map_err(|_| io::Error::new(ErrorKind::TimedOut, "request timed out"))??;
     let status = response.split(' ').nth(1).and_then(|status| status.parse().ok());
     let (Some(status), Some((_, body))) = (status, response.split_once("\r\n\r\n")) else {
         return Err(io::Error::new(ErrorKind::InvalidData, "not an HTTP response"));
@@ -59,8 +70,12 @@ pub(crate) fn get(address: &str, path: &str, tls: Option<(Tls, Server)>) -> io::
     Ok((status, body.to_owned()))
 }
 
-/// Sends the request and reads the response. With HTTP/1.0, the response ends when the connection is closed.
-async fn exchange(mut stream: impl AsyncRead + AsyncWrite + Unpin, path: &str) -> io::Result<String> {
+/// Sends the request and reads the response. With HTTP/1.0, the response ends when the connection
+/// is closed.
+async fn exchange(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    path: &str,
+) -> io::Result<String> {
     stream.write_all(format!("GET {path} HTTP/1.0\r\nhost: localhost\r\n\r\n").as_bytes()).await?;
     let mut response = String::new();
     stream.take(1 << 20).read_to_string(&mut response).await?;

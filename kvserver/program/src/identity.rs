@@ -1,6 +1,8 @@
-//! The identity of a server that manages its own certificates: it founds a cluster, or joins one with a token.
+//! The identity of a server that manages its own certificates: it founds a cluster, or joins one
+//! with a token.
 //!
-//! Invariant: the directory with the identity appears complete or not at all, and a token is used only without it.
+//! Invariant: the directory with the identity appears complete or not at all, and a token is used
+//! only without it.
 
 use crate::Failure;
 use crate::settings::{IDENTITY_FILE, Settings, values};
@@ -40,9 +42,11 @@ pub(crate) fn create(settings: &Settings) -> Result<(), Failure> {
     let mut address = settings.text("cluster.address").to_owned();
     if let Ok(token) = settings.text("cluster.token").parse() {
         let requested_id = values::find(&id, &Default::default());
-        let result = enroll(&token, requested_id, &values::split_list(settings.text("cluster.join")));
+        let result =
+            enroll(&token, requested_id, &values::split_list(settings.text("cluster.join")));
         let (enrollment, local_ip) = result.inspect_err(|_| drop(fs::remove_dir(&staging_dir)))?;
-        write_new(&staging_dir.join("ca-key.pem"), &enrollment.authority_key.0, true).map_err(to_failure)?;
+        write_new(&staging_dir.join("ca-key.pem"), &enrollment.authority_key.0, true)
+            .map_err(to_failure)?;
         write_new(&staging_dir.join("ca.pem"), &enrollment.authority, false).map_err(to_failure)?;
         (id, name) = (enrollment.server.to_string(), enrollment.cluster);
         if address.is_empty() {
@@ -51,12 +55,16 @@ pub(crate) fn create(settings: &Settings) -> Result<(), Failure> {
     } else {
         certificates::make(&staging_dir, &[], current_year()).map_err(to_failure)?;
     }
-    let id = values::find(&id, &Default::default()).map_or_else(|| "s1".to_owned(), |id| id.to_string());
-    // JSON strings are valid YAML. Without `join`, a restart before the first contact would found a new cluster.
+    let id =
+        values::find(&id, &Default::default()).map_or_else(|| "s1".to_owned(), |id| id.to_string());
+    // JSON strings are valid YAML. Without `join`, a restart before the first contact would found a
+    // new cluster.
     let quote = |text: &str| serde_json::Value::from(text).to_string();
-    let cluster = [("name", name.as_str()), ("address", &address), ("join", settings.text("cluster.join"))];
+    let cluster =
+        [("name", name.as_str()), ("address", &address), ("join", settings.text("cluster.join"))];
     let cluster = cluster.iter().filter(|(_, value)| !value.is_empty());
-    let cluster: String = cluster.map(|(name, value)| format!("  {name}: {}\n", quote(value))).collect();
+    let cluster: String =
+        cluster.map(|(name, value)| format!("  {name}: {}\n", quote(value))).collect();
     write_new(&staging_dir.join(IDENTITY_FILE), &format!("id: {id}\ncluster:\n{cluster}"), false)
         .map_err(to_failure)?;
     let sync = |folder: &Path| if cfg!(unix) { File::open(folder)?.sync_all() } else { Ok(()) };
@@ -85,30 +93,33 @@ fn enroll(
     getrandom::fill(&mut attempt_id)
         .map_err(|error| Failure::failed(format!("cannot generate random numbers: {error}")))?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|error| Failure::failed(format!("cannot start the runtime: {error}")))?.block_on(async {
-        let deadline = Instant::now() + ENROLLMENT_TIMEOUT;
-        loop {
-            let mut reasons = Vec::new();
-            let mut is_final = true;
-            for server in servers {
-                let result = timeout(ATTEMPT_TIMEOUT, token.enroll(server, attempt_id, id)).await;
-                match result.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
-                    Ok(result) => return Ok(result),
-                    Err(error) => {
-                        is_final &= error.kind() == ErrorKind::PermissionDenied;
-                        reasons.push(format!("cannot join through {server}: {error}"));
+    runtime
+        .map_err(|error| Failure::failed(format!("cannot start the runtime: {error}")))?
+        .block_on(async {
+            let deadline = Instant::now() + ENROLLMENT_TIMEOUT;
+            loop {
+                let mut reasons = Vec::new();
+                let mut is_final = true;
+                for server in servers {
+                    let result =
+                        timeout(ATTEMPT_TIMEOUT, token.enroll(server, attempt_id, id)).await;
+                    match result.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
+                        Ok(result) => return Ok(result),
+                        Err(error) => {
+                            is_final &= error.kind() == ErrorKind::PermissionDenied;
+                            reasons.push(format!("cannot join through {server}: {error}"));
+                        }
                     }
                 }
+                if is_final {
+                    return Err(Failure::usage_errors(reasons));
+                }
+                if Instant::now() >= deadline {
+                    return Err(Failure { exit_code: 1, messages: reasons });
+                }
+                sleep(RETRY_DELAY).await;
             }
-            if is_final {
-                return Err(Failure::usage_errors(reasons));
-            }
-            if Instant::now() >= deadline {
-                return Err(Failure { exit_code: 1, messages: reasons });
-            }
-            sleep(RETRY_DELAY).await;
-        }
-    })
+        })
 }
 
 /// The certificates that a server issues to itself.
@@ -134,12 +145,16 @@ impl Certificates {
             }));
         }
         let names = ["cluster.address", "api.listen", "api.address", "etcd.listen", "etcd.address"];
-        let hosts = names
-            .iter()
-            .filter_map(|name| Some(settings.text(name).rsplit_once(':')?.0.trim_matches(['[', ']'])));
-        let hosts = hosts.filter(|host| !["0.0.0.0", "::"].contains(host)).chain(["localhost", "127.0.0.1"]);
-        let mut hosts: Vec<String> =
-            hosts.map(str::to_owned).chain(values::split_list(settings.text("api.hosts"))).collect();
+        let hosts = names.iter().filter_map(|name| {
+            Some(settings.text(name).rsplit_once(':')?.0.trim_matches(['[', ']']))
+        });
+        let hosts = hosts
+            .filter(|host| !["0.0.0.0", "::"].contains(host))
+            .chain(["localhost", "127.0.0.1"]);
+        let mut hosts: Vec<String> = hosts
+            .map(str::to_owned)
+            .chain(values::split_list(settings.text("api.hosts")))
+            .collect();
         hosts.sort();
         hosts.dedup();
         let server = Holder { name: settings.text("id").to_owned(), server: true, hosts };
@@ -157,15 +172,19 @@ impl Certificates {
             {
                 Ok(())
             }
-            Certificates::Provided(issuer) => {
-                issuer.authority()?.reissue(&issuer.files.certificate, &issuer.files.key, current_year())
-            }
+            Certificates::Provided(issuer) => issuer.authority()?.reissue(
+                &issuer.files.certificate,
+                &issuer.files.key,
+                current_year(),
+            ),
         }
     }
 
-    /// Updates the certificates now, and then every minute. New connections use them without a restart.
+    /// Updates the certificates now, and then every minute. New connections use them without a
+    /// restart.
     pub(crate) fn start_renewal(self) -> Result<(), Failure> {
-        let to_failure = |error| Failure::failed(format!("cannot issue this server's certificates: {error}"));
+        let to_failure =
+            |error| Failure::failed(format!("cannot issue this server's certificates: {error}"));
         // What is wrong with an operator's files is reported when the settings are checked.
         if let (Err(error), Certificates::Managed { .. }) = (self.update(), &self) {
             return Err(to_failure(error));
@@ -181,6 +200,10 @@ impl Certificates {
                 had_failed = result.is_err();
             }
         };
-        thread::Builder::new().name("certificates".to_owned()).spawn(renew).map(drop).map_err(to_failure)
+        thread::Builder::new()
+            .name("certificates".to_owned())
+            .spawn(renew)
+            .map(drop)
+            .map_err(to_failure)
     }
 }

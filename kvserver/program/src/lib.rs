@@ -1,6 +1,7 @@
 //! The `kvserver` program: runs one server of a cluster, or a whole cluster in one terminal.
 //!
-//! Exit codes: 0 after a clean shutdown, 1 if a server could not start or failed, 2 for invalid settings or options.
+//! Exit codes: 0 after a clean shutdown, 1 if a server could not start or failed, 2 for invalid
+//! settings or options.
 
 mod adopt;
 mod check;
@@ -21,7 +22,8 @@ mod system;
 use std::fmt::Display;
 use std::process::ExitCode;
 
-/// A server allocates memory for every message and command. This allocator is faster for that workload.
+/// A server allocates memory for every message and command. This allocator is faster for that
+/// workload.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

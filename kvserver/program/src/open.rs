@@ -1,4 +1,5 @@
-//! Opens all sockets before the server starts, so that health checks can reach the process while it is waiting.
+//! Opens all sockets before the server starts, so that health checks can reach the process while it
+//! is waiting.
 
 use crate::Failure;
 use crate::settings::Plan;
@@ -36,7 +37,8 @@ impl Listeners {
     pub(crate) fn describe_addresses(&self) -> String {
         let scheme = if self.is_encrypted { "https" } else { "http" };
         let http = self.http.as_ref().map(|server| format!("{scheme}://{}", server.address()));
-        let health = self.health.as_ref().map(|server| format!("; health: http://{}", server.address()));
+        let health =
+            self.health.as_ref().map(|server| format!("; health: http://{}", server.address()));
         let etcd = self.etcd.as_ref().and_then(|socket| socket.local_addr().ok());
         let etcd = etcd.map(|address| format!("; etcd: {scheme}://{address}"));
         let http = http.unwrap_or_else(|| "off".to_owned());
@@ -44,8 +46,8 @@ impl Listeners {
     }
 }
 
-/// Opens all sockets, each as soon as possible. Until the last one is open, the HTTP sockets report that the process is
-/// alive. Returns `None` if the program is stopped first.
+/// Opens all sockets, each as soon as possible. Until the last one is open, the HTTP sockets report
+/// that the process is alive. Returns `None` if the program is stopped first.
 pub(crate) fn open(
     plan: &Plan,
     sender: &Sender<Event>,
@@ -92,9 +94,15 @@ pub(crate) fn open(
             limits: plan.limits.clone(),
         };
         let server = HttpServer::open_early(socket, options);
-        let server =
-            server.map_err(|error| Failure::failed(format!("cannot start the HTTP server: {error}")))?;
+        let server = server
+            .map_err(|error| Failure::failed(format!("cannot start the HTTP server: {error}")))?;
         *(if is_health { &mut health } else { &mut http }) = Some(server);
     }
-    Ok(cluster.map(|cluster| Listeners { cluster, http, health, etcd, is_encrypted: plan.tls.is_some() }))
+    Ok(cluster.map(|cluster| Listeners {
+        cluster,
+        http,
+        health,
+        etcd,
+        is_encrypted: plan.tls.is_some(),
+    }))
 }

@@ -13,10 +13,11 @@ pub(crate) fn main(settings: &Settings, confirmed: bool) -> Result<(), Failure> 
     if !confirmed {
         let (term, last_index) = kv_node::last_entry(&settings).map_err(to_failure)?;
         return Err(Failure::usage(format!(
-            "this would create a new cluster from {me} alone, using the data in {data}. Its last log entry is at \
-             index {last_index}, term {term}. Writes that the other servers acknowledged without {me} would be lost, and \
-             their data could no longer be used. If you can still start a majority, do that instead. If other data \
-             directories are available, use the one whose last entry has the highest term, breaking ties by the \
+            "this would create a new cluster from {me} alone, using the data in {data}. Its last \
+             log entry is at index {last_index}, term {term}. Writes that the other servers \
+             acknowledged without {me} would be lost, and their data could no longer be used. If \
+             you can still start a majority, do that instead. If other data directories are \
+             available, use the one whose last entry has the highest term, breaking ties by the \
              highest index. Copy the directory first, then rerun the command with --yes"
         )));
     }
@@ -26,20 +27,22 @@ pub(crate) fn main(settings: &Settings, confirmed: bool) -> Result<(), Failure> 
         previous_voters.iter().filter(|server| **server != me).map(ToString::to_string).collect();
     let uncommitted_count = last_index.saturating_sub(commit_index);
     let mut report = format!(
-        "{me} is now a new cluster with {keys} keys, recovered from the log up to entry {last_index}.\n"
+        "{me} is now a new cluster with {keys} keys, recovered from the log up to entry \
+         {last_index}.\n"
     );
     if uncommitted_count > 0 {
         report += &format!(
-            "{me} did not know whether the last {uncommitted_count} entries were committed. They are committed \
-             now, even if clients were told that the outcome is unknown.\n"
+            "{me} did not know whether the last {uncommitted_count} entries were committed. They \
+             are committed now, even if clients were told that the outcome is unknown.\n"
         );
     }
     report += &match &others[..] {
         [] => "There were no other servers, so nothing is missing.\n".to_owned(),
         others => format!(
-            "Writes that {} acknowledged after entry {last_index} may be missing; they cannot be identified.\nStart {me} \
-             with only its own address in `cluster.nodes`, or with the same settings as before. Add other servers \
-             with empty data directories and `--cluster-join`.\n",
+            "Writes that {} acknowledged after entry {last_index} may be missing; they cannot be \
+             identified.\nStart {me} with only its own address in `cluster.nodes`, or with the \
+             same settings as before. Add other servers with empty data directories and \
+             `--cluster-join`.\n",
             others.join(", ")
         ),
     };

@@ -19,11 +19,14 @@ const ARCHIVE_FORMATS: [(&[u8], &str); 5] = [
 
 /// Verifies a backup, and returns its data.
 fn open(file: &Path, bump_revision: bool) -> io::Result<Box<dyn Read>> {
-    // A stream is kept in memory, because it may have been decrypted and must not reach a temporary file.
+    // A stream is kept in memory, because it may have been decrypted and must not reach a temporary
+    // file.
     let mut bytes = Vec::new();
     if file == Path::new("-") {
         if io::stdin().is_terminal() {
-            return Err(io::Error::other("standard input is a terminal. Pipe a backup into this command"));
+            return Err(io::Error::other(
+                "standard input is a terminal. Pipe a backup into this command",
+            ));
         }
         io::stdin().read_to_end(&mut bytes)?;
     } else if file.is_file() {
@@ -51,8 +54,8 @@ fn verify(mut file: impl Read + Seek + 'static, bump_revision: bool) -> io::Resu
     let snapshot = EtcdSnapshot::read(&bytes, bump_revision)?;
     if !snapshot.has_checksum {
         eprintln!(
-            "warning: the file has no checksum. If it was copied from etcd's data directory, it may lack the latest \
-             writes; `etcdctl snapshot save` includes them"
+            "warning: the file has no checksum. If it was copied from etcd's data directory, it \
+             may lack the latest writes; `etcdctl snapshot save` includes them"
         );
     }
     Ok(Box::new(Cursor::new(snapshot.backup)))
@@ -73,10 +76,14 @@ pub(crate) fn main(settings: &Settings, file: &Path, bump_revision: bool) -> Res
     let others: Vec<String> =
         settings.members.keys().filter(|server| **server != me).map(ToString::to_string).collect();
     let next_step = if others.is_empty() {
-        format!("Start {me}. To add servers, start each with an empty data directory and `--cluster-join`.")
+        format!(
+            "Start {me}. To add servers, start each with an empty data directory and \
+             `--cluster-join`."
+        )
     } else {
         format!(
-            "Restore the same backup on {}, then start all servers, including {me}. They will form one cluster.",
+            "Restore the same backup on {}, then start all servers, including {me}. They will form \
+             one cluster.",
             others.join(", ")
         )
     };

@@ -1,6 +1,7 @@
 //! `kvserver run`: runs one server until it is stopped.
 //!
-//! Invariant: a clean shutdown waits for in-flight requests and for the disk, but only for a limited time.
+//! Invariant: a clean shutdown waits for in-flight requests and for the disk, but only for a
+//! limited time.
 
 use crate::open::{Event, open};
 use crate::settings::{Plan, Settings};
@@ -31,7 +32,10 @@ pub(crate) fn main(
     if settings.has_identity() {
         // This is how `kv` finds the server on its machine. It is only a convenience.
         let address = settings.text_or("cluster.address", "127.0.0.1:7001");
-        let _ = std::fs::write(settings.identity_folder().with_file_name("servers"), format!("{address}\n"));
+        let _ = std::fs::write(
+            settings.identity_folder().with_file_name("servers"),
+            format!("{address}\n"),
+        );
     }
     let plan = settings.plan().map_err(Failure::usage_errors)?;
     let mut log = log::start(&plan.log)?;
@@ -70,7 +74,8 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
     settings.listen = listeners.cluster.to_string();
     let node = ServerThread::start(settings)
         .map_err(|error| Failure::failed(format!("{me} cannot start: {error}")))?;
-    let dns_watcher = sockets.cluster.listen_address.watch_dns(vec![node.address()], node.sockets());
+    let dns_watcher =
+        sockets.cluster.listen_address.watch_dns(vec![node.address()], node.sockets());
     dns_watcher.map_err(|error| Failure::failed(format!("cannot start a thread: {error}")))?;
     if let (Some(socket), Some(setting)) = (&listeners.etcd, &sockets.etcd) {
         let opened = socket.try_clone().and_then(|socket| Ok((socket.local_addr()?, socket)));
@@ -78,7 +83,8 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
             opened.map_err(|error| Failure::failed(format!("{}: {error}", setting.name)))?;
         // This fails if the server has already stopped.
         let _ = node.etcd_sockets().send(socket);
-        let dns_watcher = setting.listen_address.clone().watch_dns(vec![address], node.etcd_sockets());
+        let dns_watcher =
+            setting.listen_address.clone().watch_dns(vec![address], node.etcd_sockets());
         dns_watcher.map_err(|error| Failure::failed(format!("cannot start a thread: {error}")))?;
     }
     let handle = node.handle();
@@ -111,7 +117,8 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
         // A second signal cuts the wait short.
         let _ = events.recv_timeout(SHUTDOWN_TIMEOUT);
         let message = format!(
-            "{me} did not shut down cleanly in time and is exiting now. Acknowledged writes are on disk"
+            "{me} did not shut down cleanly in time and is exiting now. Acknowledged writes are on \
+             disk"
         );
         log::error(&message);
         std::process::exit(1)
@@ -126,7 +133,8 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
 fn notify(is_ready: bool) {
     #[cfg(target_os = "linux")]
     {
-        let state = if is_ready { sd_notify::NotifyState::Ready } else { sd_notify::NotifyState::Stopping };
+        let state =
+            if is_ready { sd_notify::NotifyState::Ready } else { sd_notify::NotifyState::Stopping };
         // This has no effect without systemd.
         let _ = sd_notify::notify(&[state]);
     }

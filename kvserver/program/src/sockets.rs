@@ -1,10 +1,10 @@
 //! Opens the configured sockets, waiting if an address is not available yet.
 //!
-//! While a machine is booting, its host name or address may not be available yet. That is not a configuration error, so
-//! the server waits.
+//! While a machine is booting, its host name or address may not be available yet. That is not a
+//! configuration error, so the server waits.
 //!
-//! Invariant: unless explicitly allowed, a server without certificates never opens a socket that other machines can
-//! reach, even if that becomes apparent only when its host name is resolved.
+//! Invariant: unless explicitly allowed, a server without certificates never opens a socket that
+//! other machines can reach, even if that becomes apparent only when its host name is resolved.
 
 use crate::Failure;
 use kv_http::ListenAddress;
@@ -15,7 +15,8 @@ use std::time::{Duration, Instant};
 
 /// Delay between attempts.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
-/// How long to wait for a port that is in use, because a previous server may still be shutting down.
+/// How long to wait for a port that is in use, because a previous server may still be shutting
+/// down.
 const PORT_IN_USE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A configured socket.
@@ -41,24 +42,26 @@ pub(crate) enum SocketError {
 }
 
 impl Socket {
-    /// Resolves the address. Returns the result and an optional warning. Blocks while a name is being resolved.
+    /// Resolves the address. Returns the result and an optional warning. Blocks while a name is
+    /// being resolved.
     pub(crate) fn resolve(&self) -> Result<(Vec<SocketAddr>, Option<String>), SocketError> {
         let Socket { name, listen_address: ListenAddress { address, .. }, is_unprotected } = self;
         let addresses = self.listen_address.resolve().map_err(|error| match error.kind() {
             ErrorKind::PermissionDenied => SocketError::Invalid(format!(
-                "{name} is {address}, which other machines can reach. They could read and change every key. \
-                 Use TLS (--security-auto, or `kv tls init`), or allow this with \
+                "{name} is {address}, which other machines can reach. They could read and change \
+                 every key. Use TLS (--security-auto, or `kv tls init`), or allow this with \
                  --security-unprotected if the network is trusted"
             )),
             _ => SocketError::Unavailable(format!(
                 "{name} is {address}, but the host name cannot be resolved yet ({error})"
             )),
         })?;
-        let is_exposed = *is_unprotected && addresses.iter().any(|address| !address.ip().is_loopback());
+        let is_exposed =
+            *is_unprotected && addresses.iter().any(|address| !address.ip().is_loopback());
         let warning = is_exposed.then(|| {
             format!(
                 "{name} is {address}: anyone who can reach it can read and change every key, and \
-                traffic is not encrypted"
+                 traffic is not encrypted"
             )
         });
         Ok((addresses, warning))

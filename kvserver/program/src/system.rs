@@ -4,12 +4,13 @@ use std::env;
 use std::net::SocketAddr;
 use std::path::Path;
 
-/// The file descriptors that a server needs in addition to its HTTP connections: for its disk, peers and clients.
+/// The file descriptors that a server needs in addition to its HTTP connections: for its disk,
+/// peers and clients.
 const RESERVED_FILES: usize = 1_000;
 
-/// Raises the open file limit to allow `requested` HTTP connections, plus the same number for health checks.
-/// Returns the number of connections that the limit allows, and a warning if that is fewer than `requested`.
-/// A server that cannot open its next log file would have to stop.
+/// Raises the open file limit to allow `requested` HTTP connections, plus the same number for
+/// health checks. Returns the number of connections that the limit allows, and a warning if that is
+/// fewer than `requested`. A server that cannot open its next log file would have to stop.
 pub(crate) fn reserve_connections(requested: usize) -> (usize, Option<String>) {
     let files = raise_file_limit(2 * requested + RESERVED_FILES);
     if files >= 2 * requested + RESERVED_FILES {
@@ -17,8 +18,9 @@ pub(crate) fn reserve_connections(requested: usize) -> (usize, Option<String>) {
     }
     let connections = requested.min(files / 4).max(1);
     let warning = format!(
-        "the limit of {files} open files is too low for {requested} HTTP connections (api.max-connections), so \
-         only {connections} are allowed. Raise the limit with `ulimit -n` or LimitNOFILE in systemd"
+        "the limit of {files} open files is too low for {requested} HTTP connections \
+         (api.max-connections), so only {connections} are allowed. Raise the limit with `ulimit \
+         -n` or LimitNOFILE in systemd"
     );
     (connections, Some(warning))
 }
@@ -30,9 +32,11 @@ fn raise_file_limit(requested: usize) -> usize {
     let Ok((soft_limit, hard_limit)) = getrlimit(RLIMIT_NOFILE) else { return usize::MAX };
     let required_limit = requested as u64;
     // Some systems report an unlimited hard limit but reject that value.
-    let candidates =
-        [hard_limit, hard_limit.min(required_limit)].into_iter().filter(|_| soft_limit < required_limit);
-    let new_limit = candidates.into_iter().find(|files| setrlimit(RLIMIT_NOFILE, *files, hard_limit).is_ok());
+    let candidates = [hard_limit, hard_limit.min(required_limit)]
+        .into_iter()
+        .filter(|_| soft_limit < required_limit);
+    let new_limit =
+        candidates.into_iter().find(|files| setrlimit(RLIMIT_NOFILE, *files, hard_limit).is_ok());
     usize::try_from(new_limit.unwrap_or(soft_limit)).unwrap_or(usize::MAX)
 }
 
@@ -41,17 +45,21 @@ fn raise_file_limit(_: usize) -> usize {
     usize::MAX
 }
 
-/// Returns a warning if the server runs in a container and its HTTP address cannot be reached from outside.
+/// Returns a warning if the server runs in a container and its HTTP address cannot be reached from
+/// outside.
 pub(crate) fn container_warning(http: SocketAddr) -> Option<String> {
-    // Docker and Podman create these files, other runtimes set the variable, and Kubernetes sets a variable holding its
-    // own address.
-    let is_container = ["/.dockerenv", "/run/.containerenv"].iter().any(|file| Path::new(file).exists())
+    // Docker and Podman create these files, other runtimes set the variable, and Kubernetes sets a
+    // variable holding its own address.
+    let is_container = ["/.dockerenv", "/run/.containerenv"]
+        .iter()
+        .any(|file| Path::new(file).exists())
         || ["container", "KUBERNETES_SERVICE_HOST"].iter().any(|name| env::var_os(name).is_some());
     (is_container && http.ip().is_loopback()).then(|| {
         format!(
-            "HTTP listens on {http}, which cannot be reached from outside this container unless it uses the \
-             host's network. For a published port (`docker run -p`), set KVSERVER_API_LISTEN=0.0.0.0:{}, \
-             with certificates or KVSERVER_SECURITY_UNPROTECTED=true",
+            "HTTP listens on {http}, which cannot be reached from outside this container unless it \
+             uses the host's network. For a published port (`docker run -p`), set \
+             KVSERVER_API_LISTEN=0.0.0.0:{}, with certificates or \
+             KVSERVER_SECURITY_UNPROTECTED=true",
             http.port()
         )
     })

@@ -1,8 +1,8 @@
 //! The configuration server: a lab 1 server that stores the layout under one key.
 //!
-//! Decision: the kit keeps a copy of the last layout that the lab 1 server accepted, and serves reads from it. Rejected:
-//! reading with a get, because a client reads the layout in the middle of an operation, and may have only one in
-//! progress.
+//! Decision: the kit keeps a copy of the last layout that the lab 1 server accepted, and serves
+//! reads from it. Rejected: reading with a get, because a client reads the layout in the middle of
+//! an operation, and may have only one in progress.
 
 use crate::alone::LoneServer;
 use kvclient::protocol::{KvCall, KvOutcome, Op, Request, Response, Server, Status};
@@ -44,7 +44,10 @@ impl Handlers for ConfigServer {
         let response = Handlers::request(&self.server, request.clone()).await;
         if let KvCall::Put { key, value } | KvCall::Cas { key, to: value, .. } = &request.call
             && key == LAYOUT_KEY
-            && matches!(response, Response::Done(KvOutcome::Done {} | KvOutcome::Swapped { swapped: true }))
+            && matches!(
+                response,
+                Response::Done(KvOutcome::Done {} | KvOutcome::Swapped { swapped: true })
+            )
             && self.completed_writes.borrow_mut().insert(request.op)
             && let Ok(layout) = serde_json::from_str::<Layout>(value)
         {

@@ -2,7 +2,8 @@
 //!
 //! Invariant: the state depends only on the log, like that of the lab 1 machine.
 //!
-//! You may change how the state is represented, as long as the `pub(super)` functions keep their signatures.
+//! You may change how the state is represented, as long as the `pub(super)` functions keep their
+//! signatures.
 
 use super::GroupServer;
 use crate::machine::Machine;
@@ -18,7 +19,8 @@ pub(super) struct Group {
 
 /// What a group knows about one shard.
 struct Slot {
-    /// The last configuration in which the shard moved to or from this group, or else the first one.
+    /// The last configuration in which the shard moved to or from this group, or else the first
+    /// one.
     config: u64,
     /// The shard's keys and sessions, if this group holds them.
     machine: Option<Machine>,
@@ -37,7 +39,8 @@ struct SavedSlot {
 }
 
 impl Group {
-    /// Returns the state of group `me` before its first log entry: it serves its shards in the `first` configuration.
+    /// Returns the state of group `me` before its first log entry: it serves its shards in the
+    /// `first` configuration.
     pub(super) fn new(me: GroupId, first: &ShardConfig) -> Group {
         let slot = |owner| Slot {
             config: first.number,
@@ -47,12 +50,14 @@ impl Group {
         Group { slots: first.owners.map(slot) }
     }
 
-    /// Returns the data that this group holds for a shard, whether or not it serves the shard. The judge checks it.
+    /// Returns the data that this group holds for a shard, whether or not it serves the shard. The
+    /// judge checks it.
     pub(super) fn held(&self, shard: Shard) -> Option<&Machine> {
         self.slots[shard].machine.as_ref()
     }
 
-    // ---- Lab 6A --------------------------------------------------------------------------------------
+    // ---- Lab
+    // 6A --------------------------------------------------------------------------------------
 
     /// Reads a key. Returns `None` if this group does not serve the key's shard.
     // region lab6a: answer only for a shard that this group serves now (rules G1, G6)
@@ -70,20 +75,25 @@ impl Group {
         Some(machine.execute(op, call))
     }
 
-    // ---- Lab 6B --------------------------------------------------------------------------------------
+    // ---- Lab
+    // 6B --------------------------------------------------------------------------------------
 
-    /// Executes a command from the log. It may be a duplicate, or may have been delayed for any length of time.
+    /// Executes a command from the log. It may be a duplicate, or may have been delayed for any
+    /// length of time.
     pub(super) fn apply(&mut self, command: Command) -> Reply {
         let Command { shard, config, step } = command;
         match step {
-            Step::Freeze => return self.freeze_shard(shard, config).map_or(Reply::Done, Reply::Copy),
+            Step::Freeze => {
+                return self.freeze_shard(shard, config).map_or(Reply::Done, Reply::Copy);
+            }
             Step::Install { data } => self.install_shard(shard, config, &data),
             Step::Delete => self.delete_shard(shard, config),
         }
         Reply::Done
     }
 
-    /// Stops serving a shard and returns a copy. Returns `None` if the shard's move in `config` is already over.
+    /// Stops serving a shard and returns a copy. Returns `None` if the shard's move in `config` is
+    /// already over.
     // region lab6b: end this group's service of the shard, and return all that its next owner needs; the command can arrive again, at any later time (rules G1, G2, G6)
     fn freeze_shard(&mut self, shard: Shard, config: u64) -> Option<Vec<u8>> {
         let slot = &mut self.slots[shard];
@@ -99,7 +109,8 @@ impl Group {
     // region lab6b: take over the shard, without ever losing a write or serving it next to another group; the command can arrive again, at any later time (rules G1, G2)
     fn install_shard(&mut self, shard: Shard, config: u64, data: &[u8]) {
         if config > self.slots[shard].config {
-            self.slots[shard] = Slot { config, machine: Some(Machine::restore(data)), is_frozen: false };
+            self.slots[shard] =
+                Slot { config, machine: Some(Machine::restore(data)), is_frozen: false };
         }
     }
 
@@ -128,14 +139,15 @@ impl Group {
     pub(super) fn load_snapshot(&mut self, bytes: &[u8]) {
         let saved: Vec<SavedSlot> = decode(bytes).expect("a snapshot is an encoded Vec<SavedSlot>");
         for SavedSlot { shard, config, machine, is_frozen } in saved {
-            self.slots[shard] = Slot { config, machine: machine.as_deref().map(Machine::restore), is_frozen };
+            self.slots[shard] =
+                Slot { config, machine: machine.as_deref().map(Machine::restore), is_frozen };
         }
     }
 }
 
 impl GroupServer {
-    /// Handles a command from a controller or from another group. If your groups copy shards directly, call the other
-    /// group from here, with `self.groups()`.
+    /// Handles a command from a controller or from another group. If your groups copy shards
+    /// directly, call the other group from here, with `self.groups()`.
     pub(super) async fn on_command(&self, command: Command) -> Option<Reply> {
         self.replicate(command).await
     }

@@ -22,7 +22,8 @@ pub struct GroupServer {
 }
 
 impl GroupServer {
-    /// Starts server `me` of `group` from its on-disk state. `first` is the store's first configuration.
+    /// Starts server `me` of `group` from its on-disk state. `first` is the store's first
+    /// configuration.
     ///
     /// # Errors
     /// Returns an error if the configuration is invalid or the disk cannot be read.
@@ -37,9 +38,14 @@ impl GroupServer {
         let host = network.host.clone();
         let state = Rc::new(GroupState::new(group, first, host.recorder().clone()));
         let service = Service::new(Box::new(NoHooks)).for_group(state.clone());
-        let server = KvServer::start_with_raft(host.clone(), me, peers, limits, service, |ends, deliver| {
-            Raft::start(host, me, ends, config, deliver)
-        })?;
+        let server = KvServer::start_with_raft(
+            host.clone(),
+            me,
+            peers,
+            limits,
+            service,
+            |ends, deliver| Raft::start(host, me, ends, config, deliver),
+        )?;
         state.record_start();
         Ok(GroupServer { server, state, groups: Rc::new(Groups::new(network)) })
     }
@@ -54,15 +60,16 @@ impl GroupServer {
         self.state.snapshot_bytes()
     }
 
-    // ---- For students ----------------------------------------------------------------------------------
+    // ---- For
+    // students ----------------------------------------------------------------------------------
 
     /// Returns this server's connections to the other groups.
     pub fn groups(&self) -> &Groups {
         &self.groups
     }
 
-    /// Appends a command to the log, and returns the reply once it has been executed. Returns `None` if this server is
-    /// not the leader or loses its leadership.
+    /// Appends a command to the log, and returns the reply once it has been executed. Returns
+    /// `None` if this server is not the leader or loses its leadership.
     pub(super) async fn replicate(&self, command: Command) -> Option<Reply> {
         let from = incoming().map_or(Node::from(self.server.me), |incoming| incoming.from);
         let raft = self.server.raft();
@@ -89,7 +96,11 @@ impl GroupRpc for GroupServer {
         );
         let recorder = self.server.host.recorder();
         let name = variant_name(&command.step);
-        recorder.record(Event::ShardRecv { from: incoming.from, shard, what: name }, None, incoming.stamp);
+        recorder.record(
+            Event::ShardRecv { from: incoming.from, shard, what: name },
+            None,
+            incoming.stamp,
+        );
         let reply = self.on_command(command).await;
         let name = reply.as_ref().map_or_else(|| "no result".to_owned(), variant_name);
         reply_with_stamp(recorder.record(

@@ -1,7 +1,8 @@
-//! Applies the log to the student's `Group`, and records what the group serves and holds after each entry.
+//! Applies the log to the student's `Group`, and records what the group serves and holds after each
+//! entry.
 //!
-//! Decision: the kit finds out whether a shard is served by reading one of its keys. Rejected: asking for a flag, which
-//! could differ from what clients see.
+//! Decision: the kit finds out whether a shard is served by reading one of its keys. Rejected:
+//! asking for a flag, which could differ from what clients see.
 
 use super::group::Group;
 use crate::live_machine::ShardedState;
@@ -86,11 +87,20 @@ impl GroupState {
     fn record_restored(&self) {
         let (holdings, shards) = observe_all(&self.group.borrow());
         self.recorded_holdings.replace(holdings);
-        self.recorder.record(Event::ShardsRestored { index: self.applied.get(), shards }, None, None);
+        self.recorder.record(
+            Event::ShardsRestored { index: self.applied.get(), shards },
+            None,
+            None,
+        );
     }
 
-    /// Returns the log entry for a command, and a receiver for the reply of its next execution on this server.
-    pub(super) fn prepare(&self, from: Node, command: &Command) -> (Vec<u8>, oneshot::Receiver<Reply>) {
+    /// Returns the log entry for a command, and a receiver for the reply of its next execution on
+    /// this server.
+    pub(super) fn prepare(
+        &self,
+        from: Node,
+        command: &Command,
+    ) -> (Vec<u8>, oneshot::Receiver<Reply>) {
         let entry = [PREFIX, &encode(&(from, command))].concat();
         let (waiter, reply) = oneshot::channel();
         let mut waiting = self.waiters.borrow_mut();
@@ -127,21 +137,28 @@ impl ShardedState for GroupState {
         self.applied.set(index);
         let (holdings, _) = observe_all(&self.group.borrow());
         let before = self.recorded_holdings.replace(holdings);
-        let others = (0..SHARDS).filter(|shard| *shard != target && holdings[*shard] != before[*shard]);
+        let others =
+            (0..SHARDS).filter(|shard| *shard != target && holdings[*shard] != before[*shard]);
         for shard in std::iter::once(target).chain(others) {
-            self.recorder.record(Event::ShardState { index, shard, holding: holdings[shard] }, None, None);
+            self.recorder.record(
+                Event::ShardState { index, shard, holding: holdings[shard] },
+                None,
+                None,
+            );
         }
     }
 
     fn execute_command(&self, index: Index, entry: &[u8]) -> bool {
-        let Some(Ok((from, command))) = entry.strip_prefix(PREFIX).map(decode::<(Node, Command)>) else {
+        let Some(Ok((from, command))) = entry.strip_prefix(PREFIX).map(decode::<(Node, Command)>)
+        else {
             return false;
         };
         let shard = command.shard;
         let config = command.config;
         let step = variant_name(&command.step);
         let reply = self.group.borrow_mut().apply(command);
-        let event = Event::ShardCommand { index, from, shard, config, step, reply: variant_name(&reply) };
+        let event =
+            Event::ShardCommand { index, from, shard, config, step, reply: variant_name(&reply) };
         self.recorder.record(event, None, None);
         self.record_entry(index, shard);
         for (_, waiter) in self.waiters.borrow_mut().extract_if(.., |(other, _)| other == entry) {

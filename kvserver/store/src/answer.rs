@@ -32,7 +32,8 @@ impl Pair {
 /// The response to a command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Answer {
-    /// The revision at which the changes were made, or the store's current revision if nothing changed.
+    /// The revision at which the changes were made, or the store's current revision if nothing
+    /// changed.
     pub revision: Revision,
     /// The result.
     pub done: Done,
@@ -110,7 +111,10 @@ pub enum CommandError {
     #[error("the key does not exist, so its value or lease cannot be preserved")]
     NothingToKeep,
     /// A transaction has too many conditions or operations.
-    #[error("the transaction has more than {} conditions or operations; split it", crate::MAX_OPERATIONS)]
+    #[error(
+        "the transaction has more than {} conditions or operations; split it",
+        crate::MAX_OPERATIONS
+    )]
     TooManyOperations,
     /// A transaction would change a key twice.
     #[error("the transaction changes a key twice; remove one of the changes")]

@@ -1,7 +1,7 @@
 //! Decides whether a caller may make a request.
 //!
-//! Invariant: the decision for a key depends only on the permissions, not on whether the key exists. A transaction needs
-//! the permissions for both of its branches.
+//! Invariant: the decision for a key depends only on the permissions, not on whether the key
+//! exists. A transaction needs the permissions for both of its branches.
 
 use crate::auth::{Access, Auth, AuthError, Caller, Permission, ROOT, User};
 use crate::{Bytes, Command, Keys, LeaseId, Operation, Store};
@@ -41,11 +41,16 @@ impl Requirement<'_> {
 }
 
 impl Store {
-    /// Checks that a caller meets a requirement. Every caller does while authentication is disabled.
+    /// Checks that a caller meets a requirement. Every caller does while authentication is
+    /// disabled.
     ///
     /// # Errors
     /// Returns an error if the caller is not logged in, or lacks a permission.
-    pub fn authorize(&self, caller: &Caller, requirement: Requirement<'_>) -> Result<(), AuthError> {
+    pub fn authorize(
+        &self,
+        caller: &Caller,
+        requirement: Requirement<'_>,
+    ) -> Result<(), AuthError> {
         let (name, login) = match caller {
             _ if !self.auth.enabled => return Ok(()),
             Caller::Server => return Ok(()),
@@ -55,9 +60,9 @@ impl Store {
         };
         let user = self.auth.users.get(name);
         let user = match login {
-            Some(login) => {
-                user.filter(|user| user.password_revision == *login).ok_or(AuthError::InvalidToken)?
-            }
+            Some(login) => user
+                .filter(|user| user.password_revision == *login)
+                .ok_or(AuthError::InvalidToken)?,
             None => user.ok_or(AuthError::UnknownCertificate)?,
         };
         let is_allowed =
@@ -89,7 +94,9 @@ impl Rights<'_> {
             }
             Requirement::Operation(operation) => self.allows(operation),
             Requirement::Command(command) => match command {
-                Command::Do(operation) | Command::DoOverlapping(operation) => self.allows(operation),
+                Command::Do(operation) | Command::DoOverlapping(operation) => {
+                    self.allows(operation)
+                }
                 Command::Grant { .. } | Command::GrantNegative { .. } => true,
                 Command::Revoke(lease) => self.covers_lease(Access::Write, *lease),
                 Command::Compact(_) | Command::SetMetadata { .. } | Command::Auth(_) => false,
@@ -110,7 +117,11 @@ impl Rights<'_> {
             Operation::Delete(delete) => self.covers(write_access(delete.previous), &delete.keys),
             Operation::Txn(txn) => {
                 txn.compare.iter().all(|compare| self.covers(Access::Read, &compare.keys))
-                    && txn.success.iter().chain(&txn.failure).all(|operation| self.allows(operation))
+                    && txn
+                        .success
+                        .iter()
+                        .chain(&txn.failure)
+                        .all(|operation| self.allows(operation))
             }
         }
     }
@@ -123,7 +134,8 @@ impl Rights<'_> {
         self.covers(access, &Keys::One(key.clone()))
     }
 
-    /// Whether every one of these keys is covered by a permission. Adjacent permissions add up, even across roles.
+    /// Whether every one of these keys is covered by a permission. Adjacent permissions add up,
+    /// even across roles.
     fn covers(&self, access: Access, keys: &Keys) -> bool {
         if access == Access::ReadWrite {
             return self.covers(Access::Read, keys) && self.covers(Access::Write, keys);
@@ -131,7 +143,8 @@ impl Rights<'_> {
         let mut next = keys.first().clone();
         loop {
             let mut permissions = self.store.auth.permissions(self.user, access);
-            let Some(permission) = permissions.find(|permission| permission.keys.contains(&next)) else {
+            let Some(permission) = permissions.find(|permission| permission.keys.contains(&next))
+            else {
                 return false;
             };
             next = match (&permission.keys, keys) {
@@ -147,9 +160,14 @@ impl Rights<'_> {
 }
 
 impl Auth {
-    fn permissions<'a>(&'a self, user: &'a User, access: Access) -> impl Iterator<Item = &'a Permission> {
+    fn permissions<'a>(
+        &'a self,
+        user: &'a User,
+        access: Access,
+    ) -> impl Iterator<Item = &'a Permission> {
         let permissions = user.roles.iter().filter_map(|role| self.roles.get(role)).flatten();
-        permissions
-            .filter(move |permission| permission.access == access || permission.access == Access::ReadWrite)
+        permissions.filter(move |permission| {
+            permission.access == access || permission.access == Access::ReadWrite
+        })
     }
 }

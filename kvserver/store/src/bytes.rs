@@ -16,7 +16,8 @@ const MAX_INLINE_BYTES: usize = 22;
 #[derive(Clone)]
 pub struct Bytes(Repr);
 
-/// Short strings are stored inline, because following pointers is most of the cost of finding a key.
+/// Short strings are stored inline, because following pointers is most of the cost of finding a
+/// key.
 #[derive(Clone)]
 enum Repr {
     Inline(u8, [u8; MAX_INLINE_BYTES]),
@@ -65,7 +66,8 @@ impl Ord for Bytes {
     #[inline]
     fn cmp(&self, second: &Bytes) -> Ordering {
         match (&self.0, &second.0) {
-            // The padding is zeros, so this gives the order of the slices without a call to `memcmp`.
+            // The padding is zeros, so this gives the order of the slices without a call to
+            // `memcmp`.
             (Repr::Inline(length, bytes), Repr::Inline(other_length, other)) => {
                 to_words(bytes).cmp(&to_words(other)).then(length.cmp(other_length))
             }
@@ -97,7 +99,9 @@ impl<T: AsRef<[u8]> + ?Sized> From<&T> for Bytes {
     fn from(bytes: &T) -> Bytes {
         let bytes = bytes.as_ref();
         let mut inline = [0; MAX_INLINE_BYTES];
-        let Some(prefix) = inline.get_mut(..bytes.len()) else { return Bytes(Repr::Shared(bytes.into())) };
+        let Some(prefix) = inline.get_mut(..bytes.len()) else {
+            return Bytes(Repr::Shared(bytes.into()));
+        };
         prefix.copy_from_slice(bytes);
         Bytes(Repr::Inline(bytes.len() as u8, inline))
     }
@@ -160,7 +164,8 @@ mod tests {
     fn short_and_long_strings_behave_like_slices() {
         let mut rng = fastrand::Rng::with_seed(1);
         for _ in 0..20_000 {
-            // Few different bytes and a common prefix make it likely that only the padding or the length differs.
+            // Few different bytes and a common prefix make it likely that only the padding or the
+            // length differs.
             let random_byte = |rng: &mut fastrand::Rng| [0, 0, 1, u8::MAX][rng.usize(..4)];
             let first: Vec<u8> = (0..rng.usize(..30)).map(|_| random_byte(&mut rng)).collect();
             let mut second = first[..rng.usize(..=first.len())].to_vec();

@@ -5,11 +5,12 @@ use crate::versions::{Version, Versions};
 use crate::{Bytes, CommandError, Event, Keys, Revision, Store};
 use std::collections::BTreeMap;
 
-/// The maximum size of the values in one batch of events. The last revision of a batch may exceed it.
+/// The maximum size of the values in one batch of events. The last revision of a batch may exceed
+/// it.
 const MAX_EVENT_BYTES: usize = 1 << 20;
 
-/// How many compacted changes each command removes from memory, plus two for each change it makes. Small steps keep a
-/// large compaction from blocking other commands.
+/// How many compacted changes each command removes from memory, plus two for each change it makes.
+/// Small steps keep a large compaction from blocking other commands.
 const CLEANUP_BATCH: usize = 64;
 
 impl Store {
@@ -27,41 +28,54 @@ impl Store {
         }
     }
 
-    /// Starts a new cluster from this store, which was restored from a backup. Revisions resume at `revision`, or after
-    /// the store's last revision if that is higher. The backup's history stays readable. Clients that watched the old
-    /// cluster past the backup's last revision must reread everything.
+    /// Starts a new cluster from this store, which was restored from a backup. Revisions resume at
+    /// `revision`, or after the store's last revision if that is higher. The backup's history stays
+    /// readable. Clients that watched the old cluster past the backup's last revision must reread
+    /// everything.
     pub fn start_from_backup(&mut self, revision: Revision) {
         let last = self.revision;
         self.revision = revision.max(last + 1);
         self.gaps.push((last, self.revision));
     }
 
-    /// Starts a new cluster from this store, which may be missing acknowledged writes from the old cluster. Revisions
-    /// resume at `revision`, or after the store's last revision if that is higher. Clients that watched the old cluster
-    /// must reread everything.
+    /// Starts a new cluster from this store, which may be missing acknowledged writes from the old
+    /// cluster. Revisions resume at `revision`, or after the store's last revision if that is
+    /// higher. Clients that watched the old cluster must reread everything.
     pub fn start_without_history(&mut self, revision: Revision) {
         self.revision = revision.max(self.revision + 1);
         self.compact(self.revision);
     }
 
-    /// Creates a store with these pairs, sorted by key. All pairs have the same revision, and watches start after it.
+    /// Creates a store with these pairs, sorted by key. All pairs have the same revision, and
+    /// watches start after it.
     pub fn from_pairs(pairs: impl Iterator<Item = (Bytes, Bytes)>, revision: Revision) -> Store {
         let version = |((key, value), order)| {
             let value = Some(value);
-            let first = Version { modified: revision, order, value, created: revision, version: 1, lease: 0 };
+            let first = Version {
+                modified: revision,
+                order,
+                value,
+                created: revision,
+                version: 1,
+                lease: 0,
+            };
             (key, Versions::new(first))
         };
         let keys: BTreeMap<_, _> = pairs.zip(0..).map(version).collect();
         let bytes = keys
             .iter()
-            .flat_map(|(key, versions): (_, &Versions)| versions.all().map(|version| version.bytes(key)))
+            .flat_map(|(key, versions): (_, &Versions)| {
+                versions.all().map(|version| version.bytes(key))
+            })
             .sum();
-        let mut store = Store { revision, count: keys.len() as u64, bytes, keys, ..Store::default() };
+        let mut store =
+            Store { revision, count: keys.len() as u64, bytes, keys, ..Store::default() };
         store.start_without_history(0);
         store
     }
 
-    /// Returns the oldest of the latest `count` revisions. Revisions that a restore has skipped do not count.
+    /// Returns the oldest of the latest `count` revisions. Revisions that a restore has skipped do
+    /// not count.
     pub fn oldest_of_latest(&self, count: u64) -> Revision {
         let mut oldest = self.revision.saturating_sub_unsigned(count.saturating_sub(1));
         for (last, first) in self.gaps.iter().rev() {
@@ -72,7 +86,8 @@ impl Store {
         oldest
     }
 
-    /// Compacts the oldest revisions until the history fits its size limit. The latest revision is always kept.
+    /// Compacts the oldest revisions until the history fits its size limit. The latest revision is
+    /// always kept.
     pub(crate) fn limit_history(&mut self) {
         while self.changes.bytes > self.max_history_bytes {
             let Some(oldest) =
@@ -87,16 +102,19 @@ impl Store {
         }
     }
 
-    /// Frees the memory used by up to `limit` compacted changes. Every command frees some; idle servers can call this to
-    /// free more. Returns false if nothing is left to free.
+    /// Frees the memory used by up to `limit` compacted changes. Every command frees some; idle
+    /// servers can call this to free more. Returns false if nothing is left to free.
     pub fn free_memory(&mut self, limit: usize) -> bool {
         self.readers.retain(|reader| reader.strong_count() > 0);
-        let oldest_read = self.readers.iter().filter_map(|reader| reader.upgrade().map(|floor| *floor)).min();
+        let oldest_read =
+            self.readers.iter().filter_map(|reader| reader.upgrade().map(|floor| *floor)).min();
         let floor = oldest_read.unwrap_or(self.compacted).min(self.compacted);
         for _ in 0..limit {
             let changes = &mut self.changes;
-            let front =
-                changes.list.front().filter(|change| changes.compacted_count > 0 && change.revision < floor);
+            let front = changes
+                .list
+                .front()
+                .filter(|change| changes.compacted_count > 0 && change.revision < floor);
             let Some(Change { key, .. }) = front.cloned() else { return false };
             changes.list.pop_front();
             changes.compacted_count -= 1;
@@ -120,8 +138,8 @@ impl Store {
         newest_first.take_while(move |change| change.revision == revision).map(|change| &change.key)
     }
 
-    /// Returns the events for these keys starting at a revision, and the revision to resume from. Scans about `limit`
-    /// changes, fewer if their values are large, and never splits a revision.
+    /// Returns the events for these keys starting at a revision, and the revision to resume from.
+    /// Scans about `limit` changes, fewer if their values are large, and never splits a revision.
     ///
     /// # Errors
     /// Returns an error if the revision has been compacted.
@@ -134,7 +152,8 @@ impl Store {
         if from < self.compacted {
             return Err(CommandError::Compacted(self.compacted));
         }
-        // A client that resumes at the first revision after a gap has seen everything before the gap.
+        // A client that resumes at the first revision after a gap has seen everything before the
+        // gap.
         if let Some(first) = self.gap_end(from - 1).filter(|first| from < *first) {
             return Err(CommandError::Compacted(first));
         }
@@ -144,7 +163,8 @@ impl Store {
         let mut bytes = 0;
         let mut last = None;
         for change in self.changes.list.range(first..) {
-            if (scanned_count >= limit || bytes >= MAX_EVENT_BYTES) && last != Some(change.revision) {
+            if (scanned_count >= limit || bytes >= MAX_EVENT_BYTES) && last != Some(change.revision)
+            {
                 return Ok((events, change.revision));
             }
             (scanned_count, last) = (scanned_count + 1, Some(change.revision));

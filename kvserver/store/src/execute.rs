@@ -1,12 +1,13 @@
 //! Executes the commands in the log.
 //!
-//! Commands are fully validated before anything is written: first the operations to execute are selected, then all of
-//! them are checked.
+//! Commands are fully validated before anything is written: first the operations to execute are
+//! selected, then all of them are checked.
 
 use crate::store::LeaseState;
 use crate::versions::{Version, Versions};
 use crate::{
-    Answer, Bytes, Command, CommandError, Delete, Done, LeaseId, Operation, Pair, Put, Read, Revision, Store,
+    Answer, Bytes, Command, CommandError, Delete, Done, LeaseId, Operation, Pair, Put, Read,
+    Revision, Store,
 };
 
 /// An operation to execute. For a transaction, contains only the selected branch.
@@ -24,13 +25,15 @@ impl PlannedOperation<'_> {
         visit: &mut impl FnMut(&Self) -> Result<(), CommandError>,
     ) -> Result<(), CommandError> {
         match self {
-            PlannedOperation::Txn(_, branch) => branch.iter().try_for_each(|step| step.try_for_each(visit)),
+            PlannedOperation::Txn(_, branch) => {
+                branch.iter().try_for_each(|step| step.try_for_each(visit))
+            }
             step => visit(step),
         }
     }
 
-    /// Checks that no put preserves the value or lease of a key that an earlier operation deletes. etcd crashes if one
-    /// does.
+    /// Checks that no put preserves the value or lease of a key that an earlier operation deletes.
+    /// etcd crashes if one does.
     fn check_preserved_keys(&self) -> Result<(), CommandError> {
         let mut deletes: Vec<&Delete> = Vec::new();
         self.try_for_each(&mut |step| {
@@ -105,11 +108,13 @@ impl Store {
             }
             Command::Grant { lease, seconds } | Command::GrantNegative { lease, seconds } => {
                 // ID 0 stands for "no lease".
-                let is_valid = if matches!(command, Command::Grant { .. }) { *lease > 0 } else { *lease < 0 };
+                let is_valid =
+                    if matches!(command, Command::Grant { .. }) { *lease > 0 } else { *lease < 0 };
                 if !is_valid || self.leases.contains_key(lease) {
                     return Err(CommandError::LeaseExists);
                 }
-                self.leases.insert(*lease, LeaseState { ttl_seconds: *seconds, ..LeaseState::default() });
+                self.leases
+                    .insert(*lease, LeaseState { ttl_seconds: *seconds, ..LeaseState::default() });
                 Done::Settled
             }
             Command::Revoke(lease) => {
@@ -149,7 +154,8 @@ impl Store {
         Answer { revision: self.revision, done }
     }
 
-    /// Selects the operations to execute. Conditions are evaluated against the state before the command.
+    /// Selects the operations to execute. Conditions are evaluated against the state before the
+    /// command.
     fn plan<'a>(&self, operation: &'a Operation) -> PlannedOperation<'a> {
         match operation {
             Operation::Read(read) => PlannedOperation::Read(read),
@@ -158,12 +164,18 @@ impl Store {
             Operation::Txn(txn) => {
                 let succeeded = txn.compare.iter().all(|item| self.condition_holds(item));
                 let branch = if succeeded { &txn.success } else { &txn.failure };
-                PlannedOperation::Txn(succeeded, branch.iter().map(|item| self.plan(item)).collect())
+                PlannedOperation::Txn(
+                    succeeded,
+                    branch.iter().map(|item| self.plan(item)).collect(),
+                )
             }
         }
     }
 
-    fn plan_and_check<'a>(&self, operation: &'a Operation) -> Result<PlannedOperation<'a>, CommandError> {
+    fn plan_and_check<'a>(
+        &self,
+        operation: &'a Operation,
+    ) -> Result<PlannedOperation<'a>, CommandError> {
         let plan = self.plan(operation);
         // If both a write and a read are invalid, etcd reports the write error.
         plan.try_for_each(&mut |step| {
@@ -179,7 +191,8 @@ impl Store {
         if put.requires_existing_key() && self.current_version(&put.key).is_none() {
             return Err(CommandError::NothingToKeep);
         }
-        let is_lease_known = put.lease.is_none_or(|lease| lease == 0 || self.leases.contains_key(&lease));
+        let is_lease_known =
+            put.lease.is_none_or(|lease| lease == 0 || self.leases.contains_key(&lease));
         if is_lease_known { Ok(()) } else { Err(CommandError::NoLease) }
     }
 
@@ -196,9 +209,10 @@ impl Store {
                     keys.iter().filter_map(|key| self.delete_key(key, pending)).collect();
                 Done::Delete(keys.len() as u64, if delete.previous { deleted } else { Vec::new() })
             }
-            PlannedOperation::Txn(succeeded, branch) => {
-                Done::Txn(*succeeded, branch.iter().map(|step| self.perform(step, pending)).collect())
-            }
+            PlannedOperation::Txn(succeeded, branch) => Done::Txn(
+                *succeeded,
+                branch.iter().map(|step| self.perform(step, pending)).collect(),
+            ),
         };
         Answer { revision: pending.current_revision(), done }
     }
@@ -228,7 +242,11 @@ impl Store {
         pending.change_count += 1;
         self.count += u64::from(is_new);
         self.bytes += new.bytes(&put.key);
-        self.changes.push((new.modified, new.order), &put.key, new.value.as_deref().map_or(0, <[u8]>::len));
+        self.changes.push(
+            (new.modified, new.order),
+            &put.key,
+            new.value.as_deref().map_or(0, <[u8]>::len),
+        );
         match versions {
             Some(versions) => versions.push(new),
             None => drop(self.keys.insert(put.key.clone(), Versions::new(new))),

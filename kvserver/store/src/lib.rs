@@ -1,6 +1,6 @@
-//! The versioned store, which follows etcd's data model: every write has a revision, old revisions can be read and
-//! watched until they are compacted, transactions compare and change several keys atomically, and a lease's keys are
-//! all deleted together when it expires.
+//! The versioned store, which follows etcd's data model: every write has a revision, old revisions
+//! can be read and watched until they are compacted, transactions compare and change several keys
+//! atomically, and a lease's keys are all deleted together when it expires.
 //!
 //! ```text
 //! command of the log ─▶ Store::execute ─▶ answer
@@ -9,13 +9,16 @@
 //! ```
 //!
 //! Invariants:
-//! - The state depends only on the executed commands. The store uses no clock, no randomness and no files.
-//! - All changes of a command have the same revision. Only [`Command::DoOverlapping`] can change a key more than once.
+//! - The state depends only on the executed commands. The store uses no clock, no randomness and no
+//!   files.
+//! - All changes of a command have the same revision. Only [`Command::DoOverlapping`] can change a
+//!   key more than once.
 //! - Commands are atomic: a refused command changes nothing.
 //!
-//! Decision: all versions are in memory, in one map by key, and a separate list records which key changed at which
-//! revision. Reason: a read at any revision is a simple lookup, and slow watchers need no buffers because they read the
-//! list. Rejected: a persistent tree for each revision, which needs twice the memory for a million keys.
+//! Decision: all versions are in memory, in one map by key, and a separate list records which key
+//! changed at which revision. Reason: a read at any revision is a simple lookup, and slow watchers
+//! need no buffers because they read the list. Rejected: a persistent tree for each revision, which
+//! needs twice the memory for a million keys.
 
 mod answer;
 pub mod auth;
@@ -41,7 +44,8 @@ pub use bytes::Bytes;
 pub use history::DEFAULT_HISTORY_BYTES;
 pub use keys::Keys;
 pub use request::{
-    Command, Compare, Delete, Field, LeaseId, Operand, Operation, Put, Read, Relation, Revision, Txn,
+    Command, Compare, Delete, Field, LeaseId, Operand, Operation, Put, Read, Relation, Revision,
+    Txn,
 };
 pub use snapshot::{Head, KeyHistory, Next, Snapshot, StoreBuilder};
 pub use store::Store;

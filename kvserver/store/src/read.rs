@@ -2,8 +2,8 @@
 
 use crate::versions::{Version, Versions};
 use crate::{
-    Answer, Bytes, CommandError, Compare, Done, Field, Keys, Operand, Pair, Read, ReadResult, Relation,
-    Revision, Store,
+    Answer, Bytes, CommandError, Compare, Done, Field, Keys, Operand, Pair, Read, ReadResult,
+    Relation, Revision, Store,
 };
 use std::ops::Bound;
 
@@ -24,7 +24,12 @@ impl Store {
     ///
     /// # Errors
     /// Returns an error if the revision is not available.
-    pub fn page(&self, keys: &Keys, revision: Revision, limit: usize) -> Result<Vec<Pair>, CommandError> {
+    pub fn page(
+        &self,
+        keys: &Keys,
+        revision: Revision,
+        limit: usize,
+    ) -> Result<Vec<Pair>, CommandError> {
         Ok(self.scan_at(keys, revision)?.take(limit).collect())
     }
 
@@ -49,7 +54,9 @@ impl Store {
     pub(crate) fn check_revision(&self, read: &Read) -> Result<(), CommandError> {
         match read.revision {
             Some(revision) if revision > self.revision => Err(CommandError::Future(self.revision)),
-            Some(revision) if revision < self.compacted => Err(CommandError::Compacted(self.compacted)),
+            Some(revision) if revision < self.compacted => {
+                Err(CommandError::Compacted(self.compacted))
+            }
             Some(revision) => {
                 self.gap_end(revision).map_or(Ok(()), |first| Err(CommandError::Compacted(first)))
             }
@@ -57,21 +64,26 @@ impl Store {
         }
     }
 
-    /// If this revision falls in a gap, meaning that only an earlier cluster could have used it, returns the first
-    /// revision after the gap.
+    /// If this revision falls in a gap, meaning that only an earlier cluster could have used it,
+    /// returns the first revision after the gap.
     pub(crate) fn gap_end(&self, revision: Revision) -> Option<Revision> {
         let gap = self.gaps.iter().find(|(last, first)| (last + 1..*first).contains(&revision));
         gap.map(|(_, first)| *first)
     }
 
-    pub(crate) fn in_range(&self, keys: &Keys) -> impl Iterator<Item = (&Bytes, &Versions)> + use<'_> {
+    pub(crate) fn in_range(
+        &self,
+        keys: &Keys,
+    ) -> impl Iterator<Item = (&Bytes, &Versions)> + use<'_> {
         let from = Bound::Included(&**keys.first());
         let (single_key, range) = match keys {
             // A range searches the tree twice.
             Keys::One(key) => (self.keys.get_key_value(key), None),
             // An inverted range is empty, and `BTreeMap::range` would panic.
             Keys::Range(first, end) if first >= end => (None, None),
-            Keys::Range(_, end) => (None, Some(self.keys.range::<[u8], _>((from, Bound::Excluded(&**end))))),
+            Keys::Range(_, end) => {
+                (None, Some(self.keys.range::<[u8], _>((from, Bound::Excluded(&**end)))))
+            }
             Keys::From(_) => (None, Some(self.keys.range::<[u8], _>((from, Bound::Unbounded)))),
         };
         single_key.into_iter().chain(range.into_iter().flatten())
@@ -80,17 +92,20 @@ impl Store {
     /// Executes a read. During a command, this includes the command's own writes.
     pub(crate) fn execute_read(&self, read: &Read) -> ReadResult {
         let revision = read.revision.unwrap_or(Revision::MAX);
-        let limit = read.limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
+        let limit =
+            read.limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
         let bounds = [read.modified, read.created];
         let is_in_key_order = read.order.is_none() && bounds == [(None, None); 2];
         let mut result = ReadResult::default();
         let mut match_count = 0;
         for (key, versions) in self.in_range(&read.keys) {
-            let Some(version) = versions.at(revision).filter(|version| version.value.is_some()) else {
+            let Some(version) = versions.at(revision).filter(|version| version.value.is_some())
+            else {
                 continue;
             };
             result.count += 1;
-            let is_in_bounds = |(min, max): (Option<Revision>, Option<Revision>), revision: Revision| {
+            let is_in_bounds = |(min, max): (Option<Revision>, Option<Revision>),
+                                revision: Revision| {
                 min.is_none_or(|min| revision >= min) && max.is_none_or(|max| revision <= max)
             };
             if read.only_count

@@ -1,13 +1,14 @@
 //! The store's requests and commands.
 //!
-//! Invariant: the encoding of [`Command`] never changes, because logs contain it. New variants are added at the end.
+//! Invariant: the encoding of [`Command`] never changes, because logs contain it. New variants are
+//! added at the end.
 
 use crate::auth::AuthChange;
 use crate::{Bytes, Keys};
 use serde::{Deserialize, Serialize};
 
-/// The revision of the store, which increases with every write. An empty store has revision 1. It is signed because
-/// clients can send any number in a comparison.
+/// The revision of the store, which increases with every write. An empty store has revision 1. It
+/// is signed because clients can send any number in a comparison.
 pub type Revision = i64;
 
 /// The ID of a lease; 0 means no lease.
@@ -94,8 +95,8 @@ pub struct Delete {
     pub previous: bool,
 }
 
-/// A condition. If it applies to a range, all keys in the range must meet it. For a missing key, conditions on the
-/// value are false, and all other fields are 0.
+/// A condition. If it applies to a range, all keys in the range must meet it. For a missing key,
+/// conditions on the value are false, and all other fields are 0.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Compare {
     /// The keys to compare.
@@ -127,13 +128,14 @@ pub enum Operand {
     Lease(LeaseId),
 }
 
-/// Executes the first list of operations if all conditions hold, and the second list otherwise. All changes have the
-/// same revision.
+/// Executes the first list of operations if all conditions hold, and the second list otherwise. All
+/// changes have the same revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Txn {
     /// The conditions, evaluated against the state before the transaction.
     pub compare: Vec<Compare>,
-    /// The operations to execute if all conditions hold. Each operation sees the effects of the previous ones.
+    /// The operations to execute if all conditions hold. Each operation sees the effects of the
+    /// previous ones.
     pub success: Vec<Operation>,
     /// The operations to execute otherwise.
     pub failure: Vec<Operation>,
@@ -155,7 +157,9 @@ impl Operation {
         match self {
             Operation::Read(_) => true,
             Operation::Put(_) | Operation::Delete(_) => false,
-            Operation::Txn(txn) => txn.success.iter().chain(&txn.failure).all(Operation::only_reads),
+            Operation::Txn(txn) => {
+                txn.success.iter().chain(&txn.failure).all(Operation::only_reads)
+            }
         }
     }
 
@@ -164,7 +168,9 @@ impl Operation {
         match self {
             Operation::Read(_) | Operation::Delete(_) => true,
             Operation::Put(_) => false,
-            Operation::Txn(txn) => txn.success.iter().chain(&txn.failure).all(Operation::only_deletes),
+            Operation::Txn(txn) => {
+                txn.success.iter().chain(&txn.failure).all(Operation::only_deletes)
+            }
         }
     }
 }
@@ -185,18 +191,19 @@ pub enum Command {
     },
     /// Revokes a lease and deletes its keys.
     Revoke(LeaseId),
-    /// Grants a lease with a negative ID. This is a separate command because earlier versions refuse a
-    /// [`Command::Grant`] with a negative ID, and their logs may contain such commands.
+    /// Grants a lease with a negative ID. This is a separate command because earlier versions
+    /// refuse a [`Command::Grant`] with a negative ID, and their logs may contain such commands.
     GrantNegative {
         /// Its ID.
         lease: LeaseId,
         /// Its time to live in seconds.
         seconds: i64,
     },
-    /// Executes a transaction that may both put and delete a key, in the cases in which etcd allows it. See
-    /// [`Operation::check_like_etcd`].
+    /// Executes a transaction that may both put and delete a key, in the cases in which etcd allows
+    /// it. See [`Operation::check_like_etcd`].
     DoOverlapping(Operation),
-    /// Sets or removes a metadata value if it is as expected. The result is that of a transaction without operations.
+    /// Sets or removes a metadata value if it is as expected. The result is that of a transaction
+    /// without operations.
     SetMetadata {
         /// The name of the value.
         name: String,
@@ -217,7 +224,11 @@ impl Command {
 
     /// Returns the command that grants a lease with this ID.
     pub fn grant(lease: LeaseId, seconds: i64) -> Command {
-        if lease < 0 { Command::GrantNegative { lease, seconds } } else { Command::Grant { lease, seconds } }
+        if lease < 0 {
+            Command::GrantNegative { lease, seconds }
+        } else {
+            Command::Grant { lease, seconds }
+        }
     }
 
     /// Returns how many command kinds a server must support to decode this command.

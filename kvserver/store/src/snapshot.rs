@@ -1,8 +1,8 @@
-//! Snapshots of the whole store at one revision. They are read in parts while commands continue to execute, without a
-//! second copy in memory.
+//! Snapshots of the whole store at one revision. They are read in parts while commands continue to
+//! execute, without a second copy in memory.
 //!
-//! Invariant: the encoded snapshot depends only on the commands, byte for byte. Compacted versions that are still in
-//! memory are left out.
+//! Invariant: the encoded snapshot depends only on the commands, byte for byte. Compacted versions
+//! that are still in memory are left out.
 
 use crate::auth::Auth;
 use crate::store::LeaseState;
@@ -20,7 +20,8 @@ pub struct Head {
     pub revision: Revision,
     /// The oldest revision that can be read.
     pub compacted: Revision,
-    /// The gaps in the history. The revisions between the two values of each pair belonged to earlier clusters.
+    /// The gaps in the history. The revisions between the two values of each pair belonged to
+    /// earlier clusters.
     pub gaps: Vec<(Revision, Revision)>,
     /// The leases, with their time to live in seconds.
     pub leases: Vec<(LeaseId, i64)>,
@@ -35,8 +36,8 @@ pub struct KeyHistory {
     pub versions: Vec<Version>,
 }
 
-/// The maximum number of keys scanned per call, so that other work can run. Deleted keys count too, even if they are
-/// not part of the snapshot.
+/// The maximum number of keys scanned per call, so that other work can run. Deleted keys count too,
+/// even if they are not part of the snapshot.
 const MAX_SCANNED_KEYS: usize = 5_000;
 
 /// A snapshot that is being read. While it exists, the store retains the versions that it needs.
@@ -88,8 +89,8 @@ impl Store {
 }
 
 impl Snapshot {
-    /// Returns the next keys, about `max_bytes` in total. The boundaries between parts also depend only on the
-    /// commands.
+    /// Returns the next keys, about `max_bytes` in total. The boundaries between parts also depend
+    /// only on the commands.
     pub fn next(&mut self, store: &Store, max_bytes: usize) -> Next {
         if !store.readers.iter().any(|reader| reader.as_ptr() == Arc::as_ptr(&self.floor)) {
             return Next::Replaced;
@@ -104,12 +105,15 @@ impl Snapshot {
                 return Next::Pending;
             }
             self.start_bound = Bound::Excluded(key.clone());
-            let versions: Vec<Version> =
-                versions.visible_versions(self.head.compacted, self.head.revision).cloned().collect();
+            let versions: Vec<Version> = versions
+                .visible_versions(self.head.compacted, self.head.revision)
+                .cloned()
+                .collect();
             if !versions.is_empty() {
                 let value_sizes =
                     versions.iter().map(|version| version.value.as_deref().map_or(0, <[u8]>::len));
-                *bytes += key.len() + value_sizes.sum::<usize>() + versions.len() * size_of::<Version>();
+                *bytes +=
+                    key.len() + value_sizes.sum::<usize>() + versions.len() * size_of::<Version>();
                 keys.push(KeyHistory { key: key.clone(), versions });
             }
         }
@@ -127,11 +131,13 @@ pub struct StoreBuilder {
 }
 
 impl StoreBuilder {
-    /// Creates a builder from the metadata. `max_history_bytes` is the history size limit, as in [`Store::with_history`].
+    /// Creates a builder from the metadata. `max_history_bytes` is the history size limit, as in
+    /// [`Store::with_history`].
     pub fn new(head: Head, max_history_bytes: u64) -> StoreBuilder {
         let mut store = Store::with_history(max_history_bytes);
         (store.revision, store.compacted, store.gaps) = (head.revision, head.compacted, head.gaps);
-        let to_lease = |(id, seconds)| (id, LeaseState { ttl_seconds: seconds, ..LeaseState::default() });
+        let to_lease =
+            |(id, seconds)| (id, LeaseState { ttl_seconds: seconds, ..LeaseState::default() });
         store.leases = head.leases.into_iter().map(to_lease).collect();
         StoreBuilder { store, changes: Vec::new() }
     }

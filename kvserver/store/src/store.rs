@@ -15,8 +15,9 @@ pub struct Store {
     pub(crate) revision: Revision,
     /// The oldest revision that can be read.
     pub(crate) compacted: Revision,
-    /// The gaps in the history, one per restore from a backup. Each is stored as the last revision before the gap and
-    /// the first one after it. Earlier clusters may have used the revisions in between, which this store does not have.
+    /// The gaps in the history, one per restore from a backup. Each is stored as the last revision
+    /// before the gap and the first one after it. Earlier clusters may have used the revisions in
+    /// between, which this store does not have.
     pub(crate) gaps: Vec<(Revision, Revision)>,
     pub(crate) keys: BTreeMap<Bytes, Versions>,
     /// The number of live keys. The map also contains deleted keys whose history is still visible.
@@ -25,7 +26,8 @@ pub struct Store {
     pub(crate) bytes: u64,
     pub(crate) changes: Changes,
     pub(crate) leases: BTreeMap<LeaseId, LeaseState>,
-    /// State that the servers replicate for their own use. It has no revisions, and clients' reads do not see it.
+    /// State that the servers replicate for their own use. It has no revisions, and clients' reads
+    /// do not see it.
     pub(crate) metadata: BTreeMap<String, Bytes>,
     pub(crate) auth: Auth,
     /// For each snapshot in progress, the oldest revision that it needs.
@@ -47,8 +49,8 @@ impl Default for Store {
 }
 
 impl Store {
-    /// Creates an empty store with the given history size limit, in bytes. All servers in a cluster must use the same
-    /// limit.
+    /// Creates an empty store with the given history size limit, in bytes. All servers in a cluster
+    /// must use the same limit.
     pub fn with_history(bytes: u64) -> Store {
         Store {
             revision: 1,
@@ -81,8 +83,8 @@ impl Store {
         self.count
     }
 
-    /// Returns the size of the data in bytes: the keys, and all versions that have not been compacted, with their
-    /// metadata.
+    /// Returns the size of the data in bytes: the keys, and all versions that have not been
+    /// compacted, with their metadata.
     pub fn bytes(&self) -> u64 {
         size_of::<Store>() as u64 + self.bytes
     }
@@ -120,8 +122,8 @@ impl Store {
         }
     }
 
-    /// Returns how many [command kinds](crate::Command::KINDS) every server is known to support, because the cluster has
-    /// executed such a command.
+    /// Returns how many [command kinds](crate::Command::KINDS) every server is known to support,
+    /// because the cluster has executed such a command.
     pub fn proven_kinds(&self) -> u32 {
         match () {
             () if self.auth.is_used() => 8,

@@ -3,12 +3,13 @@
 use crate::{Bytes, CommandError, Delete, Keys, Operation, Txn};
 use std::collections::BTreeSet;
 
-/// The maximum number of conditions in a transaction, and of operations in each of its branches. A nested transaction
-/// can use only the remainder of its parent's allowance.
+/// The maximum number of conditions in a transaction, and of operations in each of its branches. A
+/// nested transaction can use only the remainder of its parent's allowance.
 pub const MAX_OPERATIONS: usize = 128;
 
 impl Operation {
-    /// Validates everything that does not depend on the store's content, in both branches of a transaction.
+    /// Validates everything that does not depend on the store's content, in both branches of a
+    /// transaction.
     ///
     /// # Errors
     /// Returns an error if the operation is invalid.
@@ -25,8 +26,9 @@ impl Operation {
             .all(|branch| branch.len() <= 1 && branch.iter().all(Operation::has_one_step))
     }
 
-    /// Like [`check`](Self::check), but with the two gaps in etcd's search for keys that are changed twice: it ignores
-    /// deletions without an upper bound, and those in a nested transaction that follows the one with the put.
+    /// Like [`check`](Self::check), but with the two gaps in etcd's search for keys that are
+    /// changed twice: it ignores deletions without an upper bound, and those in a nested
+    /// transaction that follows the one with the put.
     ///
     /// # Errors
     /// Returns an error if etcd refuses the operation.
@@ -43,7 +45,8 @@ fn check(operation: &Operation, max_operations: usize) -> Result<(), CommandErro
         Operation::Delete(delete) => check_key(delete.keys.first()),
         Operation::Txn(Txn { compare, success, failure }) => {
             let count = compare.len().max(success.len()).max(failure.len());
-            let remaining = max_operations.checked_sub(count).ok_or(CommandError::TooManyOperations)?;
+            let remaining =
+                max_operations.checked_sub(count).ok_or(CommandError::TooManyOperations)?;
             compare.iter().try_for_each(|item| check_key(item.keys.first()))?;
             success.iter().chain(failure).try_for_each(|item| check(item, remaining))
         }
@@ -66,17 +69,21 @@ impl<'a> Changes<'a> {
     fn overlaps(written_keys: &BTreeSet<&Bytes>, deleted_ranges: &[&Keys]) -> bool {
         deleted_ranges.iter().any(|keys| match keys {
             Keys::One(key) => written_keys.contains(key),
-            // If the first written key at or after the start of the range is outside the range, so are all the others.
-            keys => {
-                written_keys.range::<&Bytes, _>(keys.first()..).next().is_some_and(|key| keys.contains(key))
-            }
+            // If the first written key at or after the start of the range is outside the range, so
+            // are all the others.
+            keys => written_keys
+                .range::<&Bytes, _>(keys.first()..)
+                .next()
+                .is_some_and(|key| keys.contains(key)),
         })
     }
 
-    /// Adds the changes of a later operation in the same branch. Deleting a key twice is allowed, because the second
-    /// deletion has no effect.
+    /// Adds the changes of a later operation in the same branch. Deleting a key twice is allowed,
+    /// because the second deletion has no effect.
     fn append(&mut self, next: Changes<'a>) -> Result<(), CommandError> {
-        if self.conflicts_with_writes(&next) || Changes::overlaps(&self.written_keys, &next.deleted_ranges) {
+        if self.conflicts_with_writes(&next)
+            || Changes::overlaps(&self.written_keys, &next.deleted_ranges)
+        {
             return Err(CommandError::ChangedTwice);
         }
         self.merge(next);
@@ -101,7 +108,9 @@ fn changes(operations: &[Operation]) -> Result<Changes<'_>, CommandError> {
     for operation in operations {
         total.append(match operation {
             Operation::Read(_) => Changes::default(),
-            Operation::Put(put) => Changes { written_keys: [&put.key].into(), deleted_ranges: Vec::new() },
+            Operation::Put(put) => {
+                Changes { written_keys: [&put.key].into(), deleted_ranges: Vec::new() }
+            }
             Operation::Delete(delete) => {
                 Changes { written_keys: BTreeSet::new(), deleted_ranges: vec![&delete.keys] }
             }
@@ -116,7 +125,8 @@ fn changes(operations: &[Operation]) -> Result<Changes<'_>, CommandError> {
     Ok(total)
 }
 
-/// Like [`changes`], but in etcd's order: a branch's own deletions, then its nested transactions, then its own puts.
+/// Like [`changes`], but in etcd's order: a branch's own deletions, then its nested transactions,
+/// then its own puts.
 fn changes_seen_by_etcd(operations: &[Operation]) -> Result<Changes<'_>, CommandError> {
     let mut sorted: Vec<&Operation> = operations.iter().collect();
     sorted.sort_by_key(|operation| {

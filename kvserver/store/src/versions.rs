@@ -38,7 +38,8 @@ impl Version {
 /// The versions of a key; never empty.
 #[derive(Clone, Debug)]
 pub(crate) struct Versions {
-    /// Separate from `last`, because most keys have only one version and an empty `Vec` allocates nothing.
+    /// Separate from `last`, because most keys have only one version and an empty `Vec` allocates
+    /// nothing.
     older_versions: Vec<Version>,
     last: Version,
 }
@@ -90,8 +91,8 @@ impl Versions {
         candidates.map(|index| self.get(index)).find(|version| version.order == order)
     }
 
-    /// Returns the versions up to `until` that are visible at or after revision `floor`: the state of the key at
-    /// `floor`, and every later change.
+    /// Returns the versions up to `until` that are visible at or after revision `floor`: the state
+    /// of the key at `floor`, and every later change.
     pub(crate) fn visible_versions(
         &self,
         floor: Revision,
@@ -100,8 +101,8 @@ impl Versions {
         (self.count_obsolete(floor)..self.count_up_to(until)).map(|index| self.get(index))
     }
 
-    /// Returns the number of versions that are not visible at or after `floor`. Every change at `floor` itself can
-    /// still be watched, but without the previous value.
+    /// Returns the number of versions that are not visible at or after `floor`. Every change at
+    /// `floor` itself can still be watched, but without the previous value.
     fn count_obsolete(&self, floor: Revision) -> usize {
         let count = self.count_up_to(floor);
         match count.checked_sub(1) {
@@ -111,9 +112,13 @@ impl Versions {
         }
     }
 
-    /// Removes the versions that are not visible at or after `floor` and calls `on_remove` for each of them. Returns
-    /// false if no version is left.
-    pub(crate) fn remove_obsolete(&mut self, floor: Revision, mut on_remove: impl FnMut(&Version)) -> bool {
+    /// Removes the versions that are not visible at or after `floor` and calls `on_remove` for each
+    /// of them. Returns false if no version is left.
+    pub(crate) fn remove_obsolete(
+        &mut self,
+        floor: Revision,
+        mut on_remove: impl FnMut(&Version),
+    ) -> bool {
         let obsolete_count = self.count_obsolete(floor);
         if obsolete_count > self.older_versions.len() {
             self.all().for_each(on_remove);

@@ -9,8 +9,8 @@ const MIN_CLEANUP_THRESHOLD: usize = 64;
 /// The waiters, each for a key or a range. A waiter is removed when it is notified.
 #[derive(Debug)]
 pub struct Waiters<T> {
-    /// Waiters for a single key. They are kept separate from ranges, because most waiters watch a single key and a
-    /// write should not have to check all of them.
+    /// Waiters for a single key. They are kept separate from ranges, because most waiters watch a
+    /// single key and a write should not have to check all of them.
     by_key: BTreeMap<Bytes, Vec<T>>,
     ranges: Vec<(Keys, T)>,
     count: usize,
@@ -20,7 +20,12 @@ pub struct Waiters<T> {
 
 impl<T> Default for Waiters<T> {
     fn default() -> Self {
-        Waiters { by_key: BTreeMap::new(), ranges: Vec::new(), count: 0, cleanup_at: MIN_CLEANUP_THRESHOLD }
+        Waiters {
+            by_key: BTreeMap::new(),
+            ranges: Vec::new(),
+            count: 0,
+            cleanup_at: MIN_CLEANUP_THRESHOLD,
+        }
     }
 }
 
@@ -35,7 +40,8 @@ impl<T> Waiters<T> {
         self.count == 0
     }
 
-    /// Adds a waiter for changes to these keys. `is_abandoned` returns whether a waiter has been abandoned.
+    /// Adds a waiter for changes to these keys. `is_abandoned` returns whether a waiter has been
+    /// abandoned.
     pub fn wait(&mut self, keys: &Keys, waiter: T, is_abandoned: impl Fn(&T) -> bool) {
         if self.count >= self.cleanup_at {
             self.ranges.retain(|(_, waiter)| !is_abandoned(waiter));
@@ -61,7 +67,8 @@ impl<T> Waiters<T> {
 
     /// Removes the waiters for this key and passes each to `notify`.
     pub fn take(&mut self, key: &Bytes, mut notify: impl FnMut(T)) {
-        let ranges = self.ranges.extract_if(.., |(keys, _)| keys.contains(key)).map(|(_, waiter)| waiter);
+        let ranges =
+            self.ranges.extract_if(.., |(keys, _)| keys.contains(key)).map(|(_, waiter)| waiter);
         for waiter in self.by_key.remove(key).into_iter().flatten().chain(ranges) {
             self.count -= 1;
             notify(waiter);

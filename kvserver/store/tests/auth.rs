@@ -8,8 +8,10 @@ use kv_store::{Bytes, Command, Keys, Requirement, Store};
 fn all_keys(length: usize) -> Vec<Bytes> {
     let mut keys = vec![Vec::new()];
     for _ in 0..length {
-        keys =
-            keys.iter().flat_map(|key| [&[][..], &[0], &[1], &[2]].map(|end| [key, end].concat())).collect();
+        keys = keys
+            .iter()
+            .flat_map(|key| [&[][..], &[0], &[1], &[2]].map(|end| [key, end].concat()))
+            .collect();
     }
     keys.into_iter().filter(|key| !key.is_empty()).map(Bytes::from).collect()
 }
@@ -34,7 +36,8 @@ fn range_is_allowed_iff_all_its_keys_are_allowed() {
     for _ in 0..300 {
         let mut store = Store::default();
         let permissions = [(); 6].map(|()| random_permission());
-        let mut change = |change| store.execute(&Command::Auth(change)).expect("the change is valid");
+        let mut change =
+            |change| store.execute(&Command::Auth(change)).expect("the change is valid");
         for user in [ROOT, "ann"] {
             change(AuthChange::AddUser { user: user.to_owned(), hash: None });
         }
@@ -47,15 +50,16 @@ fn range_is_allowed_iff_all_its_keys_are_allowed() {
         change(AuthChange::Enable { token_key: Secret::default() });
         for requested in [(); 20].map(|()| random_permission()) {
             let is_covered = |key: &Bytes, excluded| {
-                permissions
-                    .iter()
-                    .any(|permission| permission.access != excluded && permission.keys.contains(key))
+                permissions.iter().any(|permission| {
+                    permission.access != excluded && permission.keys.contains(key)
+                })
             };
             let expected = keys.iter().filter(|key| requested.keys.contains(key)).all(|key| {
                 (requested.access == Access::Write || is_covered(key, Access::Write))
                     && (requested.access == Access::Read || is_covered(key, Access::Read))
             });
-            let result = store.authorize(&ann, Requirement::Keys(requested.access, &requested.keys));
+            let result =
+                store.authorize(&ann, Requirement::Keys(requested.access, &requested.keys));
             assert_eq!(result.is_ok(), expected, "{requested:?} with {permissions:?}");
             allowed_count += usize::from(expected);
         }

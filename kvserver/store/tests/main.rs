@@ -1,5 +1,5 @@
-//! Compares the store with a simple model by executing random commands. The model stores a complete map for each
-//! revision.
+//! Compares the store with a simple model by executing random commands. The model stores a complete
+//! map for each revision.
 
 mod auth;
 mod model;

@@ -75,7 +75,9 @@ impl Model {
                 return Err(CommandError::LeaseExists);
             }
             Command::Grant { .. } | Command::GrantNegative { .. } => Done::Settled,
-            Command::Revoke(lease) if !self.leases.remove(lease) => return Err(CommandError::NoLease),
+            Command::Revoke(lease) if !self.leases.remove(lease) => {
+                return Err(CommandError::NoLease);
+            }
             Command::Revoke(lease) => {
                 let attached_pairs = draft.state.values().filter(|pair| pair.lease == *lease);
                 draft.changed_keys = attached_pairs.map(|pair| pair.key.clone()).collect();
@@ -123,7 +125,8 @@ impl Model {
                 {
                     return Err(CommandError::NothingToKeep);
                 }
-                let is_known = put.lease.is_none_or(|lease| lease == 0 || self.leases.contains(&lease));
+                let is_known =
+                    put.lease.is_none_or(|lease| lease == 0 || self.leases.contains(&lease));
                 if is_known { Ok(()) } else { Err(CommandError::NoLease) }
             }
             Operation::Txn(txn) => branch(txn, &draft.previous_state)
@@ -137,7 +140,9 @@ impl Model {
     fn check_revision(&self, revision: Option<Revision>) -> Result<(), CommandError> {
         match revision {
             Some(revision) if revision > self.last() => Err(CommandError::Future(self.last())),
-            Some(revision) if revision < self.compacted => Err(CommandError::Compacted(self.compacted)),
+            Some(revision) if revision < self.compacted => {
+                Err(CommandError::Compacted(self.compacted))
+            }
             _ => Ok(()),
         }
     }
@@ -166,8 +171,12 @@ impl Model {
                 Done::Put(old.filter(|_| put.previous))
             }
             Operation::Delete(delete) => {
-                let pairs: Vec<Pair> =
-                    draft.state.values().filter(|pair| delete.keys.contains(&pair.key)).cloned().collect();
+                let pairs: Vec<Pair> = draft
+                    .state
+                    .values()
+                    .filter(|pair| delete.keys.contains(&pair.key))
+                    .cloned()
+                    .collect();
                 for pair in &pairs {
                     draft.state.remove(&pair.key);
                     draft.changed_keys.push(pair.key.clone());
@@ -176,7 +185,10 @@ impl Model {
             }
             Operation::Txn(txn) => {
                 let (succeeded, branch) = branch(txn, &draft.previous_state);
-                Done::Txn(succeeded, branch.iter().map(|operation| self.perform(operation, draft)).collect())
+                Done::Txn(
+                    succeeded,
+                    branch.iter().map(|operation| self.perform(operation, draft)).collect(),
+                )
             }
         };
         Answer { revision: draft.current_revision(), done }
@@ -191,7 +203,9 @@ impl Model {
         for revision in from.max(2)..=self.last() {
             let old = &self.states[revision as usize - 2];
             let new = &self.states[revision as usize - 1];
-            for key in self.changed_keys[revision as usize - 1].iter().filter(|key| keys.contains(key)) {
+            for key in
+                self.changed_keys[revision as usize - 1].iter().filter(|key| keys.contains(key))
+            {
                 let old = old.get(key).filter(|_| revision > self.compacted).cloned();
                 events.push(match new.get(key) {
                     Some(pair) => Event::Put(pair.clone(), old),
@@ -219,9 +233,15 @@ fn branch<'a>(txn: &'a Txn, state: &State) -> (bool, &'a [Operation]) {
 fn satisfies(compare: &Compare, pair: &Pair) -> bool {
     let (actual, operand) = match &compare.to {
         Operand::Value(value) => (pair.value.to_vec(), value.to_vec()),
-        Operand::Version(number) => (pair.version.to_be_bytes().into(), number.to_be_bytes().into()),
-        Operand::Created(number) => (pair.created.to_be_bytes().into(), number.to_be_bytes().into()),
-        Operand::Modified(number) => (pair.modified.to_be_bytes().into(), number.to_be_bytes().into()),
+        Operand::Version(number) => {
+            (pair.version.to_be_bytes().into(), number.to_be_bytes().into())
+        }
+        Operand::Created(number) => {
+            (pair.created.to_be_bytes().into(), number.to_be_bytes().into())
+        }
+        Operand::Modified(number) => {
+            (pair.modified.to_be_bytes().into(), number.to_be_bytes().into())
+        }
         // Flipping the sign bit preserves the order of signed numbers.
         Operand::Lease(number) => {
             ((pair.lease ^ i64::MIN).to_be_bytes().into(), (number ^ i64::MIN).to_be_bytes().into())
@@ -282,9 +302,10 @@ fn changed_keys(operations: &[Operation]) -> Result<(KeySet<'_>, KeySet<'_>), Co
         let (new, removed) = match operation {
             Operation::Read(_) => continue,
             Operation::Put(put) => ([&*put.key].into(), BTreeSet::new()),
-            Operation::Delete(delete) => {
-                (BTreeSet::new(), KEYS.into_iter().filter(|key| delete.keys.contains(key)).collect())
-            }
+            Operation::Delete(delete) => (
+                BTreeSet::new(),
+                KEYS.into_iter().filter(|key| delete.keys.contains(key)).collect(),
+            ),
             Operation::Txn(txn) => {
                 let success = changed_keys(&txn.success)?;
                 let failure = changed_keys(&txn.failure)?;
@@ -344,7 +365,10 @@ fn the_store_behaves_like_the_model() {
             );
         }
     }
-    assert!(error_count > 1_000 && success_count > 10_000, "{error_count} refused, {success_count} written");
+    assert!(
+        error_count > 1_000 && success_count > 10_000,
+        "{error_count} refused, {success_count} written"
+    );
 }
 
 /// Reads the events in several steps, as a watcher does.

@@ -36,7 +36,10 @@ pub(crate) fn read(rng: &mut Rng, last: Revision) -> Read {
         revision: maybe_generate(rng, 3, random_revision),
         limit: maybe_generate(rng, 3, |rng| rng.u64(1..5)),
         order: maybe_generate(rng, 3, random_field),
-        modified: (maybe_generate(rng, 6, random_revision), maybe_generate(rng, 6, random_revision)),
+        modified: (
+            maybe_generate(rng, 6, random_revision),
+            maybe_generate(rng, 6, random_revision),
+        ),
         created: (maybe_generate(rng, 6, random_revision), maybe_generate(rng, 6, random_revision)),
         without_values: rng.u8(..5) == 0,
         only_count: rng.u8(..8) == 0,

@@ -12,7 +12,10 @@ pub(crate) fn put(key: &str, value: &[u8]) -> Command {
 fn memory_is_bounded_without_compaction() {
     let mut store = Store::with_history(100_000);
     let watch = |store: &Store| {
-        store.events(&Keys::all(), store.compacted(), usize::MAX).expect("the revision is available").0
+        store
+            .events(&Keys::all(), store.compacted(), usize::MAX)
+            .expect("the revision is available")
+            .0
     };
     for number in 0..10_000 {
         store.execute(&put(&format!("key{}", number % 10), &[0; 100])).expect("the put is valid");
@@ -32,13 +35,16 @@ fn a_deletion_can_be_watched_at_the_compacted_revision() {
     let mut store = Store::default();
     store.execute(&put("a", b"1")).expect("the put is valid");
     let delete = Delete { keys: Keys::all(), previous: false };
-    let delete_revision =
-        store.execute(&Command::Do(Operation::Delete(delete))).expect("the deletion is valid").revision;
+    let delete_revision = store
+        .execute(&Command::Do(Operation::Delete(delete)))
+        .expect("the deletion is valid")
+        .revision;
     store.execute(&put("b", b"2")).expect("the put is valid");
     store.execute(&Command::Compact(delete_revision)).expect("the revision is available");
     while store.free_memory(10) {}
-    let (events, _) =
-        store.events(&Keys::One("a".into()), delete_revision, 10).expect("the revision is available");
+    let (events, _) = store
+        .events(&Keys::One("a".into()), delete_revision, 10)
+        .expect("the revision is available");
     // As in etcd, the deleted value is not available. Otherwise its memory could not be freed.
     assert!(matches!(&events[..], [Event::Delete(_, _, None)]), "{events:?}");
     let snapshot = store.snapshot().next(&store, 1000);
@@ -54,7 +60,8 @@ fn a_deletion_can_be_watched_at_the_compacted_revision() {
 fn nested_transactions_share_the_operation_limit() {
     let nested_txn = |outer: usize, inner: usize| {
         let read = Operation::Read(Read::of(Keys::all()));
-        let inner_txn = Operation::Txn(Txn { success: vec![read.clone(); inner], ..Txn::default() });
+        let inner_txn =
+            Operation::Txn(Txn { success: vec![read.clone(); inner], ..Txn::default() });
         let mut success = vec![read; outer - 1];
         success.push(inner_txn);
         Operation::Txn(Txn { success, ..Txn::default() }).check()
@@ -67,7 +74,12 @@ fn nested_transactions_share_the_operation_limit() {
 #[test]
 fn a_key_is_changed_twice_only_where_etcd_allows_it() {
     let write = |value: Option<&str>| {
-        Operation::Put(Put { key: "k".into(), value: value.map(Into::into), lease: Some(0), previous: false })
+        Operation::Put(Put {
+            key: "k".into(),
+            value: value.map(Into::into),
+            lease: Some(0),
+            previous: false,
+        })
     };
     let delete = |keys| Operation::Delete(Delete { keys, previous: false });
     let delete_one = || delete(Keys::One("k".into()));
@@ -78,7 +90,10 @@ fn a_key_is_changed_twice_only_where_etcd_allows_it() {
         (vec![put_new(), delete_all()], Ok("put 2, delete")),
         (vec![delete_all(), put_new(), delete_all()], Ok("delete, put 1, delete")),
         (vec![txn_of(vec![put_new()]), txn_of(vec![delete_one()])], Ok("put 2, delete")),
-        (vec![txn_of(vec![delete_one()]), txn_of(vec![put_new()])], Err(CommandError::ChangedTwice)),
+        (
+            vec![txn_of(vec![delete_one()]), txn_of(vec![put_new()])],
+            Err(CommandError::ChangedTwice),
+        ),
         (vec![put_new(), txn_of(vec![delete_one()])], Err(CommandError::ChangedTwice)),
         (vec![put_new(), delete_all(), put_new()], Err(CommandError::ChangedTwice)),
         (vec![delete_all(), write(None)], Err(CommandError::NothingToKeep)),
@@ -102,10 +117,14 @@ fn a_key_is_changed_twice_only_where_etcd_allows_it() {
 #[test]
 fn metadata_changes_only_from_the_expected_value_and_has_no_revision() {
     let mut store = Store::default();
-    for (from, to, succeeded) in [(None, Some("a"), true), (None, Some("b"), false), (Some("a"), None, true)]
+    for (from, to, succeeded) in
+        [(None, Some("a"), true), (None, Some("b"), false), (Some("a"), None, true)]
     {
-        let command =
-            Command::SetMetadata { name: "n".to_owned(), from: from.map(Into::into), to: to.map(Into::into) };
+        let command = Command::SetMetadata {
+            name: "n".to_owned(),
+            from: from.map(Into::into),
+            to: to.map(Into::into),
+        };
         assert_eq!(
             store.execute(&command),
             Ok(Answer { revision: 1, done: Done::Txn(succeeded, Vec::new()) })

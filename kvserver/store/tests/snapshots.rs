@@ -26,7 +26,11 @@ fn snapshot_bytes(store: &mut Store) -> Vec<u8> {
 }
 
 /// Returns the next part of a snapshot, or `None` at the end.
-pub(crate) fn next_part(snapshot: &mut Snapshot, store: &Store, max_bytes: usize) -> Option<Vec<KeyHistory>> {
+pub(crate) fn next_part(
+    snapshot: &mut Snapshot,
+    store: &Store,
+    max_bytes: usize,
+) -> Option<Vec<KeyHistory>> {
     loop {
         match snapshot.next(store, max_bytes) {
             Next::Part(keys) => return Some(keys),
@@ -53,7 +57,9 @@ fn snapshots_contain_keys_after_many_deleted_ones() {
     for deleted_count in [1, 300, 20_000] {
         let mut store = Store::default();
         let put = |key: String| put(&key, b"x");
-        for key in (0..deleted_count).map(|n| format!("a{n}")).chain(["b".to_owned(), "c".to_owned()]) {
+        for key in
+            (0..deleted_count).map(|n| format!("a{n}")).chain(["b".to_owned(), "c".to_owned()])
+        {
             store.execute(&put(key)).expect("the put is valid");
         }
         let keys = Keys::with_prefix(b"a");
@@ -105,8 +111,8 @@ fn a_restored_store_has_its_history_but_no_revisions_after_the_backup() {
     for (revision, oldest) in [(3, 100), (99, 100), (102, 200), (199, 200)] {
         assert_eq!(value_at(revision), Err(CommandError::Compacted(oldest)), "{revision}");
     }
-    // A watcher that has seen nothing beyond the backup can resume, and so can one that starts at the new first
-    // revision.
+    // A watcher that has seen nothing beyond the backup can resume, and so can one that starts at
+    // the new first revision.
     let count_events =
         |from| store.events(&Keys::all(), from, 10).map(|(count_events, _)| count_events.len());
     let compacted_error = |oldest| Err(CommandError::Compacted(oldest));
@@ -173,11 +179,16 @@ fn a_restored_store_behaves_like_the_original() {
             before,
             "seed {seed}: the restored store differs from the state at the start of the snapshot"
         );
-        // The same commands lead to the same state, even if the two stores have freed different amounts of memory.
+        // The same commands lead to the same state, even if the two stores have freed different
+        // amounts of memory.
         later_commands.iter().for_each(|command| drop(restored.execute(command)));
         for _ in 0..100 {
             let command = command(rng, store.revision());
-            assert_eq!(store.execute(&command), restored.execute(&command), "seed {seed}: {command:?}");
+            assert_eq!(
+                store.execute(&command),
+                restored.execute(&command),
+                "seed {seed}: {command:?}"
+            );
         }
         assert_eq!(snapshot_bytes(&mut restored), snapshot_bytes(&mut store), "seed {seed}");
         assert_eq!(restored.count(), store.count());

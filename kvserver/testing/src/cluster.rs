@@ -16,8 +16,9 @@ use tempfile::TempDir;
 /// The highest server ID that has ports.
 const MAX_SERVERS: usize = 9;
 
-/// A cluster whose servers are numbered from 1. Each runs on a thread of the test, or as a `kvserver` process. A server
-/// that is not one of the `members` joins through s1. Dropping the cluster ends its servers and deletes their data.
+/// A cluster whose servers are numbered from 1. Each runs on a thread of the test, or as a
+/// `kvserver` process. A server that is not one of the `members` joins through s1. Dropping the
+/// cluster ends its servers and deletes their data.
 pub struct Cluster {
     /// The initial members, as servers are told when they start.
     pub members: BTreeMap<Server, String>,
@@ -53,7 +54,10 @@ impl Cluster {
     }
 
     /// Like `start`, but applies `configure` to the settings whenever a server starts on a thread.
-    pub fn start_with(count: u8, configure: impl Fn(&mut Settings) + Send + Sync + 'static) -> Cluster {
+    pub fn start_with(
+        count: u8,
+        configure: impl Fn(&mut Settings) + Send + Sync + 'static,
+    ) -> Cluster {
         let mut cluster = Cluster { configure: Box::new(configure), ..Cluster::new(count) };
         (1..=count).for_each(|server| cluster.start_node(server));
         cluster.wait_until_ready();
@@ -108,7 +112,10 @@ impl Cluster {
         if self.members.contains_key(&Server(server)) {
             return (self.members.clone(), Vec::new());
         }
-        ([(Server(server), self.address(server).to_string())].into(), vec![self.address(1).to_string()])
+        (
+            [(Server(server), self.address(server).to_string())].into(),
+            vec![self.address(1).to_string()],
+        )
     }
 
     /// Starts a server on a thread, with the data that it has.
@@ -120,13 +127,15 @@ impl Cluster {
     pub fn start_node_with(&mut self, server: u8, change: impl FnOnce(&mut Settings)) {
         let mut settings = self.settings(server);
         change(&mut settings);
-        // A process that another test is starting holds copies of this one's sockets and locks until it calls `exec`.
-        let node = wait_for("the server's port and directory are free", || {
-            match ServerThread::start(settings.clone()) {
-                Err(error) if error.to_string().contains("in use") => None,
-                result => Some(result.expect("the server starts")),
-            }
-        });
+        // A process that another test is starting holds copies of this one's sockets and locks
+        // until it calls `exec`.
+        let node =
+            wait_for("the server's port and directory are free", || {
+                match ServerThread::start(settings.clone()) {
+                    Err(error) if error.to_string().contains("in use") => None,
+                    result => Some(result.expect("the server starts")),
+                }
+            });
         if let Some(address) = &settings.etcd {
             let socket = wait_for("the etcd port is free", || TcpListener::bind(address).ok());
             node.etcd_sockets().send(socket).expect("the server is running");
@@ -141,22 +150,30 @@ impl Cluster {
 
     /// Returns the status of a server that runs on a thread.
     pub fn status(&self, server: u8) -> NodeStatus {
-        block_on(self.node(server).client().status(labrpc::context())).expect("the server is running")
+        block_on(self.node(server).client().status(labrpc::context()))
+            .expect("the server is running")
     }
 
     /// Waits until all servers on threads are ready.
     #[track_caller]
     pub fn wait_until_ready(&self) {
-        wait_until("all servers are ready", || self.nodes.keys().all(|server| self.status(*server).ready));
+        wait_until("all servers are ready", || {
+            self.nodes.keys().all(|server| self.status(*server).ready)
+        });
     }
 
-    /// Returns the command that runs a server with the `kvserver` at this path. The caller adds the options for HTTP
-    /// and etcd.
+    /// Returns the command that runs a server with the `kvserver` at this path. The caller adds the
+    /// options for HTTP and etcd.
     pub fn command(&self, program: impl AsRef<OsStr>, server: u8) -> Command {
         let (members, join) = self.members_and_join(server);
-        let nodes: Vec<_> = members.iter().map(|(member, address)| format!("{member}={address}")).collect();
+        let nodes: Vec<_> =
+            members.iter().map(|(member, address)| format!("{member}={address}")).collect();
         let mut command = command(program);
-        command.args(["run", &format!("--id=s{server}"), &format!("--cluster-nodes={}", nodes.join(","))]);
+        command.args([
+            "run",
+            &format!("--id=s{server}"),
+            &format!("--cluster-nodes={}", nodes.join(",")),
+        ]);
         command
             .args(join.iter().map(|address| format!("--cluster-join={address}")))
             .current_dir(self.folder());
@@ -186,11 +203,15 @@ impl Cluster {
         if let Some(mut program) = self.programs.remove(&server) {
             return program.stop();
         }
-        self.nodes.remove(&server).expect("the server is running").stop().expect("the server has not failed");
+        self.nodes
+            .remove(&server)
+            .expect("the server is running")
+            .stop()
+            .expect("the server has not failed");
     }
 
-    /// Ends a server, if it is running, without checking how. A process gets SIGKILL; a thread cannot be killed, so it
-    /// shuts down.
+    /// Ends a server, if it is running, without checking how. A process gets SIGKILL; a thread
+    /// cannot be killed, so it shuts down.
     pub fn kill(&mut self, server: u8) {
         self.programs.remove(&server);
         self.nodes.remove(&server);

@@ -9,7 +9,8 @@ use serde::Serialize;
 use serde_json::Value;
 use std::net::SocketAddr;
 
-/// Why a call failed: the code and the message. The code is `u16::MAX` if the connection or the stream broke.
+/// Why a call failed: the code and the message. The code is `u16::MAX` if the connection or the
+/// stream broke.
 pub type CallError = (u16, String);
 
 /// A connection to a server.
@@ -32,7 +33,9 @@ fn transport_error(error: h2::Error) -> CallError {
 
 fn call_error(headers: &HeaderMap) -> Option<CallError> {
     let get_header = |name| {
-        headers.get(name).map(|value: &http::HeaderValue| value.to_str().expect("the text is valid UTF-8"))
+        headers
+            .get(name)
+            .map(|value: &http::HeaderValue| value.to_str().expect("the text is valid UTF-8"))
     };
     let code = get_header("grpc-status")?.parse().expect("the code is a number");
     (code != 0).then(|| (code, get_header("grpc-message").unwrap_or_default().to_owned()))
@@ -55,7 +58,8 @@ impl Client {
         Ok(Client { sender })
     }
 
-    /// Sends a non-gRPC request: a GET, or a POST if there is a body. Returns the response status and body.
+    /// Sends a non-gRPC request: a GET, or a POST if there is a body. Returns the response status
+    /// and body.
     pub async fn http(&self, path: &str, headers: &[(&str, &str)], body: &str) -> (u16, String) {
         let method = if body.is_empty() { "GET" } else { "POST" };
         let mut request = Request::builder().method(method).uri(format!("http://etcd{path}"));
@@ -75,7 +79,10 @@ impl Client {
         let mut text = Vec::new();
         while let Some(chunk) = responses.data().await {
             let chunk = chunk.expect("the stream continues");
-            responses.flow_control().release_capacity(chunk.len()).expect("the data has been received");
+            responses
+                .flow_control()
+                .release_capacity(chunk.len())
+                .expect("the data has been received");
             text.extend_from_slice(&chunk);
         }
         (status, String::from_utf8(text).expect("the text is valid UTF-8"))
@@ -92,9 +99,13 @@ impl Client {
     }
 
     /// Like `open_with`. Returns an error if the server accepts no more calls on this connection.
-    pub async fn try_open(&self, method: &str, metadata: &[(&str, &str)]) -> Result<Stream, h2::Error> {
-        let mut request =
-            Request::post(format!("http://etcd/{method}")).header("content-type", "application/grpc");
+    pub async fn try_open(
+        &self,
+        method: &str,
+        metadata: &[(&str, &str)],
+    ) -> Result<Stream, h2::Error> {
+        let mut request = Request::post(format!("http://etcd/{method}"))
+            .header("content-type", "application/grpc");
         for (name, value) in metadata {
             request = request.header(*name, *value);
         }
@@ -177,7 +188,10 @@ impl Stream {
             match responses.data().await {
                 Some(chunk) => {
                     let chunk = chunk.map_err(transport_error)?;
-                    responses.flow_control().release_capacity(chunk.len()).map_err(transport_error)?;
+                    responses
+                        .flow_control()
+                        .release_capacity(chunk.len())
+                        .map_err(transport_error)?;
                     self.buffer.extend_from_slice(&chunk);
                 }
                 None => {
@@ -211,7 +225,9 @@ pub fn json_with(
     let response = request.send(address).expect("the server answers").json();
     // Debian builds etcd with a later gateway, which has no field `error`.
     match response["message"].as_str() {
-        Some(message) => Err((response["code"].as_u64().unwrap_or_default() as u16, message.to_owned())),
+        Some(message) => {
+            Err((response["code"].as_u64().unwrap_or_default() as u16, message.to_owned()))
+        }
         None => Ok(response),
     }
 }

@@ -1,7 +1,8 @@
 //! What the tests of the server and its clients share.
 //!
-//! Real clusters are for what the simulation cannot see: sockets, TLS, signals, command lines and third-party clients.
-//! They are slow, so related checks share one [`Cluster`], and wait for conditions instead of sleeping.
+//! Real clusters are for what the simulation cannot see: sockets, TLS, signals, command lines and
+//! third-party clients. They are slow, so related checks share one [`Cluster`], and wait for
+//! conditions instead of sleeping.
 
 mod cluster;
 pub mod etcd;

@@ -23,7 +23,10 @@ impl Program {
     /// Returns the complete lines of standard output and standard error.
     pub fn output_lines(&self) -> Vec<String> {
         let output = fs::read_to_string(&self.output).expect("the output is text");
-        output.split_inclusive('\n').filter_map(|line| Some(line.strip_suffix('\n')?.to_owned())).collect()
+        output
+            .split_inclusive('\n')
+            .filter_map(|line| Some(line.strip_suffix('\n')?.to_owned()))
+            .collect()
     }
 
     /// Waits for a line that contains this text.
@@ -36,7 +39,9 @@ impl Program {
     /// Sends a signal.
     #[cfg(unix)]
     pub fn signal(&self, signal: nix::sys::signal::Signal) {
-        let id = nix::unistd::Pid::from_raw(self.process.id().try_into().expect("the process ID is valid"));
+        let id = nix::unistd::Pid::from_raw(
+            self.process.id().try_into().expect("the process ID is valid"),
+        );
         nix::sys::signal::kill(id, signal).expect("the process exists");
     }
 

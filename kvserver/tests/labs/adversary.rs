@@ -1,4 +1,5 @@
-//! The adversary's scenarios for labs 1 and 3: attacks alternate with calm periods, in which everything must work again.
+//! The adversary's scenarios for labs 1 and 3: attacks alternate with calm periods, in which
+//! everything must work again.
 
 mod clients;
 pub(crate) mod replicated;
@@ -29,11 +30,18 @@ pub(crate) fn single_server(seed: u64) -> Run {
             repeats: allows_duplicates,
         };
         let adversary = Adversary::new(&world.sim, target);
-        let mut conduct = Conduct::new(Limits { waiting: usize::MAX, no_quorum: Duration::from_secs(600) });
+        let mut conduct =
+            Conduct::new(Limits { waiting: usize::MAX, no_quorum: Duration::from_secs(600) });
         adversary.monitor(Box::new(move |record| conduct.observe(record)));
         let dice = Dice::new(seed, NAME);
-        let clients =
-            Clients::new(&world.sim, &adversary, dice, &world.unanswered, allows_duplicates, &Rc::default());
+        let clients = Clients::new(
+            &world.sim,
+            &adversary,
+            dice,
+            &world.unanswered,
+            allows_duplicates,
+            &Rc::default(),
+        );
         adversary.supervise(Box::pin(attack_single_server(world, adversary.clone(), clients))).await
     })
 }
@@ -47,7 +55,9 @@ async fn attack_single_server(
         let workload = clients.start(&[SERVER], true);
         adversary.attack();
         for _ in 0..4 {
-            adversary.after(SERVER.into(), Action::Executed, clients.dice.draw(1..=20), 1_000).await;
+            adversary
+                .after(SERVER.into(), Action::Executed, clients.dice.draw(1..=20), 1_000)
+                .await;
             // An overloaded server refuses requests.
             world.refuse_all();
             adversary.sleep_ms(clients.dice.pick(&[0, 0, 100, 1_100])).await;

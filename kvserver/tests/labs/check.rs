@@ -8,7 +8,10 @@ use scenario::{Expectation, ScenarioResult, unmet};
 pub(crate) const DESIGN: &str = "the course's design";
 
 /// Returns an unmet expectation of the course's design, for which no record is evidence.
-pub(crate) fn design_violation(actual: impl Into<String>, expected: impl Into<String>) -> Expectation {
+pub(crate) fn design_violation(
+    actual: impl Into<String>,
+    expected: impl Into<String>,
+) -> Expectation {
     unmet(DESIGN, actual, expected, Vec::new())
 }
 
@@ -17,7 +20,8 @@ pub fn ok<T>(operation: &str, result: Result<T, KvError>) -> Result<T, Expectati
     result.map_err(|error| {
         design_violation(
             format!("`{operation}` failed: {error}."),
-            "It should have succeeded: a quorum of servers was available, and the client had enough time.",
+            "It should have succeeded: a quorum of servers was available, and the client had \
+             enough time.",
         )
     })
 }

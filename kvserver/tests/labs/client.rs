@@ -1,5 +1,5 @@
-//! A client for scenarios. The scenario awaits the client's operations, but the client's code runs on its own node, so
-//! that a panic or an infinite loop is attributed to the client.
+//! A client for scenarios. The scenario awaits the client's operations, but the client's code runs
+//! on its own node, so that a panic or an infinite loop is attributed to the client.
 
 use kvclient::protocol::{KvCall, KvEnd, KvOutcome, SERVICE};
 use kvclient::{KvClient, KvError, Patience};
@@ -68,5 +68,9 @@ impl Client {
 pub(crate) fn connect(sim: &Sim, host: &Rc<dyn Host>, to: Server) -> KvEnd {
     let recorder = host.recorder().clone();
     let me = recorder.node();
-    End::over_wire(me, Rc::new(move || recorder.last()), sim.wire(me, to.into(), SERVICE, |_, _| None))
+    End::over_wire(
+        me,
+        Rc::new(move || recorder.last()),
+        sim.wire(me, to.into(), SERVICE, |_, _| None),
+    )
 }

@@ -42,8 +42,14 @@ impl Cluster {
     pub(crate) fn start(sim: Sim, setup: Setup, counts: Counts) -> Self {
         let helper_host = sim.start(Node::Client(0));
         let setup = Rc::new(setup);
-        let cluster =
-            Cluster { sim, setup, running: Rc::default(), clients: Rc::default(), helper_host, counts };
+        let cluster = Cluster {
+            sim,
+            setup,
+            running: Rc::default(),
+            clients: Rc::default(),
+            helper_host,
+            counts,
+        };
         cluster.all().into_iter().for_each(|server| cluster.start_server(server));
         cluster
     }
@@ -67,8 +73,9 @@ impl Cluster {
         let peers = peers.collect();
         let start = || KvServer::start(host.clone(), me, peers, config, limits);
         let server = self.sim.on_sync(me.into(), start);
-        let server =
-            server.expect("the lab's configuration is valid, and the disk contains what the server wrote");
+        let server = server.expect(
+            "the lab's configuration is valid, and the disk contains what the server wrote",
+        );
         self.sim.serve(me.into(), RAFT, server.raft().service().into_handler(me, last));
         self.sim.serve(me.into(), SERVICE, handlers::replicated(&host, server.clone()));
         self.running.borrow_mut().insert(me, server);
@@ -120,9 +127,11 @@ impl Cluster {
         }
     }
 
-    // ---- Coordinators --------------------------------------------------------------------------------
+    // ----
+    // Coordinators --------------------------------------------------------------------------------
 
-    /// Returns the coordinator among these servers; if there are several, the one with the highest term.
+    /// Returns the coordinator among these servers; if there are several, the one with the highest
+    /// term.
     pub(crate) fn coordinator_among(&self, candidates: &[Server]) -> Option<Server> {
         let as_leader = |server: &Server| {
             let state = self.server(*server)?.raft().state();
@@ -152,7 +161,10 @@ impl Cluster {
         }
         Err(unmet(
             "§5.2",
-            format!("{} did not agree on a coordinator among themselves within 5 s.", list(candidates)),
+            format!(
+                "{} did not agree on a coordinator among themselves within 5 s.",
+                list(candidates)
+            ),
             "They can reach each other and form a quorum, so they should elect one.",
             self.witnesses(candidates),
         ))
@@ -166,8 +178,12 @@ impl Cluster {
             let note = match state {
                 None => "is down".to_owned(),
                 Some(state) => match state.leader_id {
-                    Some(leader) if leader == *server => format!("is the coordinator in term {}", state.term),
-                    Some(leader) => format!("considers {leader} the coordinator in term {}", state.term),
+                    Some(leader) if leader == *server => {
+                        format!("is the coordinator in term {}", state.term)
+                    }
+                    Some(leader) => {
+                        format!("considers {leader} the coordinator in term {}", state.term)
+                    }
                     None => format!("does not know of a coordinator in term {}", state.term),
                 },
             };
@@ -176,10 +192,11 @@ impl Cluster {
         servers.iter().filter_map(witness_of).collect()
     }
 
-    // ---- The controller ------------------------------------------------------------------------------
+    // ---- The
+    // controller ------------------------------------------------------------------------------
 
-    /// Acts as the run's controller: polls the servers until all of them have joined and know of a coordinator, then
-    /// records that the system is ready.
+    /// Acts as the run's controller: polls the servers until all of them have joined and know of a
+    /// coordinator, then records that the system is ready.
     pub async fn await_ready(&self) -> ScenarioResult {
         let recorder = self.sim.controller();
         let mut ready = BTreeSet::new();
@@ -219,19 +236,28 @@ impl Cluster {
         }
     }
 
-    /// Returns a node for tasks that restart servers. Such a task must not run on the server that crashes.
+    /// Returns a node for tasks that restart servers. Such a task must not run on the server that
+    /// crashes.
     pub(crate) fn helper_host(&self) -> Rc<dyn Host> {
         self.helper_host.clone()
     }
 
     /// Forwards a request on behalf of a server that the test simulates.
-    pub(crate) async fn forward_as(&self, from: Server, to: Server, request: &Request) -> Option<Response> {
+    pub(crate) async fn forward_as(
+        &self,
+        from: Server,
+        to: Server,
+        request: &Request,
+    ) -> Option<Response> {
         let host = self.sim.start(from.into());
         let deadline = host.now() + Duration::from_millis(5_000);
-        Remote::new(host.clone(), to, connect(&self.sim, &host, to)).forward(request, deadline).await
+        Remote::new(host.clone(), to, connect(&self.sim, &host, to))
+            .forward(request, deadline)
+            .await
     }
 
-    // ---- Clients -------------------------------------------------------------------------------------
+    // ----
+    // Clients -------------------------------------------------------------------------------------
 
     /// Starts the next client. `first` is the first server in its list.
     pub fn client(&self, first: Server) -> Client {
@@ -256,8 +282,14 @@ impl Cluster {
         RawClient { cluster: self.clone(), host, client_id, last_op_id: Cell::new(0) }
     }
 
-    /// Sends an operation once from a new client, which waits up to `within_ms` and records the outcome.
-    pub(crate) async fn send_once(&self, to: Server, call: KvCall, within_ms: u64) -> Option<Response> {
+    /// Sends an operation once from a new client, which waits up to `within_ms` and records the
+    /// outcome.
+    pub(crate) async fn send_once(
+        &self,
+        to: Server,
+        call: KvCall,
+        within_ms: u64,
+    ) -> Option<Response> {
         let client = self.raw_client();
         let request = client.invoke(call);
         let response = client.send(&request, to, within_ms).await;
@@ -289,7 +321,12 @@ impl RawClient {
     }
 
     /// Sends a request once to one server and waits up to `within_ms` for the response.
-    pub(crate) async fn send(&self, request: &Request, to: Server, within_ms: u64) -> Option<Response> {
+    pub(crate) async fn send(
+        &self,
+        request: &Request,
+        to: Server,
+        within_ms: u64,
+    ) -> Option<Response> {
         let end = connect(&self.cluster.sim, &self.host, to);
         let deadline = self.host.now() + Duration::from_millis(within_ms);
         Remote::new(self.host.clone(), to, end).request(request, deadline).await

@@ -27,7 +27,8 @@ pub(crate) const ALL: &[Fault] =
     &[Fault::Partition, Fault::OneWay, Fault::Bridge, Fault::Crash, Fault::Pause, Fault::Slow];
 
 impl Cluster {
-    /// Injects faults one after another, each for 300 to 1,300 virtual ms, and finally heals them all.
+    /// Injects faults one after another, each for 300 to 1,300 virtual ms, and finally heals them
+    /// all.
     pub(crate) async fn inject_faults(&self, faults: &[Fault], rounds: u32) {
         let mut rng = self.sim.stream("faults");
         for _ in 0..rounds {
@@ -35,8 +36,8 @@ impl Cluster {
             self.inject(fault, &mut rng);
             self.sleep_ms(rng.draw(300..=1_300)).await;
             if rng.chance(500) {
-                // In half of the rounds the faults are healed here. In the rest, the next fault is added on top of
-                // them.
+                // In half of the rounds the faults are healed here. In the rest, the next fault is
+                // added on top of them.
                 self.heal_all();
                 self.sleep_ms(rng.draw(0..=300)).await;
             }

@@ -17,7 +17,11 @@ where
     simulate_boxed(seed, setup, Box::new(|cluster| Box::pin(main(cluster))))
 }
 
-fn simulate_boxed(seed: u64, setup: Setup, main: Box<dyn FnOnce(Cluster) -> ScenarioFuture>) -> Run {
+fn simulate_boxed(
+    seed: u64,
+    setup: Setup,
+    main: Box<dyn FnOnce(Cluster) -> ScenarioFuture>,
+) -> Run {
     let setting = setup.setting(seed, Durability::Real, &[]);
     let counts = Counts::default();
     let observer = counts.clone();
@@ -28,8 +32,8 @@ fn simulate_boxed(seed: u64, setup: Setup, main: Box<dyn FnOnce(Cluster) -> Scen
     )
 }
 
-/// Runs a scenario on the single server of lab 1. That server has no log, so the rule on committed operations (K4) does
-/// not apply.
+/// Runs a scenario on the single server of lab 1. That server has no log, so the rule on committed
+/// operations (K4) does not apply.
 pub(crate) fn simulate_single_server<F, T>(seed: u64, setup: Setup, main: F) -> Run
 where
     F: FnOnce(SingleServerWorld) -> T + 'static,

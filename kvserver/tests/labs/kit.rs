@@ -1,5 +1,5 @@
-//! Tests of the kit itself. They do not count towards students' grades, and the starter does not include the `kit`
-//! module.
+//! Tests of the kit itself. They do not count towards students' grades, and the starter does not
+//! include the `kit` module.
 
 use crate::client::connect;
 use crate::cluster::Cluster;
@@ -25,13 +25,18 @@ fn refusals() -> anyhow::Result<()> {
         let start = cluster.sim.now();
         let too_large = client.put("k", &"x".repeat(MAX_OPERATION_BYTES)).await;
         assert!(matches!(too_large, Err(KvError::TooLarge(_))), "{too_large:?}");
-        assert_eq!(cluster.sim.now(), start, "the client should detect this without asking a server");
+        assert_eq!(
+            cluster.sim.now(),
+            start,
+            "the client should detect this without asking a server"
+        );
 
         let make_request = |value: &str| {
             let call = KvCall::Put { key: "k".to_owned(), value: value.to_owned() };
             Request { op: Op { client_id: 9, op_id: 1 }, call }
         };
-        let too_large = KvRpcRequest::Request { request: make_request(&"x".repeat(MAX_OPERATION_BYTES)) };
+        let too_large =
+            KvRpcRequest::Request { request: make_request(&"x".repeat(MAX_OPERATION_BYTES)) };
         assert_eq!(send_raw(&cluster, 8, too_large).await, Some(ErrorKind::InvalidInput));
         let forward_request = KvRpcRequest::Forward { request: make_request("by a client") };
         assert_eq!(send_raw(&cluster, 9, forward_request).await, Some(ErrorKind::PermissionDenied));
@@ -43,7 +48,8 @@ fn refusals() -> anyhow::Result<()> {
     if matches!(run.ending, Ending::Completed) { Ok(()) } else { anyhow::bail!("{:?}", run.ending) }
 }
 
-/// Sends a message to s1 without a clerk. Returns the kind of error in the response, if one arrives within 100 ms.
+/// Sends a message to s1 without a clerk. Returns the kind of error in the response, if one arrives
+/// within 100 ms.
 async fn send_raw(cluster: &Cluster, client: u32, rpc: KvRpcRequest) -> Option<ErrorKind> {
     let host = cluster.sim.start(Node::Client(client));
     let end = connect(&cluster.sim, &host, Server(1));

@@ -1,5 +1,5 @@
-//! Lab 1: remote calls and tracing. One server and many clients, on a network that loses, delays and duplicates
-//! messages.
+//! Lab 1: remote calls and tracing. One server and many clients, on a network that loses, delays
+//! and duplicates messages.
 
 mod retries;
 
@@ -32,27 +32,28 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab1_02_many_clients", 10, &["K1", "K2", "K3", "K5", "K6", "K7"],
             "Ten clients run concurrently. Their results must be linearizable.", true, many_clients),
         scenario("lab1_03_unreliable", 10, &["K3", "K5", "K6", "K7"],
-            "Requests and replies are lost or delayed. Every operation is retried until it succeeds, and \
-             takes effect exactly once.", true, unreliable),
+            "Requests and replies are lost or delayed. Every operation is retried until it \
+             succeeds, and takes effect exactly once.", true, unreliable),
         scenario("lab1_04_lost_reply", 10, &["K5", "K6", "K7"],
-            "The server executes a write, but its reply is lost. The retry must get the same result without being \
-             executed again.", true, lost_reply),
+            "The server executes a write, but its reply is lost. The retry must get the same \
+             result without being executed again.", true, lost_reply),
         scenario("lab1_05_duplicate_requests", 10, &["K5", "K6"],
             "Half of the requests arrive twice. Every operation must take effect only once.", true, duplicate_requests),
         scenario("lab1_06_late_duplicates", 10, &["K5", "K6"],
-            "Duplicates of requests arrive after their client has moved on to its next operation. They must \
-             have no effect.", true, late_duplicates),
+            "Duplicates of requests arrive after their client has moved on to its next operation. \
+             They must have no effect.", true, late_duplicates),
         scenario("lab1_07_unknown_outcome", 10, &["K1", "K2"],
-            "The server stops responding, temporarily or permanently. The client retries, and reports an unknown \
-             outcome if the operation may have been executed.", true, unknown_outcome),
+            "The server stops responding, temporarily or permanently. The client retries, and \
+             reports an unknown outcome if the operation may have been \
+             executed.", true, unknown_outcome),
         scenario("lab1_08_memory", 10, &[],
             "After serving 100,000 clients, the server stores at most 200 bytes per client.", false, memory),
         scenario("lab1_09_retry_after_other_write", 5, &["K5", "K6", "K7"],
             "A failed compare-and-swap, a delete and a put are retried after another client has written. None of \
              them may be executed twice.", true, retries::retry_after_other_write),
         scenario("lab1_10_server_refuses", 5, &["K1", "K2"],
-            "The server refuses every request immediately. The client pauses between retries, and eventually \
-             reports that the operation did not take effect.", true, retries::refused),
+            "The server refuses every request immediately. The client pauses between retries, and \
+             eventually reports that the operation did not take effect.", true, retries::refused),
         scenario("lab1_11_adversary", 10, &["K1", "K2", "K3", "K5", "K6", "K7"],
             "An adversary injects faults right after events, and holds messages back. \
              Every result is true, and every call returns.", true,
@@ -79,7 +80,8 @@ fn basic(seed: u64) -> Run {
     })
 }
 
-/// Checks that a key that was never written reads as empty, and that a key with an empty value uses no memory.
+/// Checks that a key that was never written reads as empty, and that a key with an empty value uses
+/// no memory.
 async fn check_empty_values(world: &SingleServerWorld, client: &mut Client) -> ScenarioResult {
     const KEY: &str = "a-key-that-nobody-wrote-before";
     ok("cas from the empty value", client.cas(KEY, "", "b").await)?;
@@ -90,10 +92,11 @@ async fn check_empty_values(world: &SingleServerWorld, client: &mut Client) -> S
     if after + KEY.len() / 2 > before {
         return Err(design_violation(
             format!(
-                "After `put {KEY} \"\"` the server's state is {after} bytes; before, with a value for that key, it \
-                 was {before}."
+                "After `put {KEY} \"\"` the server's state is {after} bytes; before, with a value \
+                 for that key, it was {before}."
             ),
-            "A key with an empty value should not be stored. Otherwise deleted keys use memory forever.",
+            "A key with an empty value should not be stored. Otherwise deleted keys use memory \
+             forever.",
         ));
     }
     Ok(())
@@ -110,14 +113,18 @@ fn many_clients(seed: u64) -> Run {
 fn unreliable(seed: u64) -> Run {
     let setup = Setup { link: Link::unreliable(), ..Setup::new("lab1_03_unreliable", 1) };
     simulate_single_server(seed, setup, async |world| {
-        let workload =
-            Workload::start_single_server(&world, 5, Mix { keys: 2, appends: 900, ..Mix::default() });
+        let workload = Workload::start_single_server(
+            &world,
+            5,
+            Mix { keys: 2, appends: 900, ..Mix::default() },
+        );
         world.sleep_ms(4_000).await;
         workload.finish(20_000).await?;
         if workload.completed() < 20 {
             return Err(design_violation(
                 format!("Five clients completed {} operations in 4 s.", workload.completed()),
-                "They should complete at least 20, even though 10% of requests and 10% of replies are lost.",
+                "They should complete at least 20, even though 10% of requests and 10% of replies \
+                 are lost.",
             ));
         }
         Ok(())
@@ -144,8 +151,8 @@ fn lost_reply(seed: u64) -> Run {
         }
         check_value("get a", &ok("get a", client.get("a").await)?, "x01234")?;
         let swapped = with_lost_replies(&world, client.cas("a", "x01234", "y")).await;
-        // The swap was executed, but the reply was lost. The retry must get the same result, even though the key now
-        // has a different value (K5).
+        // The swap was executed, but the reply was lost. The retry must get the same result, even
+        // though the key now has a different value (K5).
         ok("cas a x01234 y", swapped)?;
         check_value("get a", &ok("get a", client.get("a").await)?, "y")?;
         client.stop();
@@ -154,8 +161,10 @@ fn lost_reply(seed: u64) -> Run {
 }
 
 fn duplicate_requests(seed: u64) -> Run {
-    let setup =
-        Setup { link: Link::unreliable().duplicating(500), ..Setup::new("lab1_05_duplicate_requests", 1) };
+    let setup = Setup {
+        link: Link::unreliable().duplicating(500),
+        ..Setup::new("lab1_05_duplicate_requests", 1)
+    };
     simulate_single_server(seed, setup, async |world| {
         let mix = Mix { keys: 1, gets: 300, appends: 1_000, swaps: 0, pause_ms: 10, bytes: 0 };
         let workload = Workload::start_single_server(&world, 3, mix);
@@ -165,12 +174,15 @@ fn duplicate_requests(seed: u64) -> Run {
 }
 
 fn late_duplicates(seed: u64) -> Run {
-    let setup =
-        Setup { link: Link::reordering().duplicating(300), ..Setup::new("lab1_06_late_duplicates", 1) };
+    let setup = Setup {
+        link: Link::reordering().duplicating(300),
+        ..Setup::new("lab1_06_late_duplicates", 1)
+    };
     simulate_single_server(seed, setup, async |world| {
         let mix = Mix { keys: 2, gets: 300, appends: 700, swaps: 0, pause_ms: 5, bytes: 0 };
         let workload = Workload::start_single_server(&world, 4, mix);
-        // Requests are slow and replies are fast, so a duplicate often arrives after the client's next operation.
+        // Requests are slow and replies are fast, so a duplicate often arrives after the client's
+        // next operation.
         world.update_links(|link| link.late_replies = (0, 0..=0));
         world.update_request_links(|link| {
             link.delay_ns = 0..=600_000_000;
@@ -192,11 +204,14 @@ fn unknown_outcome(seed: u64) -> Run {
         let result = client.put("a", "2").await;
         let elapsed_ms = (world.sim.now() - before).as_millis();
         if !matches!(result, Err(KvError::Unknown { .. })) {
-            let actual = result.as_ref().map_or_else(ToString::to_string, |()| "success".to_owned());
+            let actual =
+                result.as_ref().map_or_else(ToString::to_string, |()| "success".to_owned());
             let failure = design_violation(
-                format!("The server was unreachable, but the result of the client's put was: {actual}."),
-                "The client should report an unknown outcome, because once a request has been sent, the server may \
-                 have executed it.",
+                format!(
+                    "The server was unreachable, but the result of the client's put was: {actual}."
+                ),
+                "The client should report an unknown outcome, because once a request has been \
+                 sent, the server may have executed it.",
             );
             // Only an acknowledged write can be lost.
             return Err(if result.is_ok() { failure.losing_data() } else { failure });
@@ -204,7 +219,8 @@ fn unknown_outcome(seed: u64) -> Run {
         if !(5_000..=6_000).contains(&elapsed_ms) {
             return Err(design_violation(
                 format!("The client gave up on its put after {elapsed_ms} ms."),
-                "It should keep retrying until `patience.operation` (5,000 ms) has elapsed, but not much longer.",
+                "It should keep retrying until `patience.operation` (5,000 ms) has elapsed, but \
+                 not much longer.",
             ));
         }
         world.update_links(|link| link.cut = false);
@@ -234,17 +250,18 @@ async fn one_lost_reply(world: &SingleServerWorld) -> ScenarioResult {
     let (result, ()) = join(client.put("a", "3"), heal).await;
     if result.is_err() {
         return Err(design_violation(
-            "The reply to a put was lost. The client gave up after 60 s, even though the network recovered after 1 \
-             s.",
-            "It should have retried after 4 s: `patience.attempt` limits the wait for a single reply, while \
-             `patience.operation` limits the whole operation.",
+            "The reply to a put was lost. The client gave up after 60 s, even though the network \
+             recovered after 1 s.",
+            "It should have retried after 4 s: `patience.attempt` limits the wait for a single \
+             reply, while `patience.operation` limits the whole operation.",
         ));
     }
     client.stop();
     Ok(())
 }
 
-/// The client has time for only one attempt, and its reply is lost. Rule K6 checks the result: the put was executed.
+/// The client has time for only one attempt, and its reply is lost. Rule K6 checks the result: the
+/// put was executed.
 async fn lost_reply_of_the_only_attempt(world: &SingleServerWorld) -> ScenarioResult {
     let patience = Patience { operation: Duration::from_secs(1), ..Patience::default() };
     let mut client = world.client(patience);
@@ -257,7 +274,8 @@ async fn lost_reply_of_the_only_attempt(world: &SingleServerWorld) -> ScenarioRe
     Ok(())
 }
 
-/// Checks that a client remembers that its first request may have been executed, even if all later ones are refused.
+/// Checks that a client remembers that its first request may have been executed, even if all later
+/// ones are refused.
 async fn lost_reply_then_refusals(world: &SingleServerWorld) -> ScenarioResult {
     let patience = Patience { operation: Duration::from_secs(10), ..Patience::default() };
     let mut client = world.client(patience);
@@ -267,10 +285,14 @@ async fn lost_reply_then_refusals(world: &SingleServerWorld) -> ScenarioResult {
     if !matches!(result, Err(KvError::Unknown { .. })) {
         let failure = unmet(
             "the course's design",
-            "The first attempt at a put got no response, and the retries were refused. The client did not report an \
-             unknown outcome.",
+            "The first attempt at a put got no response, and the retries were refused. The client \
+             did not report an unknown outcome.",
             "It should have, because the first attempt may have been executed.",
-            first.get().map(|at| Witness { at, note: "never answered".to_owned() }).into_iter().collect(),
+            first
+                .get()
+                .map(|at| Witness { at, note: "never answered".to_owned() })
+                .into_iter()
+                .collect(),
         );
         return Err(if result.is_ok() { failure.losing_data() } else { failure });
     }
@@ -285,12 +307,14 @@ const MAX_BYTES_PER_CLIENT: u64 = 200;
 
 fn memory(seed: u64) -> Run {
     // Recording is off, because the records would need more memory than the server's state.
-    let options = Options { record: false, limit: Duration::from_secs(3_600), ..Options::default() };
+    let options =
+        Options { record: false, limit: Duration::from_secs(3_600), ..Options::default() };
     let setup = Setup { options, ..Setup::new("lab1_08_memory", 1) };
     simulate_single_server(seed, setup, async |world| {
         let host = world.sim.start(Node::Client(1));
         let remote = Remote::new(host.clone(), SERVER, connect(&world.sim, &host, SERVER));
-        // Large values, so that a server that stores the result of each client's last get exceeds the limit.
+        // Large values, so that a server that stores the result of each client's last get exceeds
+        // the limit.
         let padding = "x".repeat(1_000);
         for client_id in 1..=CLIENTS {
             let value = format!("{padding}{client_id}");
@@ -312,12 +336,13 @@ fn memory(seed: u64) -> Run {
         }
         Err(design_violation(
             format!(
-                "After serving {CLIENTS} clients, the server's state is {} bytes, or {bytes_per_client} per client.",
+                "After serving {CLIENTS} clients, the server's state is {} bytes, or \
+                 {bytes_per_client} per client.",
                 world.server.bytes()
             ),
             format!(
-                "It should be at most {MAX_BYTES_PER_CLIENT} bytes per client. Remember only each client's last \
-                 write, and do not store values in the session."
+                "It should be at most {MAX_BYTES_PER_CLIENT} bytes per client. Remember only each \
+                 client's last write, and do not store values in the session."
             ),
         ))
     })
@@ -331,7 +356,7 @@ fn unexpected_response(request: &Request, response: Option<Response>) -> Expecta
             request.op.client_id,
             describe(response.as_ref())
         ),
-        "It should succeed: each client puts its own value and then gets it, one client at a time, on a \
-         reliable network.",
+        "It should succeed: each client puts its own value and then gets it, one client at a time, \
+         on a reliable network.",
     )
 }

@@ -37,8 +37,9 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab3a_04_one_key", 2, "the course's design", &["K4", "K5", "K6"],
             "Five clients append to and read a single key on a lossy network.", true, one_key),
         scenario("lab3a_05_client_switches_server", 3, "the course's design", &["K2", "K4", "K6"],
-            "A client's server is cut off from the other servers, and reports that within 4 s. The client switches \
-             to another server, and notices when the first one is back, even after a long or repeated outage.", true, waiting::unavailable),
+            "A client's server is cut off from the other servers, and reports that within 4 s. The \
+             client switches to another server, and notices when the first one is back, even after \
+             a long or repeated outage.", true, waiting::unavailable),
         scenario("lab3a_06_minority", 2, "the course's design", &["K4", "K6"],
             "Servers in a minority partition never report success. They serve requests again within 3 s of reconnecting.", true, waiting::minority),
         scenario("lab3a_07_request_waits_for_election", 2, "the course's design", &["K4"],
@@ -56,15 +57,16 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             "A forwarded request reaches a server that is not the coordinator. The server refuses it \
              instead of forwarding it again.", true, waiting::no_forwarding_loops),
         scenario("lab3a_13_paused_coordinator", 3, "thesis §6.4", &["K4", "K6"],
-            "A paused coordinator resumes after a new one has been elected. It still considers itself the \
-             coordinator, but must not serve reads from its stale state.", true, paused_coordinator),
+            "A paused coordinator resumes after a new one has been elected. It still considers \
+             itself the coordinator, but must not serve reads from its stale \
+             state.", true, paused_coordinator),
         scenario("lab3a_14_bounded_queue", 2, "the course's design", &["K3"],
             "Without a coordinator, a server queues requests up to its limit and immediately refuses the rest.", true, waiting::bounded_queue),
         scenario("lab3a_15_restart_catches_up", 2, "the course's design", &["S2", "K4"],
             "A restarted server announces itself and is brought up to date within 60 ms, even if no client is writing.", true, restart_catches_up),
         scenario("lab3a_16_speed", 2, "the course's design", &["K4"],
-            "One client runs a thousand sequential operations through a server that is not the coordinator. The \
-             average latency is at most 33 ms.", false, speed),
+            "One client runs a thousand sequential operations through a server that is not the \
+             coordinator. The average latency is at most 33 ms.", false, speed),
         scenario("lab3a_17_crashes", 1, "§5.6", &["K4", "K5", "K6"],
             "Servers crash and restart in quick succession.", true, crashes),
         scenario("lab3a_18_one_way_links", 1, "the course's design", &["K4", "K6"],
@@ -72,8 +74,9 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab3a_19_pauses", 1, "thesis §6.4", &["K4", "K6"],
             "Coordinators are paused, and links are slow.", true, pauses),
         scenario("lab3a_20_everything", 2, "the course's design", &["K4", "K5", "K6", "K7"],
-            "Fifteen clients, seven servers and random keys, with partitions, crashes and pauses. All results are \
-             linearizable, and every operation eventually completes.", true, everything),
+            "Fifteen clients, seven servers and random keys, with partitions, crashes and pauses. \
+             All results are linearizable, and every operation eventually \
+             completes.", true, everything),
         scenario("lab3a_21_pending_requests_taken_over", 2, "the course's design", &["K3", "K4", "K5"],
             "Requests are pending at a deposed coordinator, and at a server that forwarded them to a paused \
              coordinator. The next coordinator completes them.", true, waiting::pending_requests_taken_over),
@@ -81,8 +84,9 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             "A forwarded write is executed, but the reply to the forwarding server is lost. That server \
              must not report that the write failed.", true, waiting::lost_forward_reply),
         scenario("lab3a_23_no_flood", 2, "the course's design", &["K4"],
-            "Idle servers exchange no key/value messages. During 10 s without a quorum, a client keeps retrying, \
-             pausing between attempts, until it succeeds.", true, clients::no_flood),
+            "Idle servers exchange no key/value messages. During 10 s without a quorum, a client \
+             keeps retrying, pausing between attempts, until it \
+             succeeds.", true, clients::no_flood),
         scenario("lab3a_24_unavailable_server_skipped", 2, "the course's design", &["K4"],
             "A client skips a server that it knows is cut off, and sticks with one that responds.", true, clients::unavailable_server_skipped),
         scenario("lab3a_25_timeout_is_not_failure", 2, "the course's design", &["K4", "K6"],
@@ -94,8 +98,9 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab3a_27_busy", 1, "the course's design", &["K4"],
             "A server receives more requests than it can queue. Its clients retry, and do not treat it as cut off.", true, clients::busy),
         scenario("lab3a_28_two_reads", 1, "thesis §6.4", &["K4"],
-            "Two clients read concurrently, and no other request follows. Both reads complete quickly, and so do a \
-             read whose heartbeats are lost and a read while writes keep arriving.", true, clients::two_reads),
+            "Two clients read concurrently, and no other request follows. Both reads complete \
+             quickly, and so do a read whose heartbeats are lost and a read while writes keep \
+             arriving.", true, clients::two_reads),
         scenario("lab3a_29_single_server", 1, "§5.3", &["K4", "K5"],
             "A single-server cluster responds to clients immediately.", true, small_clusters::single_server),
         scenario("lab3a_30_server_starts_first", 1, "the course's design", &["K4"],
@@ -116,7 +121,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
 fn basic(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_01_basic", 3), async |cluster| {
         cluster.await_ready().await?;
-        let mut clients: Vec<_> = cluster.all().into_iter().map(|first| cluster.client(first)).collect();
+        let mut clients: Vec<_> =
+            cluster.all().into_iter().map(|first| cluster.client(first)).collect();
         for (n, client) in clients.iter_mut().enumerate() {
             ok("append a", client.append("a", &n.to_string()).await)?;
         }
@@ -125,7 +131,11 @@ fn basic(seed: u64) -> Run {
         }
         ok("put b", clients[0].put("b", "x").await)?;
         let swapped = ok("cas b x y", clients[1].cas("b", "x", "y").await)?;
-        check_value("get b", &ok("get b", clients[2].get("b").await)?, if swapped { "y" } else { "x" })?;
+        check_value(
+            "get b",
+            &ok("get b", clients[2].get("b").await)?,
+            if swapped { "y" } else { "x" },
+        )?;
         ok("delete b", clients[1].delete("b").await)?;
         check_value("get b", &ok("get b", clients[0].get("b").await)?, "")?;
         clients.into_iter().for_each(|client| client.stop());
@@ -145,7 +155,9 @@ fn five_clients(seed: u64) -> Run {
 
 fn unreliable(seed: u64) -> Run {
     let setup = Setup { link: Link::unreliable(), ..Setup::new("lab3a_03_unreliable", 5) };
-    simulate(seed, setup, async |cluster| run_workload(&cluster, 5, Mix::default(), &[], 0, 3_000).await)
+    simulate(seed, setup, async |cluster| {
+        run_workload(&cluster, 5, Mix::default(), &[], 0, 3_000).await
+    })
 }
 
 fn one_key(seed: u64) -> Run {
@@ -154,8 +166,8 @@ fn one_key(seed: u64) -> Run {
     simulate(seed, setup, async move |cluster| run_workload(&cluster, 5, mix, &[], 0, 2_500).await)
 }
 
-/// Runs clients during the faults and for `calm_ms` afterwards; then all of them must finish. The scenario must
-/// exercise certain rules, which ensures that the clients did some work.
+/// Runs clients during the faults and for `calm_ms` afterwards; then all of them must finish. The
+/// scenario must exercise certain rules, which ensures that the clients did some work.
 async fn run_workload(
     cluster: &Cluster,
     clients: u32,
@@ -224,8 +236,8 @@ fn crash_all(seed: u64) -> Run {
     })
 }
 
-/// The deadline for a restarted server to catch up, in virtual milliseconds. It is shorter than the coordinator's own
-/// retry interval.
+/// The deadline for a restarted server to catch up, in virtual milliseconds. It is shorter than the
+/// coordinator's own retry interval.
 const JOIN_MS: u64 = 60;
 
 fn restart_catches_up(seed: u64) -> Run {
@@ -254,14 +266,15 @@ fn restart_catches_up(seed: u64) -> Run {
                 return Err(unmet(
                     "the course's design, server_join",
                     format!(
-                        "{JOIN_MS} ms after its restart, {restarted_server} has commit index {}, but the coordinator \
-                         {coordinator} has {}. {restarted_server} has {} itself.",
+                        "{JOIN_MS} ms after its restart, {restarted_server} has commit index {}, \
+                         but the coordinator {coordinator} has {}. {restarted_server} has {} \
+                         itself.",
                         commit_of(restarted_server),
                         commit_of(coordinator),
                         if count_calls() > before { "announced" } else { "not announced" }
                     ),
-                    "A server should announce itself on startup, and the coordinator should send it the missing \
-                     entries immediately rather than on its next retry.",
+                    "A server should announce itself on startup, and the coordinator should send \
+                     it the missing entries immediately rather than on its next retry.",
                     cluster.witnesses(&servers),
                 ));
             }
@@ -292,15 +305,16 @@ fn speed(seed: u64) -> Run {
         }
         Err(design_violation(
             format!("A thousand operations took an average of {} ms each.", average_us / 1_000),
-            "They should take at most 33 ms. Forward and replicate an operation as soon as it arrives, not on the \
-             next heartbeat.",
+            "They should take at most 33 ms. Forward and replicate an operation as soon as it \
+             arrives, not on the next heartbeat.",
         ))
     })
 }
 
 fn crashes(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_17_crashes", 5), async |cluster| {
-        run_workload(&cluster, 5, Mix { pause_ms: 200, ..Mix::default() }, &[Fault::Crash], 8, 200).await
+        run_workload(&cluster, 5, Mix { pause_ms: 200, ..Mix::default() }, &[Fault::Crash], 8, 200)
+            .await
     })
 }
 
@@ -312,13 +326,21 @@ fn one_way(seed: u64) -> Run {
 
 fn pauses(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_19_pauses", 3), async |cluster| {
-        run_workload(&cluster, 4, Mix { keys: 2, ..Mix::default() }, &[Fault::Pause, Fault::Slow], 6, 200)
-            .await
+        run_workload(
+            &cluster,
+            4,
+            Mix { keys: 2, ..Mix::default() },
+            &[Fault::Pause, Fault::Slow],
+            6,
+            200,
+        )
+        .await
     })
 }
 
 fn everything(seed: u64) -> Run {
-    let link = Link { delay_ns: 0..=10_000_000, lose_requests: 20, lose_replies: 20, ..Link::reliable() };
+    let link =
+        Link { delay_ns: 0..=10_000_000, lose_requests: 20, lose_replies: 20, ..Link::reliable() };
     let setup = Setup { link, ..Setup::new("lab3a_20_everything", 7) };
     let mix = Mix { keys: 10, pause_ms: 400, ..Mix::default() };
     simulate(seed, setup, async move |cluster| run_workload(&cluster, 15, mix, ALL, 7, 500).await)

@@ -27,18 +27,18 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
     };
     vec![
         scenario("lab3b_01_log_is_compacted", 4, "§7", &["K5", "L10"],
-            "The log stays below eight times its limit while five clients read and write, and then while \
-             ten clients write heavily.", true, log_is_compacted),
+            "The log stays below eight times its limit while five clients read and write, and then \
+             while ten clients write heavily.", true, log_is_compacted),
         scenario("lab3b_02_snapshot_is_small", 4, "§7", &["K5"],
             "After 800 operations on two permanent and 200 deleted keys, the snapshot is at most 500 bytes.", false, snapshot_is_small),
         scenario("lab3b_03_recovery", 5, "§7", &["K5", "L12"],
             "All servers restart from their snapshots without losing data.", true, recovery),
         scenario("lab3b_04_lagging_server", 5, "§7", &["K5", "L10"],
-            "A server that missed entries that have since been compacted receives the snapshot, and serves requests \
-             from it.", true, lagging_server),
+            "A server that missed entries that have since been compacted receives the snapshot, \
+             and serves requests from it.", true, lagging_server),
         scenario("lab3b_05_executed_once", 5, "§7", &["K5", "K6"],
-            "A write is executed but its reply is lost; then a snapshot is taken and all servers restart. \
-             The retry must not execute the write again.", true, executed_once),
+            "A write is executed but its reply is lost; then a snapshot is taken and all servers \
+             restart. The retry must not execute the write again.", true, executed_once),
         scenario("lab3b_06_unreliable", 2, "§7", &["K5", "K6", "L10"],
             "Servers take snapshots and crash on a lossy network.", true, unreliable),
         scenario("lab3b_07_everything", 3, "§7", &["K4", "K5", "K6", "L10"],
@@ -48,8 +48,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab3b_09_read_after_compaction", 2, "thesis §6.4", &["K4", "L10"],
             "A snapshot covers the whole log, and no client is writing. Reads must still be served.", true, read_after_compaction),
         scenario("lab3b_10_many_sessions", 2, "§7", &["K5", "L12"],
-            "Ten clients retry their writes after the servers have restarted from snapshots. None of the writes may \
-             be executed again.", true, many_sessions),
+            "Ten clients retry their writes after the servers have restarted from snapshots. None \
+             of the writes may be executed again.", true, many_sessions),
         scenario("lab3b_11_adversary", 4, "§7", &["K5", "K6", "L10"],
             "An adversary injects faults right after events, and holds messages back. \
              Servers take and restore snapshots meanwhile.", true,
@@ -95,12 +95,14 @@ fn check_log_size(cluster: &Cluster, server: Server) -> ScenarioResult {
     let commit = cluster.commit_index(server);
     let history = cluster.counts.snapshot_history.borrow().describe(server, commit);
     let is_regular = cluster.counts.snapshot_history.borrow().is_regular(server);
-    let qualifier = if is_regular { ", even while later entries are waiting to be executed" } else { "" };
+    let qualifier =
+        if is_regular { ", even while later entries are waiting to be executed" } else { "" };
     Err(unmet(
         "§7",
         format!("{server}'s log is {bytes} bytes. {history}"),
         format!(
-            "It should be at most {} bytes, because a snapshot is due at {LOG_BYTES} bytes{qualifier}.",
+            "It should be at most {} bytes, because a snapshot is due at {LOG_BYTES} \
+             bytes{qualifier}.",
             8 * LOG_BYTES
         ),
         cluster.witnesses(&[server]),
@@ -131,8 +133,8 @@ fn snapshot_is_small(seed: u64) -> Run {
                 "§7",
                 format!("Three servers took {snapshots} snapshots during 800 writes."),
                 format!(
-                    "They should take a snapshot only when the log exceeds {LOG_BYTES} bytes, even if the last \
-                     snapshot was small."
+                    "They should take a snapshot only when the log exceeds {LOG_BYTES} bytes, even \
+                     if the last snapshot was small."
                 ),
                 Vec::new(),
             ));
@@ -147,13 +149,15 @@ fn snapshot_is_small(seed: u64) -> Run {
             } else {
                 format!("A snapshot is {max_bytes} bytes.")
             },
-            "It should be at most 500 bytes: it contains two keys and the last operation of one client.",
+            "It should be at most 500 bytes: it contains two keys and the last operation of one \
+             client.",
             Vec::new(),
         ))
     })
 }
 
-/// Appends `count` values to a key and returns the key's value. A hundred values exceed the log size limit.
+/// Appends `count` values to a key and returns the key's value. A hundred values exceed the log
+/// size limit.
 async fn append_values(
     cluster: &Cluster,
     server: Server,
@@ -197,7 +201,8 @@ fn recovery(seed: u64) -> Run {
     })
 }
 
-/// Checks that servers that started from a snapshot take another one, once the log is many times larger than it.
+/// Checks that servers that started from a snapshot take another one, once the log is many times
+/// larger than it.
 async fn check_snapshots_resume(cluster: &Cluster) -> ScenarioResult {
     let servers = cluster.all();
     let before = cluster.counts.snapshots.get();
@@ -212,12 +217,13 @@ async fn check_snapshots_resume(cluster: &Cluster) -> ScenarioResult {
     Err(unmet(
         "§7",
         format!(
-            "Since the servers restarted from their snapshots, none has taken another one, and {}'s log has grown to \
-             {} bytes.",
+            "Since the servers restarted from their snapshots, none has taken another one, and \
+             {}'s log has grown to {} bytes.",
             servers[0],
             live_bytes(cluster, servers[0])
         ),
-        "A snapshot that was restored or received should count like one that the server took itself.",
+        "A snapshot that was restored or received should count like one that the server took \
+         itself.",
         cluster.witnesses(&servers),
     ))
 }
@@ -232,7 +238,8 @@ fn lagging_server(seed: u64) -> Run {
         let contents = append_values(&cluster, coordinator, 100).await?;
         cluster.sim.heal_all(&servers);
         cluster.sleep_ms(1_000).await;
-        // Now the quorum requires the server that was cut off, which may also become the coordinator.
+        // Now the quorum requires the server that was cut off, which may also become the
+        // coordinator.
         cluster.crash(coordinator);
         check_reads(&cluster, &cluster.others(&[coordinator]), &contents).await
     })
@@ -244,12 +251,14 @@ fn executed_once(seed: u64) -> Run {
         let servers = cluster.all();
         let coordinator = cluster.await_coordinator(&servers).await?;
         let raw_client = cluster.raw_client();
-        let request = raw_client.invoke(KvCall::Append { key: "a".to_owned(), value: "once ".to_owned() });
+        let request =
+            raw_client.invoke(KvCall::Append { key: "a".to_owned(), value: "once ".to_owned() });
         // The client does not wait for the response.
         raw_client.send(&request, coordinator, 1).await;
         // The session must also store the result of a swap.
         let swap_client = cluster.raw_client();
-        let swap = KvCall::Cas { key: "b".to_owned(), from: String::new(), to: "swapped".to_owned() };
+        let swap =
+            KvCall::Cas { key: "b".to_owned(), from: String::new(), to: "swapped".to_owned() };
         let swap = swap_client.invoke(swap);
         swap_client.send(&swap, coordinator, 1).await;
         cluster.sleep_ms(100).await;
@@ -264,9 +273,13 @@ fn executed_once(seed: u64) -> Run {
         if cluster.counts.snapshots.get() < 3 {
             return Err(unmet(
                 "§7",
-                format!("Three servers took {} snapshots in total.", cluster.counts.snapshots.get()),
                 format!(
-                    "They should have taken at least 3, because each server's log has exceeded {LOG_BYTES} bytes."
+                    "Three servers took {} snapshots in total.",
+                    cluster.counts.snapshots.get()
+                ),
+                format!(
+                    "They should have taken at least 3, because each server's log has exceeded \
+                     {LOG_BYTES} bytes."
                 ),
                 cluster.witnesses(&servers),
             ));
@@ -293,17 +306,24 @@ async fn retry_until_done(cluster: &Cluster, raw_client: RawClient, request: &Re
 }
 
 fn unreliable(seed: u64) -> Run {
-    let setup = Setup { link: Link::unreliable(), ..setup_with_snapshots("lab3b_06_unreliable", 5) };
+    let setup =
+        Setup { link: Link::unreliable(), ..setup_with_snapshots("lab3b_06_unreliable", 5) };
     simulate(seed, setup, async |cluster| run_workload(&cluster, 5, &[Fault::Crash], 6).await)
 }
 
-/// The fault-free time, in virtual milliseconds, that clients need to write several times the log size limit.
+/// The fault-free time, in virtual milliseconds, that clients need to write several times the log
+/// size limit.
 const SNAPSHOT_TIMEOUT_MS: u64 = 20_000;
 
-async fn run_workload(cluster: &Cluster, clients: u32, faults: &[Fault], rounds: u32) -> ScenarioResult {
+async fn run_workload(
+    cluster: &Cluster,
+    clients: u32,
+    faults: &[Fault],
+    rounds: u32,
+) -> ScenarioResult {
     cluster.await_ready().await?;
-    // Mostly puts on few keys, so that snapshots stay small. The delay grows with the number of clients, so that the
-    // total write rate stays the same.
+    // Mostly puts on few keys, so that snapshots stay small. The delay grows with the number of
+    // clients, so that the total write rate stays the same.
     let pause_ms = 30 * u64::from(clients);
     let mix = Mix { keys: 8, gets: 400, appends: 150, swaps: 200, pause_ms, bytes: 0 };
     let workload = Workload::start(cluster, clients, mix);
@@ -320,7 +340,8 @@ async fn run_workload(cluster: &Cluster, clients: u32, faults: &[Fault], rounds:
 }
 
 fn everything(seed: u64) -> Run {
-    let link = Link { delay_ns: 0..=10_000_000, lose_requests: 20, lose_replies: 20, ..Link::reliable() };
+    let link =
+        Link { delay_ns: 0..=10_000_000, lose_requests: 20, lose_replies: 20, ..Link::reliable() };
     let setup = Setup { link, ..setup_with_snapshots("lab3b_07_everything", 7) };
     simulate(seed, setup, async move |cluster| run_workload(&cluster, 15, ALL, 7).await)
 }
@@ -349,12 +370,12 @@ fn large_snapshot(seed: u64) -> Run {
             return Err(unmet(
                 "§7",
                 format!(
-                    "{lagging_server} was reconnected 1.5 s ago, but has committed only {} of the {target_index} \
-                     entries that were committed at that time.",
+                    "{lagging_server} was reconnected 1.5 s ago, but has committed only {} of the \
+                     {target_index} entries that were committed at that time.",
                     commit_of(lagging_server)
                 ),
-                "A snapshot transfer should finish before the next snapshot replaces it. That is why the log is \
-                 allowed to grow to the size of the last snapshot.",
+                "A snapshot transfer should finish before the next snapshot replaces it. That is \
+                 why the log is allowed to grow to the size of the last snapshot.",
                 cluster.witnesses(&[lagging_server]),
             ));
         }
@@ -366,7 +387,8 @@ fn read_after_compaction(seed: u64) -> Run {
     simulate(seed, setup_with_snapshots("lab3b_09_read_after_compaction", 3), async |cluster| {
         cluster.await_ready().await?;
         let servers = cluster.all();
-        // This value exceeds the log size limit, so it is compacted into a snapshot and the log becomes empty.
+        // This value exceeds the log size limit, so it is compacted into a snapshot and the log
+        // becomes empty.
         let value = "x".repeat(9 * LOG_BYTES as usize);
         let mut client = cluster.client(servers[0]);
         ok("put a", client.put("a", &value).await)?;
@@ -409,11 +431,11 @@ fn many_sessions(seed: u64) -> Run {
         Err(unmet(
             "§7, §8",
             format!(
-                "Ten clients appended the values 0 to 9, and retried their requests after a restart; `get b` \
-                 returned {value:?}."
+                "Ten clients appended the values 0 to 9, and retried their requests after a \
+                 restart; `get b` returned {value:?}."
             ),
-            "Each value should appear exactly once: it was appended before the restart, and the snapshot should \
-             contain each client's last operation.",
+            "Each value should appear exactly once: it was appended before the restart, and the \
+             snapshot should contain each client's last operation.",
             cluster.witnesses(&servers),
         )
         .losing_data())

@@ -1,5 +1,5 @@
-//! Lab 5: log recovery after a power failure or disk corruption, and tests that run the student's own servers as
-//! processes.
+//! Lab 5: log recovery after a power failure or disk corruption, and tests that run the student's
+//! own servers as processes.
 
 mod cost;
 mod disk;
@@ -27,22 +27,23 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
             "A log spans several segments, and the oldest ones have been deleted. Recovery returns \
              everything that is left, at a cost proportional to its length.", intact_log),
         scenario("lab5_02_torn_write", 20,
-            "The power fails at an arbitrary point, possibly in the middle of a write. Recovery returns every \
-             acknowledged batch and no partial batches.", torn_write),
+            "The power fails at an arbitrary point, possibly in the middle of a write. Recovery \
+             returns every acknowledged batch and no partial batches.", torn_write),
         scenario("lab5_03_reordered_sectors", 15,
-            "The power fails, and only some sectors of the last writes have reached the disk. An intact batch \
-             after a torn one does not always mean damage.", sectors),
+            "The power fails, and only some sectors of the last writes have reached the disk. An \
+             intact batch after a torn one does not always mean damage.", sectors),
         scenario("lab5_04_reused_segments", 10,
             "Segment files are reused, so stale batches remain past the end of the log. Recovery must ignore them.", reused_segments),
         scenario("lab5_05_missing_segment", 10,
-            "A segment in the middle of the log is missing. Recovery must report corruption instead of truncating \
-             the log there.", missing_segment),
+            "A segment in the middle of the log is missing. Recovery must report corruption \
+             instead of truncating the log there.", missing_segment),
         scenario("lab5_06_bit_flip", 20,
-            "A single bit on the disk has flipped. Either no data is affected, or recovery reports the \
-             damaged batch. It also reports an intact batch whose records are invalid.", bit_flip),
+            "A single bit on the disk has flipped. Either no data is affected, or recovery reports \
+             the damaged batch. It also reports an intact batch whose records are \
+             invalid.", bit_flip),
         scenario("lab5_07_batches_after_gap", 15,
-            "A server that does not sync its writes loses a batch in the middle of the log. The batches after it \
-             must never reappear.", batches_after_gap),
+            "A server that does not sync its writes loses a batch in the middle of the log. The \
+             batches after it must never reappear.", batches_after_gap),
     ]
 }
 
@@ -88,8 +89,10 @@ fn torn_write(seed: u64) -> Run {
         write_batches(&mut log, &mut rng, 30);
         for_each_crash_point(&disk, &log, async |crash_point| {
             let intact_image = log.power_cut(crash_point, |_| true);
-            let last =
-                intact_image.written.last().map_or(0..=0, |last| last.begin..=last.begin + last.bytes.len());
+            let last = intact_image
+                .written
+                .last()
+                .map_or(0..=0, |last| last.begin..=last.begin + last.bytes.len());
             let end = rng.draw(*last.start() as u64..=*last.end() as u64) as usize;
             let image = log.power_cut(crash_point, |byte| byte < end);
             disk.recover(&image).await.check_crash_recovery(&image, "The power failed")
@@ -157,9 +160,10 @@ fn reused_segments(seed: u64) -> Run {
             log.release(log.last()).expect("an in-memory disk does not fail");
             let crash_point = log.changes() - rng.draw(0..=3) as usize;
             let image = log.power_cut(crash_point, random_sectors(&mut rng));
-            disk.recover(&image)
-                .await
-                .check_crash_recovery(&image, "The power failed while a reused file was being written")?;
+            disk.recover(&image).await.check_crash_recovery(
+                &image,
+                "The power failed while a reused file was being written",
+            )?;
         }
         Ok(())
     })
@@ -185,8 +189,8 @@ fn missing_segment(seed: u64) -> Run {
 fn bit_flip(seed: u64) -> Run {
     run_disk_scenario("lab5_06_bit_flip", seed, async move |disk| {
         let mut rng = disk.sim.stream("log");
-        // If a server does not sync its writes, the evidence that a batch was durable is not in the next batch but in a
-        // later one.
+        // If a server does not sync its writes, the evidence that a batch was durable is not in the
+        // next batch but in a later one.
         for fsync in [true, false] {
             let mut log = new_log(seed, fsync);
             // Start with a server that has not written any commands yet.
@@ -226,7 +230,9 @@ async fn flip_bits_past_end(disk: &Disk, log: &SimulatedLog, rng: &mut Stream) -
             let offset = rng.draw(end as u64..=bytes.len() as u64 - 1) as usize;
             bytes[offset] ^= 1 << rng.draw(0..=7);
         }
-        disk.recover(&image).await.check_crash_recovery(&image, "A bit flipped after the end of the log")?;
+        disk.recover(&image)
+            .await
+            .check_crash_recovery(&image, "A bit flipped after the end of the log")?;
     }
     Ok(())
 }
@@ -236,8 +242,8 @@ fn batches_after_gap(seed: u64) -> Run {
         let mut rng = disk.sim.stream("log");
         for round in 0..40 {
             let mut log = new_log(seed + 1_000 * round, false);
-            // Every batch is the same length as the first batch after a restart, so leftovers sit exactly where
-            // recovery looks for the next batch.
+            // Every batch is the same length as the first batch after a restart, so leftovers sit
+            // exactly where recovery looks for the next batch.
             let mut write = |log: &mut SimulatedLog, count: u64| {
                 for _ in 0..count {
                     let commands = random_commands(&mut rng, 1..=1, 24..=31);
@@ -248,7 +254,10 @@ fn batches_after_gap(seed: u64) -> Run {
             let mut sector_rng = disk.sim.stream(&format!("sectors {round}"));
             let image = log.power_cut(log.changes(), random_sectors(&mut sector_rng));
             let first: RecoveryResult = disk.recover(&image).await;
-            first.check_crash_recovery(&image, "The power failed before all writes had reached the disk")?;
+            first.check_crash_recovery(
+                &image,
+                "The power failed before all writes had reached the disk",
+            )?;
             let mut log = first.resume(&image)?;
             write(&mut log, 1 + round % 4);
             let second_image = log.power_cut(log.changes(), |_| true);

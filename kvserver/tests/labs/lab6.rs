@@ -1,7 +1,8 @@
 //! Lab 6: the sharded store.
 //!
-//! The scenarios never send a command of their own, because the steps of a move are the student's choice. To test
-//! duplicates and delays, they hold back and repeat the commands that the student's code sent.
+//! The scenarios never send a command of their own, because the steps of a move are the student's
+//! choice. To test duplicates and delays, they hold back and repeat the commands that the student's
+//! code sent.
 
 mod adversary;
 mod clients;

@@ -1,5 +1,5 @@
-//! The graded tests of labs 1, 3, 5 and 6, in one test binary. `cargo test -p kvserver lab1` runs the tests for a single
-//! part.
+//! The graded tests of labs 1, 3, 5 and 6, in one test binary. `cargo test -p kvserver lab1` runs
+//! the tests for a single part.
 
 mod adversary;
 pub mod check;
@@ -26,5 +26,12 @@ pub fn main() -> ExitCode {
 
 /// All scenarios of labs 1, 3, 5 and 6, grouped by part and ordered by difficulty.
 fn scenarios() -> Vec<scenario::Scenario> {
-    [lab1::scenarios(), lab3a::scenarios(), lab3b::scenarios(), lab5::scenarios(), lab6::scenarios()].concat()
+    [
+        lab1::scenarios(),
+        lab3a::scenarios(),
+        lab3b::scenarios(),
+        lab5::scenarios(),
+        lab6::scenarios(),
+    ]
+    .concat()
 }

@@ -31,14 +31,19 @@ impl SingleServerWorld {
     pub(crate) fn start(sim: Sim, unanswered: Rc<RefCell<Unanswered>>) -> Self {
         let host = sim.start(SERVER.into());
         let server = LoneServer::start(host.clone(), SERVER);
-        let world = SingleServerWorld { sim, host, server, client_count: Rc::default(), unanswered };
+        let world =
+            SingleServerWorld { sim, host, server, client_count: Rc::default(), unanswered };
         world.serve();
         world
     }
 
     /// Lets the student's server answer all requests from now on.
     pub(crate) fn serve(&self) {
-        self.sim.serve(SERVER.into(), SERVICE, kvserver::handlers::lone(&self.host, self.server.clone()));
+        self.sim.serve(
+            SERVER.into(),
+            SERVICE,
+            kvserver::handlers::lone(&self.host, self.server.clone()),
+        );
     }
 
     /// Installs handlers that answer all requests from now on.
@@ -46,14 +51,22 @@ impl SingleServerWorld {
         let recorder = self.host.recorder().clone();
         let last = Rc::new(move || recorder.last());
         let recorded = Recorded::new(self.host.clone(), handlers);
-        self.sim.serve(SERVER.into(), SERVICE, Rc::new(Served::new(SERVER.into(), last, recorded.serve())));
+        self.sim.serve(
+            SERVER.into(),
+            SERVICE,
+            Rc::new(Served::new(SERVER.into(), last, recorded.serve())),
+        );
     }
 
-    /// Stops executing requests: the server never responds to the first one, and refuses the rest. Returns a cell that
-    /// is set to the first request's position in the trace when that request arrives.
+    /// Stops executing requests: the server never responds to the first one, and refuses the rest.
+    /// Returns a cell that is set to the first request's position in the trace when that request
+    /// arrives.
     pub(crate) fn ignore_first_then_refuse(&self) -> Rc<Cell<Option<Stamp>>> {
         let first_arrival: Rc<Cell<Option<Stamp>>> = Rc::default();
-        self.set_handlers(RefusingServer { host: self.host.clone(), first_arrival: first_arrival.clone() });
+        self.set_handlers(RefusingServer {
+            host: self.host.clone(),
+            first_arrival: first_arrival.clone(),
+        });
         first_arrival
     }
 
@@ -100,7 +113,8 @@ struct RefusingServer {
 impl Handlers for RefusingServer {
     async fn request(&self, Request { op, call }: Request) -> Response {
         let record = |event| self.host.recorder().record(event, None, None);
-        let arrival = record(if call.is_get() { Event::GetRecvd { op } } else { Event::PutRecvd { op } });
+        let arrival =
+            record(if call.is_get() { Event::GetRecvd { op } } else { Event::PutRecvd { op } });
         if self.first_arrival.get().is_none() {
             self.first_arrival.set(Some(arrival));
             return std::future::pending().await;

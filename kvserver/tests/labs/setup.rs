@@ -68,6 +68,11 @@ impl Setup {
             scripted: self.scripted_server.into_iter().collect(),
             durability,
         };
-        Setting { header, link: self.link.clone(), options: self.options.clone(), without: exemptions }
+        Setting {
+            header,
+            link: self.link.clone(),
+            options: self.options.clone(),
+            without: exemptions,
+        }
     }
 }

@@ -1,4 +1,5 @@
-//! Clients that run random operations until they are stopped. Every value that they write is unique.
+//! Clients that run random operations until they are stopped. Every value that they write is
+//! unique.
 
 use crate::check::design_violation;
 use crate::client::Client;
@@ -19,10 +20,12 @@ use std::time::Duration;
 pub(crate) struct Mix {
     /// The number of keys that the clients share.
     pub(crate) keys: u64,
-    /// The number of gets per 1,000 operations. `appends` is per 1,000 of the remaining operations; the rest are puts.
+    /// The number of gets per 1,000 operations. `appends` is per 1,000 of the remaining operations;
+    /// the rest are puts.
     pub(crate) gets: u16,
     pub(crate) appends: u16,
-    /// The number of swaps per 1,000 operations that follow a get. A swap expects the value that the get returned.
+    /// The number of swaps per 1,000 operations that follow a get. A swap expects the value that
+    /// the get returned.
     pub(crate) swaps: u16,
     /// The maximum delay between a client's consecutive operations, in virtual milliseconds.
     pub(crate) pause_ms: u64,
@@ -114,7 +117,8 @@ impl Workload {
                     Some((key, from)) => KvCall::Cas { key, from, to: format!("{n}.{count} ") },
                     None => random_call(&mut rng, mix, n, count),
                 };
-                // If an operation fails, the client continues with the next one. The trace contains the result.
+                // If an operation fails, the client continues with the next one. The trace contains
+                // the result.
                 let result = client.operate(call.clone()).await;
                 if let Ok(KvOutcome::Value { value }) = &result {
                     last_read = Some((call.key().to_owned(), value.clone()));
@@ -151,8 +155,8 @@ impl Workload {
         }
         Err(design_violation(
             format!(
-                "The clients had {within_ms} ms to finish their last operations, but {} of them received no \
-                 response in that time.",
+                "The clients had {within_ms} ms to finish their last operations, but {} of them \
+                 received no response in that time.",
                 self.active_count.get()
             ),
             "All servers are running and can reach each other, so every operation should succeed.",

@@ -8,7 +8,8 @@ struct CountingAllocator;
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator;
 
-/// The minimum free stack space for calling the system allocator, even though it needs only a few hundred bytes.
+/// The minimum free stack space for calling the system allocator, even though it needs only a few
+/// hundred bytes.
 const MIN_STACK_BYTES: usize = 32 << 10;
 
 /// Runs `call`, which calls the system allocator, and adds `bytes` to the count.
@@ -18,9 +19,11 @@ fn count_allocation<T>(bytes: isize, call: impl FnOnce() -> T) -> T {
             return call();
         }
         let stack_marker = 0_u8;
-        // If the stack overflowed inside the allocator, its lock would stay held, and reporting the problem requires
-        // memory.
-        if (&raw const stack_marker).addr().saturating_sub(state.stack_bottom.get()) < MIN_STACK_BYTES {
+        // If the stack overflowed inside the allocator, its lock would stay held, and reporting the
+        // problem requires memory.
+        if (&raw const stack_marker).addr().saturating_sub(state.stack_bottom.get())
+            < MIN_STACK_BYTES
+        {
             crate::platform::stack_is_full();
         }
         let allocated = state.allocated.get() + bytes;
@@ -36,7 +39,8 @@ fn count_allocation<T>(bytes: isize, call: impl FnOnce() -> T) -> T {
     })
 }
 
-// A layout's size always fits in an isize. SAFETY: every call is forwarded to the system allocator unchanged.
+// A layout's size always fits in an isize. SAFETY: every call is forwarded to the system allocator
+// unchanged.
 unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         // SAFETY: guaranteed by the caller.

@@ -15,8 +15,9 @@ pub(crate) const FATAL_SIGNALS: [(c_int, &str); 5] = [
     (libc::SIGFPE, "it raises an arithmetic exception, such as a division by zero"),
 ];
 
-/// Returns the virtual time in nanoseconds at which a futex wait times out. `FUTEX_WAIT` takes a relative timeout;
-/// `FUTEX_WAIT_BITSET` takes an absolute time on the clock that the operation selects.
+/// Returns the virtual time in nanoseconds at which a futex wait times out. `FUTEX_WAIT` takes a
+/// relative timeout; `FUTEX_WAIT_BITSET` takes an absolute time on the clock that the operation
+/// selects.
 pub(crate) fn futex_deadline(operation: c_int, time: &timespec, now: u64) -> u64 {
     let nanos_since =
         |origin| (time.tv_sec as u64).saturating_sub(origin) * 1_000_000_000 + time.tv_nsec as u64;

@@ -1,15 +1,16 @@
-//! Makes a simulated run depend only on its seed, no matter what its code calls, and detects stuck code.
+//! Makes a simulated run depend only on its seed, no matter what its code calls, and detects stuck
+//! code.
 //!
-//! The standard library calls the C library for the time, random bytes (and thus the order of a `HashMap`), sleep,
-//! locks and threads. This crate overrides those functions, but only on threads that have called [`protect`]. Students
-//! can therefore write ordinary Rust. Rejected: patched crates; lints alone; one process per run, which takes 3 ms to
-//! start and still has a real clock.
+//! The standard library calls the C library for the time, random bytes (and thus the order of a
+//! `HashMap`), sleep, locks and threads. This crate overrides those functions, but only on threads
+//! that have called [`protect`]. Students can therefore write ordinary Rust. Rejected: patched
+//! crates; lints alone; one process per run, which takes 3 ms to start and still has a real clock.
 //!
-//! Code that is stuck or tries to terminate the program is reported, and its thread is parked forever so that all other
-//! tests can continue. Such code is intercepted by a signal, in the allocator, during a lock wait, in `exit`, or in the
-//! fault handler.
-//! Rejected: terminating the process; a process for each test; unwinding out of a signal handler, which is undefined
-//! behaviour.
+//! Code that is stuck or tries to terminate the program is reported, and its thread is parked
+//! forever so that all other tests can continue. Such code is intercepted by a signal, in the
+//! allocator, during a lock wait, in `exit`, or in the fault handler.
+//! Rejected: terminating the process; a process for each test; unwinding out of a signal handler,
+//! which is undefined behaviour.
 //!
 //! This crate never terminates a thread, and is never part of a production server.
 

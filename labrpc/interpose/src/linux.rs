@@ -1,9 +1,13 @@
-//! Linux with the GNU C library. The linker prefers the functions defined here over the library's functions of the same
-//! name.
+//! Linux with the GNU C library. The linker prefers the functions defined here over the library's
+//! functions of the same name.
 
 use crate::kernel::{EPOCH, FATAL_SIGNALS, UPTIME, futex_deadline};
-use crate::state::{Misuse, STATE, State, Stuck, draw, note_misuse, park_forever, with_blocking_allowed};
-use libc::{c_int, c_long, c_uint, c_void, clockid_t, pthread_attr_t, pthread_t, size_t, ssize_t, timespec};
+use crate::state::{
+    Misuse, STATE, State, Stuck, draw, note_misuse, park_forever, with_blocking_allowed,
+};
+use libc::{
+    c_int, c_long, c_uint, c_void, clockid_t, pthread_attr_t, pthread_t, size_t, ssize_t, timespec,
+};
 use std::backtrace::Backtrace;
 use std::io::Write;
 use std::mem::{MaybeUninit, transmute, zeroed};
@@ -15,17 +19,18 @@ use std::time::Duration;
 /// Size of the stack for handling signals, including those caused by a stack overflow.
 const SIGNAL_STACK_BYTES: usize = 1 << 20;
 
-/// Returns the address of the C library's original function. Every version of the GNU C library has the functions used
-/// here.
+/// Returns the address of the C library's original function. Every version of the GNU C library has
+/// the functions used here.
 fn library_function(name: &std::ffi::CStr) -> usize {
     // SAFETY: the name is null-terminated.
     unsafe { libc::dlsym(libc::RTLD_NEXT, name.as_ptr()) as usize }
 }
 
-/// The C library's original function. Unsafe, because the given type must match the function's signature.
+/// The C library's original function. Unsafe, because the given type must match the function's
+/// signature.
 ///
-/// The address is not protected by a lock, because locks themselves use these functions to wait. If two threads look it
-/// up at the same time, both find the same address.
+/// The address is not protected by a lock, because locks themselves use these functions to wait. If
+/// two threads look it up at the same time, both find the same address.
 macro_rules! real {
     ($name:literal as $kind:ty) => {{
         static REAL: AtomicUsize = AtomicUsize::new(0);
@@ -40,7 +45,8 @@ fn forbids_blocking(state: &State) -> bool {
     state.enabled.get() && state.blocking_forbidden.get()
 }
 
-// SAFETY (for all functions below): the signatures match the library's, and the caller's guarantees are passed on.
+// SAFETY (for all functions below): the signatures match the library's, and the caller's guarantees
+// are passed on.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_int {
     let base = match clock {
@@ -60,7 +66,9 @@ unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_i
         }
         // SAFETY: guaranteed by the caller.
         _ => unsafe {
-            real!(c"clock_gettime" as unsafe extern "C" fn(clockid_t, *mut timespec) -> c_int)(clock, time)
+            real!(c"clock_gettime" as unsafe extern "C" fn(clockid_t, *mut timespec) -> c_int)(
+                clock, time,
+            )
         },
     }
 }
@@ -74,7 +82,8 @@ unsafe extern "C" fn getrandom(buffer: *mut c_void, length: size_t, flags: c_uin
             return unsafe { real!(c"getrandom" as Real)(buffer, length, flags) };
         }
         // SAFETY: the caller provides a buffer of this length.
-        let bytes = unsafe { std::slice::from_raw_parts_mut(buffer.cast::<MaybeUninit<u8>>(), length) };
+        let bytes =
+            unsafe { std::slice::from_raw_parts_mut(buffer.cast::<MaybeUninit<u8>>(), length) };
         for chunk in bytes.chunks_mut(8) {
             let random = draw(state).to_le_bytes();
             for (byte, random) in chunk.iter_mut().zip(random) {
@@ -122,14 +131,18 @@ unsafe extern "C" fn pthread_create(
         note_misuse(Misuse::Thread);
         return libc::EAGAIN;
     }
-    type Real =
-        unsafe extern "C" fn(*mut pthread_t, *const pthread_attr_t, StartRoutine, *mut c_void) -> c_int;
+    type Real = unsafe extern "C" fn(
+        *mut pthread_t,
+        *const pthread_attr_t,
+        StartRoutine,
+        *mut c_void,
+    ) -> c_int;
     // SAFETY: guaranteed by the caller.
     unsafe { real!(c"pthread_create" as Real)(thread, attributes, start, argument) }
 }
 
-/// The standard library uses this function to wait for locks, and some crates use it to get random bytes. The C
-/// library's version is variadic, but the kernel reads at most six arguments.
+/// The standard library uses this function to wait for locks, and some crates use it to get random
+/// bytes. The C library's version is variadic, but the kernel reads at most six arguments.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn syscall(
     number: c_long,
@@ -140,22 +153,24 @@ unsafe extern "C" fn syscall(
     arg5: c_long,
     arg6: c_long,
 ) -> c_long {
-    type Real = unsafe extern "C" fn(c_long, c_long, c_long, c_long, c_long, c_long, c_long) -> c_long;
+    type Real =
+        unsafe extern "C" fn(c_long, c_long, c_long, c_long, c_long, c_long, c_long) -> c_long;
     // SAFETY: this is the function's type.
     let real = unsafe { real!(c"syscall" as Real) };
     if number == libc::SYS_getrandom && STATE.with(|state| state.enabled.get()) {
         // SAFETY: guaranteed by the caller.
         return unsafe { getrandom(arg1 as *mut c_void, arg2 as size_t, arg3 as c_uint) as c_long };
     }
-    let is_wait = matches!(arg2 as c_int & libc::FUTEX_CMD_MASK, libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET);
+    let is_wait =
+        matches!(arg2 as c_int & libc::FUTEX_CMD_MASK, libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET);
     if number != libc::SYS_futex || !is_wait || !STATE.with(forbids_blocking) {
         // SAFETY: guaranteed by the caller.
         return unsafe { real(number, arg1, arg2, arg3, arg4, arg5, arg6) };
     }
     if arg4 != 0 {
         note_misuse(Misuse::Wait);
-        // The thread's clock must show that the time has elapsed, or the caller would wait again. SAFETY: the caller
-        // provides a valid `timespec`.
+        // The thread's clock must show that the time has elapsed, or the caller would wait again.
+        // SAFETY: the caller provides a valid `timespec`.
         let time = unsafe { &*(arg4 as *const timespec) };
         STATE.with(|state| {
             state.now.set(state.now.get().max(futex_deadline(arg2 as c_int, time, state.now.get())))
@@ -164,10 +179,14 @@ unsafe extern "C" fn syscall(
         unsafe { *libc::__errno_location() = libc::ETIMEDOUT };
         return -1;
     }
-    // Another run's thread may hold the lock briefly, for example to print, so wait for it in real time.
+    // Another run's thread may hold the lock briefly, for example to print, so wait for it in real
+    // time.
     let wait = c_long::from(arg2 as c_int & !libc::FUTEX_CMD_MASK | libc::FUTEX_WAIT);
     let limit = STATE.with(|state| state.lock_wait.get());
-    let limit = timespec { tv_sec: limit.as_secs() as libc::time_t, tv_nsec: limit.subsec_nanos() as c_long };
+    let limit = timespec {
+        tv_sec: limit.as_secs() as libc::time_t,
+        tv_nsec: limit.subsec_nanos() as c_long,
+    };
     loop {
         // SAFETY: the caller provides the futex word, and `limit` is a local variable.
         let result = unsafe { real(number, arg1, wait, arg3, &raw const limit as c_long, 0, 0) };
@@ -182,7 +201,8 @@ unsafe extern "C" fn syscall(
     }
 }
 
-/// Terminates the program. Code under test must not do that, because the remaining tests would count as passed.
+/// Terminates the program. Code under test must not do that, because the remaining tests would
+/// count as passed.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn exit(code: c_int) -> ! {
     if STATE.with(|state| state.enabled.get()) {
@@ -192,8 +212,8 @@ unsafe extern "C" fn exit(code: c_int) -> ! {
     unsafe { real!(c"exit" as unsafe extern "C" fn(c_int) -> !)(code) }
 }
 
-/// When several threads exit, the standard library lets the first one terminate the program, and blocks the others
-/// forever in `pause`.
+/// When several threads exit, the standard library lets the first one terminate the program, and
+/// blocks the others forever in `pause`.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn pause() -> c_int {
     if STATE.with(|state| state.enabled.get()) {
@@ -203,8 +223,8 @@ unsafe extern "C" fn pause() -> c_int {
     unsafe { real!(c"pause" as unsafe extern "C" fn() -> c_int)() }
 }
 
-/// Terminates the program. Works even after a protected thread has tried to exit, in which case the standard library
-/// would wait for that thread forever.
+/// Terminates the program. Works even after a protected thread has tried to exit, in which case the
+/// standard library would wait for that thread forever.
 pub fn end_program(code: u8) -> ! {
     // Ignore errors: the reader may already be gone.
     let _ = std::io::stdout().flush();
@@ -230,8 +250,9 @@ impl ThreadMonitor {
     pub fn for_current_thread() -> Option<ThreadMonitor> {
         let mut clock = 0;
         // SAFETY: a thread may query its own clock and id.
-        let (result, thread) =
-            unsafe { (libc::pthread_getcpuclockid(libc::pthread_self(), &mut clock), libc::gettid()) };
+        let (result, thread) = unsafe {
+            (libc::pthread_getcpuclockid(libc::pthread_self(), &mut clock), libc::gettid())
+        };
         (result == 0).then_some(ThreadMonitor { clock, thread: c_long::from(thread) })
     }
 
@@ -239,21 +260,27 @@ impl ThreadMonitor {
     pub fn cpu_time(&self) -> Option<Duration> {
         // SAFETY: an all-zero `timespec` is valid.
         let mut time: timespec = unsafe { zeroed() };
-        // SAFETY: see above. If the thread has ended, its clock is unknown, and the call merely returns an error.
+        // SAFETY: see above. If the thread has ended, its clock is unknown, and the call merely
+        // returns an error.
         let result = unsafe { clock_gettime(self.clock, &mut time) };
         (result == 0).then(|| Duration::new(time.tv_sec as u64, time.tv_nsec as u32))
     }
 
-    /// Reports the thread as stuck in a loop, and parks it forever. Does nothing if the thread is not protected. This
-    /// can take several attempts, because the thread may be inside the allocator.
+    /// Reports the thread as stuck in a loop, and parks it forever. Does nothing if the thread is
+    /// not protected. This can take several attempts, because the thread may be inside the
+    /// allocator.
     pub fn stop_loop(&self) {
-        // SAFETY: an unprotected thread ignores the signal, and a thread that has exited does not receive it.
-        unsafe { libc::syscall(libc::SYS_tgkill, libc::getpid(), self.thread as c_int, libc::SIGURG) };
+        // SAFETY: an unprotected thread ignores the signal, and a thread that has exited does not
+        // receive it.
+        unsafe {
+            libc::syscall(libc::SYS_tgkill, libc::getpid(), self.thread as c_int, libc::SIGURG)
+        };
     }
 }
 
 extern "C" fn on_stop(_: c_int) {
-    // The report allocates memory, which is impossible inside the allocator. The monitor will send another signal.
+    // The report allocates memory, which is impossible inside the allocator. The monitor will send
+    // another signal.
     if STATE.with(|state| state.enabled.get() && !state.in_allocator.get()) {
         park_forever(Stuck::Loop);
     }
@@ -262,8 +289,8 @@ extern "C" fn on_stop(_: c_int) {
 /// The previous handlers for the fatal signals.
 static PREVIOUS_ACTIONS: OnceLock<[libc::sigaction; FATAL_SIGNALS.len()]> = OnceLock::new();
 
-/// Reports that this thread's stack is almost exhausted, and parks the thread. This raises a signal, because signal
-/// handlers have a separate stack.
+/// Reports that this thread's stack is almost exhausted, and parks the thread. This raises a
+/// signal, because signal handlers have a separate stack.
 pub(crate) fn stack_is_full() {
     // SAFETY: [`on_fault`] handles this signal.
     unsafe { libc::raise(libc::SIGSEGV) };
@@ -271,14 +298,20 @@ pub(crate) fn stack_is_full() {
 
 extern "C" fn on_fault(signal: c_int, info: *mut libc::siginfo_t, _: *mut c_void) {
     // SAFETY: the kernel fills in this structure.
-    let (was_raised, address) = unsafe { ((*info).si_code == libc::SI_TKILL, (*info).si_addr() as usize) };
+    let (was_raised, address) =
+        unsafe { ((*info).si_code == libc::SI_TKILL, (*info).si_addr() as usize) };
     let index = FATAL_SIGNALS.iter().position(|(fatal, _)| *fatal == signal).unwrap_or(0);
     if let Some(stack) = STATE.with(|state| state.enabled.get().then(|| state.stack_bottom.get())) {
-        let is_stack_overflow =
-            signal == libc::SIGSEGV && (was_raised || address.abs_diff(stack) < SIGNAL_STACK_BYTES / 16);
-        park_forever(if is_stack_overflow { Stuck::Stack } else { Stuck::Signal(FATAL_SIGNALS[index].1) });
+        let is_stack_overflow = signal == libc::SIGSEGV
+            && (was_raised || address.abs_diff(stack) < SIGNAL_STACK_BYTES / 16);
+        park_forever(if is_stack_overflow {
+            Stuck::Stack
+        } else {
+            Stuck::Signal(FATAL_SIGNALS[index].1)
+        });
     }
-    // The fault did not occur in a run. Restore the previous handler, which receives the signal when the fault recurs.
+    // The fault did not occur in a run. Restore the previous handler, which receives the signal
+    // when the fault recurs.
     if let Some(previous) = PREVIOUS_ACTIONS.get() {
         // SAFETY: this action was returned by the system.
         unsafe { libc::sigaction(signal, &previous[index], null_mut()) };
@@ -289,7 +322,8 @@ extern "C" fn on_fault(signal: c_int, info: *mut libc::siginfo_t, _: *mut c_void
 fn install_handlers() {
     static ONCE: OnceLock<()> = OnceLock::new();
     ONCE.get_or_init(|| {
-        // SAFETY: an all-zero action is valid, and both handlers have the types that their flags require.
+        // SAFETY: an all-zero action is valid, and both handlers have the types that their flags
+        // require.
         unsafe {
             let mut action: libc::sigaction = zeroed();
             action.sa_sigaction = on_stop as extern "C" fn(c_int) as usize;
@@ -341,12 +375,18 @@ pub(crate) fn end() {
 
 fn use_signal_stack(ss_sp: *mut c_void, ss_flags: c_int) {
     // SAFETY: the memory from `begin` is freed only after `end` has disabled the stack.
-    unsafe { libc::sigaltstack(&libc::stack_t { ss_sp, ss_flags, ss_size: SIGNAL_STACK_BYTES }, null_mut()) };
+    unsafe {
+        libc::sigaltstack(
+            &libc::stack_t { ss_sp, ss_flags, ss_size: SIGNAL_STACK_BYTES },
+            null_mut(),
+        )
+    };
 }
 
 /// Forks this process. Returns true in the child, which has only this thread.
 pub fn fork() -> std::io::Result<bool> {
-    // SAFETY: the C library releases its own locks in the child, and callers have no other thread that holds a lock.
+    // SAFETY: the C library releases its own locks in the child, and callers have no other thread
+    // that holds a lock.
     let pid = unsafe { libc::fork() };
     if pid < 0 { Err(std::io::Error::last_os_error()) } else { Ok(pid == 0) }
 }

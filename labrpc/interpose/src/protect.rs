@@ -21,12 +21,14 @@ impl Drop for ProtectionGuard {
 pub struct Limits {
     /// Maximum number of bytes that the thread may allocate.
     pub memory: usize,
-    /// Maximum time to wait for a lock or for a message from another thread, in real time; at least one microsecond.
+    /// Maximum time to wait for a lock or for a message from another thread, in real time; at least
+    /// one microsecond.
     pub lock_wait: Duration,
 }
 
-/// Protects the current thread, which must be freshly spawned. From now on, its random bytes are determined by the
-/// seed, and its clocks report the time set by [`set_now`]. If the thread gets stuck, `on_stuck` is called.
+/// Protects the current thread, which must be freshly spawned. From now on, its random bytes are
+/// determined by the seed, and its clocks report the time set by [`set_now`]. If the thread gets
+/// stuck, `on_stuck` is called.
 pub fn protect(seed: u64, limits: Limits, on_stuck: OnStuck) -> ProtectionGuard {
     platform::begin();
     STATE.with(|state| {

@@ -1,5 +1,5 @@
-//! The state that this crate keeps for each thread. Because the allocator reads it, it has a constant initial value and
-//! no destructor.
+//! The state that this crate keeps for each thread. Because the allocator reads it, it has a
+//! constant initial value and no destructor.
 
 use std::backtrace::Backtrace;
 use std::cell::{Cell, RefCell};
@@ -29,7 +29,8 @@ pub enum Stuck {
     Stack,
     /// The thread tried to terminate the whole program.
     Exit,
-    /// The thread raised a fatal signal, for example by aborting or by executing an invalid instruction.
+    /// The thread raised a fatal signal, for example by aborting or by executing an invalid
+    /// instruction.
     Signal(&'static str),
 }
 
@@ -97,7 +98,8 @@ pub fn set_now(ns: u64) {
     STATE.with(|state| state.now.set(ns));
 }
 
-/// Sets whether blocking this thread or starting another one counts as misuse, as it does in node code.
+/// Sets whether blocking this thread or starting another one counts as misuse, as it does in node
+/// code.
 pub fn forbid_blocking(forbidden: bool) {
     STATE.with(|state| state.blocking_forbidden.set(forbidden));
 }
@@ -113,8 +115,8 @@ pub(crate) fn note_misuse(misuse: Misuse) {
     });
 }
 
-/// Runs this crate's own code in the middle of a node's code. Backtraces need a lock that all threads share, and
-/// waiting for it is not misuse.
+/// Runs this crate's own code in the middle of a node's code. Backtraces need a lock that all
+/// threads share, and waiting for it is not misuse.
 pub(crate) fn with_blocking_allowed<T>(action: impl FnOnce() -> T) -> T {
     let forbidden = STATE.with(|state| state.blocking_forbidden.replace(false));
     let result = action();
@@ -147,10 +149,12 @@ pub(crate) fn draw(state: &State) -> u64 {
     (mixed ^ (mixed >> 31)).wrapping_sub(state.next_random_offset.take())
 }
 
-/// Calls `action`, which creates this thread's first `RandomState`, without affecting the code under test: the next
-/// `RandomState` gets the keys that the first one would have had, and the random byte stream is reset.
+/// Calls `action`, which creates this thread's first `RandomState`, without affecting the code
+/// under test: the next `RandomState` gets the keys that the first one would have had, and the
+/// random byte stream is reset.
 ///
-/// The standard library draws two keys per thread, and increments the first key for each subsequent `RandomState`.
+/// The standard library draws two keys per thread, and increments the first key for each subsequent
+/// `RandomState`.
 pub fn hide_first_hash(action: impl FnOnce()) {
     let random = STATE.with(|state| {
         state.next_random_offset.set(1);

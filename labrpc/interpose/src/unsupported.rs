@@ -1,5 +1,6 @@
-//! Fallback for platforms without the GNU C library, where C library functions cannot be overridden. It provides no
-//! protection, which [`Guarantee::test`](crate::Guarantee::test) detects.
+//! Fallback for platforms without the GNU C library, where C library functions cannot be
+//! overridden. It provides no protection, which [`Guarantee::test`](crate::Guarantee::test)
+//! detects.
 
 use std::time::Duration;
 

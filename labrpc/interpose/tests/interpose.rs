@@ -39,14 +39,16 @@ fn main() -> ExitCode {
         ("infinite_loops_and_recursion_are_detected", infinite_loop_and_recursion),
         ("a_stack_overflow_in_the_allocator_is_detected", overflow_in_allocator),
     ];
-    let is_supported = cfg!(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static")));
+    let is_supported =
+        cfg!(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static")));
     let make_trial = |(name, test): (&str, fn())| {
         Trial::test(name, move || {
             test();
             Ok(())
         })
     };
-    let linux_only = linux_only.into_iter().map(|test| make_trial(test).with_ignored_flag(!is_supported));
+    let linux_only =
+        linux_only.into_iter().map(|test| make_trial(test).with_ignored_flag(!is_supported));
     let tests = portable.into_iter().map(make_trial).chain(linux_only).collect();
     let failed = libtest_mimic::run(&Arguments::from_args(), tests).has_failed();
     labrpc_interpose::end_program(if failed { 101 } else { 0 })
@@ -67,11 +69,13 @@ fn race_first_waits() {
     other.join().expect("the thread ends");
 }
 
-/// Locks are built on the C library's functions, so the code that looks up those functions must not take a lock.
+/// Locks are built on the C library's functions, so the code that looks up those functions must not
+/// take a lock.
 fn concurrent_first_waits() {
     let program = std::env::current_exe().expect("a running program has a path");
     for _ in 0..100 {
-        let out = Command::new(&program).env(FIRST_WAITS_VAR, "1").output().expect("the program starts");
+        let out =
+            Command::new(&program).env(FIRST_WAITS_VAR, "1").output().expect("the program starts");
         assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
     }
 }
@@ -92,7 +96,8 @@ fn run_until_stuck(action: impl FnOnce() + Send + 'static) -> (Stuck, String) {
     static REPORT: Mutex<Option<mpsc::Sender<(Stuck, String)>>> = Mutex::new(None);
     static SERIAL: Mutex<()> = Mutex::new(());
     fn report(reason: Stuck, backtrace: Backtrace) {
-        let sender = REPORT.lock().expect("the lock is not poisoned").take().expect("a test is listening");
+        let sender =
+            REPORT.lock().expect("the lock is not poisoned").take().expect("a test is listening");
         sender.send((reason, backtrace.to_string())).expect("a test is listening");
     }
     let _serial = SERIAL.lock();
@@ -226,19 +231,22 @@ fn timed_wait_is_detected() {
         (timed_out, take_misuse().map(|(kind, _)| kind))
     });
     assert_eq!(misuse, (true, Some(Misuse::Wait)));
-    // The standard library waits with an absolute deadline, whereas this crate uses a relative timeout.
+    // The standard library waits with an absolute deadline, whereas this crate uses a relative
+    // timeout.
     let misuse = run_protected(1, || {
         forbid_blocking(true);
         let condition = (parking_lot::Mutex::new(()), parking_lot::Condvar::new());
         let hour = Duration::from_secs(3_600);
-        let timed_out = condition.1.wait_while_for(&mut condition.0.lock(), |()| true, hour).timed_out();
+        let timed_out =
+            condition.1.wait_while_for(&mut condition.0.lock(), |()| true, hour).timed_out();
         forbid_blocking(false);
         (timed_out, take_misuse().map(|(kind, _)| kind))
     });
     assert_eq!(misuse, (true, Some(Misuse::Wait)));
 }
 
-/// Covers both the first thread to terminate the program and a later one, which the standard library would block.
+/// Covers both the first thread to terminate the program and a later one, which the standard
+/// library would block.
 fn process_exit() {
     for _ in 0..2 {
         let (reason, backtrace) = run_until_stuck(|| std::process::exit(0));
@@ -310,8 +318,8 @@ fn recurse_after_frames(frames: u64) -> u64 {
     }
 }
 
-/// Where the stack overflows depends on where the recursion starts; in some of these runs, it overflows inside the
-/// allocator.
+/// Where the stack overflows depends on where the recursion starts; in some of these runs, it
+/// overflows inside the allocator.
 fn overflow_in_allocator() {
     for frames in 0..32 {
         let (reason, backtrace) = run_until_stuck(move || {
@@ -330,6 +338,7 @@ fn other_threads() {
         SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("after 1970")
             > Duration::from_secs(1)
     );
-    let sample_on_new_thread = || thread::spawn(sample_randomness).join().expect("the thread does not panic");
+    let sample_on_new_thread =
+        || thread::spawn(sample_randomness).join().expect("the thread does not panic");
     assert_ne!(sample_on_new_thread(), sample_on_new_thread());
 }

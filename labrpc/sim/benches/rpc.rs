@@ -1,17 +1,20 @@
 //! Benchmarks simulated calls against a baseline that does only the work any simulation must do.
 //!
-//! Three kinds of call over 1–5 ms links are interleaved within one run, so that a busy machine slows all of them
-//! equally. The best round of each kind is reported:
-//! - *bare* (the baseline): a message passes through the delay heap into a `tokio` mpsc channel, and the answer comes
-//!   back through a oneshot channel and the heap; nothing is serialized or counted, and no faults are possible.
-//! - *rpc*: a call through a tarpc client, [`labrpc::End`], the simulated network and the tarpc service.
-//! - *judged*: the same, with every send and receive recorded and all rules of `tracecheck` enabled.
+//! Three kinds of call over 1–5 ms links are interleaved within one run, so that a busy machine
+//! slows all of them equally. The best round of each kind is reported:
+//! - *bare* (the baseline): a message passes through the delay heap into a `tokio` mpsc channel,
+//!   and the answer comes back through a oneshot channel and the heap; nothing is serialized or
+//!   counted, and no faults are possible.
+//! - *rpc*: a call through a tarpc client, [`labrpc::End`], the simulated network and the tarpc
+//!   service.
+//! - *judged*: the same, with every send and receive recorded and all rules of `tracecheck`
+//!   enabled.
 //!
-//! The last two also run on a *protected* thread (`labrpc-interpose`), as all lab runs do. The benchmark measures the
-//! thread's CPU time where the system provides it.
+//! The last two also run on a *protected* thread (`labrpc-interpose`), as all lab runs do. The
+//! benchmark measures the thread's CPU time where the system provides it.
 //!
-//! Run it with `cargo bench -p labrpc-sim`. Goals: rpc reaches at least 30% of the throughput of bare, and judged at
-//! least 50% of rpc.
+//! Run it with `cargo bench -p labrpc-sim`. Goals: rpc reaches at least 30% of the throughput of
+//! bare, and judged at least 50% of rpc.
 
 use labrpc::schema::{Durability, Event, Header, Kind, Role, RunId, SCHEMA, Server, State};
 use labrpc::{End, Host, Recorder, ServiceHandler, context, incoming};
@@ -109,7 +112,11 @@ fn main() {
         "  bare               {:>9.0} calls/s  (mpsc and oneshot channels with the same heap)",
         rate_of(0)
     );
-    println!("  rpc                {:>9.0} calls/s  {:.2} of bare   (goal 0.30)", rate_of(1), ratio(1, 0));
+    println!(
+        "  rpc                {:>9.0} calls/s  {:.2} of bare   (goal 0.30)",
+        rate_of(1),
+        ratio(1, 0)
+    );
     let note = "4 records per call, all rules";
     println!(
         "  judged             {:>9.0} calls/s  {:.2} of rpc    (goal 0.50; {note})",
@@ -169,7 +176,8 @@ fn bench_channels(seed: u64) -> Duration {
     let world = sim.clone();
     time_run(&sim, async move {
         let server = world.start(Server(100).into());
-        let (to_server, mut requests) = mpsc::unbounded_channel::<(Message, oneshot::Sender<u64>)>();
+        let (to_server, mut requests) =
+            mpsc::unbounded_channel::<(Message, oneshot::Sender<u64>)>();
         server.spawn(Box::pin(async move {
             while let Some((message, reply)) = requests.recv().await {
                 // Ignore the error if the caller is gone.
@@ -180,7 +188,8 @@ fn bench_channels(seed: u64) -> Duration {
         run_clients(hosts, move |host| {
             let to_server = to_server.clone();
             async move {
-                let draw_deadline = || host.now() + Duration::from_nanos(host.draw(DELAY_NS.0..=DELAY_NS.1));
+                let draw_deadline =
+                    || host.now() + Duration::from_nanos(host.draw(DELAY_NS.0..=DELAY_NS.1));
                 for n in 0..CALLS {
                     let (reply, reply_receiver) = oneshot::channel();
                     host.sleep_until(draw_deadline()).await;
@@ -245,14 +254,17 @@ fn time_calls(seed: u64, is_judged: bool) -> Duration {
                 Rc::new(move || recorder.last())
             };
             let wire = world.wire(recorder.node(), server.into(), "bench", |_, _| None);
-            let end: End<ServiceRequest, ServiceResponse> = End::over_wire(recorder.node(), last_stamp, wire);
+            let end: End<ServiceRequest, ServiceResponse> =
+                End::over_wire(recorder.node(), last_stamp, wire);
             async move {
                 if is_judged {
                     for n in 0..CALLS {
-                        let stamp = recorder.record(send_event(Kind::AppendRequest, server), None, None);
+                        let stamp =
+                            recorder.record(send_event(Kind::AppendRequest, server), None, None);
                         let request = ServiceRequest::Append { message: Message::new(n) };
                         let reply = end.call_stamped(Some(stamp), request).await;
-                        let (cause, ServiceResponse::Append(reply)) = reply.expect("no message is lost");
+                        let (cause, ServiceResponse::Append(reply)) =
+                            reply.expect("no message is lost");
                         assert_eq!(reply, n);
                         let received = Event::Recv {
                             kind: Kind::AppendReply,
@@ -267,7 +279,10 @@ fn time_calls(seed: u64, is_judged: bool) -> Duration {
                     let client = ServiceClient::from(end);
                     for n in 0..CALLS {
                         assert_eq!(
-                            client.append(context(), Message::new(n)).await.expect("no message is lost"),
+                            client
+                                .append(context(), Message::new(n))
+                                .await
+                                .expect("no message is lost"),
                             n
                         );
                     }

@@ -36,8 +36,9 @@ impl PartialOrd for ScheduledAction {
 impl Ord for ScheduledAction {
     fn cmp(&self, other: &Self) -> Ordering {
         // A single number is compared without a branch.
-        let key_of =
-            |scheduled: &ScheduledAction| u128::from(scheduled.at) << 64 | u128::from(scheduled.order);
+        let key_of = |scheduled: &ScheduledAction| {
+            u128::from(scheduled.at) << 64 | u128::from(scheduled.order)
+        };
         key_of(self).cmp(&key_of(other))
     }
 }
@@ -63,12 +64,13 @@ impl Clock {
         self.heap.borrow_mut().push(Reverse(ScheduledAction { at, order, action }));
     }
 
-    /// Advances to the next action and returns it. Sleeps that have been dropped are skipped without advancing the
-    /// clock; otherwise they would delay or hide a deadlock.
+    /// Advances to the next action and returns it. Sleeps that have been dropped are skipped
+    /// without advancing the clock; otherwise they would delay or hide a deadlock.
     pub(crate) fn next(&self) -> Option<Action> {
         loop {
             let Reverse(next) = self.heap.borrow_mut().pop()?;
-            let abandoned = matches!(&next.action, Action::Wake(sleeper) if Rc::strong_count(sleeper) == 1);
+            let abandoned =
+                matches!(&next.action, Action::Wake(sleeper) if Rc::strong_count(sleeper) == 1);
             if !abandoned {
                 self.now.set(next.at);
                 labrpc_interpose::set_now(next.at);

@@ -17,8 +17,8 @@ const SYNC_NS: RangeInclusive<u64> = MS / 2..=2 * MS;
 
 /// A node's records, across all its incarnations.
 ///
-/// Every write and every completed sync is a *crash point*, numbered from 1. A test can crash the node right after any
-/// of them.
+/// Every write and every completed sync is a *crash point*, numbered from 1. A test can crash the
+/// node right after any of them.
 pub(crate) struct SimDisk {
     clock: Rc<Clock>,
     rng: RefCell<Stream>,
@@ -38,7 +38,12 @@ pub(crate) struct SimDisk {
 
 impl SimDisk {
     /// Creates an empty disk. It calls `crash_node` at the crash point chosen by a test.
-    pub(crate) fn new(clock: Rc<Clock>, seed: u64, node: Node, crash_node: Box<dyn Fn()>) -> Rc<Self> {
+    pub(crate) fn new(
+        clock: Rc<Clock>,
+        seed: u64,
+        node: Node,
+        crash_node: Box<dyn Fn()>,
+    ) -> Rc<Self> {
         Rc::new(SimDisk {
             clock,
             rng: RefCell::new(Stream::new(seed, &format!("disk of {node}"))),
@@ -63,13 +68,15 @@ impl SimDisk {
         self.crash_at.set(Some(point));
     }
 
-    /// Makes the next crash preserve exactly this many unsynced records, or all of them if there are fewer.
+    /// Makes the next crash preserve exactly this many unsynced records, or all of them if there
+    /// are fewer.
     pub(crate) fn keep(&self, records: u64) {
         self.records_to_keep.set(Some(records));
     }
 
-    /// Discards the unsynced records, except for a random prefix or the number set by [`keep`](Self::keep). A partially
-    /// written record counts as lost, because no reader would accept it.
+    /// Discards the unsynced records, except for a random prefix or the number set by
+    /// [`keep`](Self::keep). A partially written record counts as lost, because no reader would
+    /// accept it.
     pub(crate) fn crash(&self) {
         let unsynced = self.last_written.get() - self.last_durable.get();
         let kept_count = match self.records_to_keep.take() {
@@ -127,7 +134,8 @@ impl Disk for DiskHandle {
         let disk = self.disk.clone();
         let last_written = disk.last_written.get();
         let duration = disk.rng.borrow_mut().draw(SYNC_NS);
-        // The waiting task is dropped when its incarnation ends, so no sync completes after a crash.
+        // The waiting task is dropped when its incarnation ends, so no sync completes after a
+        // crash.
         let sleep = disk.clock.sleep_until(disk.clock.now() + duration);
         Box::pin(async move {
             sleep.await;

@@ -1,12 +1,14 @@
 //! The executor: runs the tasks of all nodes in the order in which they were woken.
 //!
-//! With a custom executor, a node is simply a set of tasks: a crash drops the set, and a deadlock is a state in which
-//! nothing is scheduled. Nothing depends on tokio's internals. Rejected: a paused tokio runtime, which only has
-//! millisecond resolution and does not expose its next timer; turmoil, which is slow during idle periods.
+//! With a custom executor, a node is simply a set of tasks: a crash drops the set, and a deadlock
+//! is a state in which nothing is scheduled. Nothing depends on tokio's internals. Rejected: a
+//! paused tokio runtime, which only has millisecond resolution and does not expose its next timer;
+//! turmoil, which is slow during idle periods.
 //!
-//! A paused node's tasks are held back. When the node resumes, they run in the order in which they were woken, as in a
-//! process that was not scheduled for a while: messages have queued up, and timers are late. Rejected: delaying only
-//! the node's messages, because its timers would then fire on time.
+//! A paused node's tasks are held back. When the node resumes, they run in the order in which they
+//! were woken, as in a process that was not scheduled for a while: messages have queued up, and
+//! timers are late. Rejected: delaying only the node's messages, because its timers would then fire
+//! on time.
 
 use crate::incarnation::Incarnation;
 use crate::{location, turn};
@@ -57,7 +59,8 @@ impl Slots {
     }
 }
 
-/// The queue of woken tasks. Wakers must be `Send`, hence the locks, although only one thread uses them.
+/// The queue of woken tasks. Wakers must be `Send`, hence the locks, although only one thread uses
+/// them.
 #[derive(Default)]
 struct ReadyQueue {
     queue: Mutex<VecDeque<TaskId>>,
@@ -98,7 +101,8 @@ impl Wake for TaskWaker {
         if !self.queued.load(Ordering::Relaxed) {
             self.queued.store(true, Ordering::Relaxed);
             let ready = &self.ready;
-            if ready.capture.load(Ordering::Relaxed) && ready.capture.swap(false, Ordering::Relaxed) {
+            if ready.capture.load(Ordering::Relaxed) && ready.capture.swap(false, Ordering::Relaxed)
+            {
                 ready.captured().push((turn::current_node(), Backtrace::force_capture()));
             }
             ready.queue().push_back(self.id);
@@ -124,7 +128,8 @@ impl Executor {
         });
         tasks.spawn_count += 1;
         let id = TaskId { slot, serial: tasks.spawn_count };
-        let wake = Arc::new(TaskWaker { id, queued: AtomicBool::new(false), ready: self.ready.clone() });
+        let wake =
+            Arc::new(TaskWaker { id, queued: AtomicBool::new(false), ready: self.ready.clone() });
         wake.wake_by_ref();
         tasks.slots[slot] = Some(Task { owner, future: Some((future, wake.clone().into())), wake });
     }
@@ -148,7 +153,8 @@ impl Executor {
         }
     }
 
-    /// Stops running a node's tasks until [`Executor::resume`]. Returns false if it was already paused.
+    /// Stops running a node's tasks until [`Executor::resume`]. Returns false if it was already
+    /// paused.
     pub(crate) fn pause(&self, node: Node) -> bool {
         self.paused.borrow_mut().insert(node, ()).is_none()
     }
@@ -213,14 +219,17 @@ impl Executor {
         }
     }
 
-    /// Returns the node and source location recorded by [`Executor::capture_wake_up`]. If student code and kit code
-    /// wake each other, the student's location is preferred.
+    /// Returns the node and source location recorded by [`Executor::capture_wake_up`]. If student
+    /// code and kit code wake each other, the student's location is preferred.
     pub(crate) fn captured_wake_up(&self) -> (Option<Node>, Option<String>) {
         let captured = std::mem::take(&mut *self.ready.captured());
-        let locations: Vec<_> =
-            captured.iter().map(|(node, backtrace)| (*node, location::find_location(backtrace))).collect();
-        let is_student_code =
-            |wake_up: &&(_, Option<String>)| wake_up.1.as_deref().is_some_and(location::is_student_location);
+        let locations: Vec<_> = captured
+            .iter()
+            .map(|(node, backtrace)| (*node, location::find_location(backtrace)))
+            .collect();
+        let is_student_code = |wake_up: &&(_, Option<String>)| {
+            wake_up.1.as_deref().is_some_and(location::is_student_location)
+        };
         locations.iter().find(is_student_code).or(locations.first()).cloned().unwrap_or_default()
     }
 

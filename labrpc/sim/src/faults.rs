@@ -1,7 +1,8 @@
 //! Fault injection and healing, for use by tests.
 //!
-//! Invariant: every call that injects a fault first obtains a fault number ([`FaultCounter::next_fault`]), so that the
-//! run's [`Plan`](crate::Plan) can skip the fault. Calls that heal a fault are not numbered.
+//! Invariant: every call that injects a fault first obtains a fault number
+//! ([`FaultCounter::next_fault`]), so that the run's [`Plan`](crate::Plan) can skip the fault.
+//! Calls that heal a fault are not numbered.
 //!
 //! [`FaultCounter::next_fault`]: crate::plan::FaultCounter::next_fault
 
@@ -13,26 +14,29 @@ use crate::world::World;
 use labrpc::schema::{Event, Node, Server};
 
 impl Sim {
-    /// Crashes a node. Its tasks are dropped, only a prefix of its unsynced records survives, and messages that it has
-    /// not sent yet are never sent. Does nothing if it is down.
+    /// Crashes a node. Its tasks are dropped, only a prefix of its unsynced records survives, and
+    /// messages that it has not sent yet are never sent. Does nothing if it is down.
     pub fn crash(&self, node: Node) {
         self.crash_with(node, "", |_| {});
     }
 
-    /// Crashes a node, preserving exactly `records` of its unsynced records, or all of them if there are fewer.
+    /// Crashes a node, preserving exactly `records` of its unsynced records, or all of them if
+    /// there are fewer.
     pub fn crash_keeping(&self, node: Node, records: u64) {
         let details = format!(", which keeps {records} unsynced records");
         self.crash_with(node, &details, |disk| disk.keep(records));
     }
 
-    /// Crashes a node and erases its disk. It can start again in a new incarnation, with an empty disk.
+    /// Crashes a node and erases its disk. It can start again in a new incarnation, with an empty
+    /// disk.
     pub fn delete(&self, node: Node) {
         if self.crash_with(node, " and erase its disk", |_| {}) {
             self.world.nodes.replace_disk(node);
         }
     }
 
-    /// Crashes a node after calling `prepare` with its disk. Returns false if the plan skips the crash.
+    /// Crashes a node after calling `prepare` with its disk. Returns false if the plan skips the
+    /// crash.
     fn crash_with(&self, node: Node, details: &str, prepare: impl FnOnce(&SimDisk)) -> bool {
         let World { nodes, faults, .. } = &*self.world;
         let Some(number) = faults.next_fault(None) else { return false };
@@ -45,8 +49,8 @@ impl Sim {
         true
     }
 
-    /// Crashes the node right after its disk passes crash point `point`, counted from 1 across all its incarnations. 0
-    /// means never.
+    /// Crashes the node right after its disk passes crash point `point`, counted from 1 across all
+    /// its incarnations. 0 means never.
     pub fn crash_at_point(&self, node: Node, point: u64) {
         let World { nodes, faults, .. } = &*self.world;
         if point > 0 {
@@ -56,7 +60,8 @@ impl Sim {
         nodes.read(node, |state| state.disk.crash_at(point));
     }
 
-    /// Sets a node's wall clock so many seconds ahead of the true time. Its monotonic clock is not affected.
+    /// Sets a node's wall clock so many seconds ahead of the true time. Its monotonic clock is not
+    /// affected.
     pub fn set_clock(&self, node: Node, offset_seconds: i64) {
         if offset_seconds == 0
             || self.begin_fault("set the clock of", &format!("{node} to {offset_seconds:+} s"))
@@ -65,10 +70,14 @@ impl Sim {
         }
     }
 
-    /// Counts a fault that the test injects itself, described as `verb what`. Returns false if the plan leaves it out.
+    /// Counts a fault that the test injects itself, described as `verb what`. Returns false if the
+    /// plan leaves it out.
     pub fn begin_fault(&self, verb: &str, description: &str) -> bool {
         let faults = &self.world.faults;
-        faults.next_fault(None).inspect(|number| faults.record_fault(*number, verb, description)).is_some()
+        faults
+            .next_fault(None)
+            .inspect(|number| faults.record_fault(*number, verb, description))
+            .is_some()
     }
 
     /// Like [`exit`](Self::exit), for a crash that the test has [announced](Self::begin_fault).
@@ -76,8 +85,9 @@ impl Sim {
         self.world.nodes.crash(node);
     }
 
-    /// Pauses a server, like a process that is not being scheduled: it executes nothing and none of its timers fire,
-    /// but incoming messages are queued. Does nothing if it is down or already paused.
+    /// Pauses a server, like a process that is not being scheduled: it executes nothing and none of
+    /// its timers fire, but incoming messages are queued. Does nothing if it is down or already
+    /// paused.
     pub fn pause(&self, server: Server) {
         let World { nodes, faults, executor, fault_recorder, .. } = &*self.world;
         let Some(number) = faults.next_fault(None) else { return };
@@ -99,8 +109,8 @@ impl Sim {
         self.world.network.links.change_all(link);
     }
 
-    /// Changes the link from one node to another, in this direction only. To cut it, use [`cut`](Sim::cut), which is
-    /// recorded in the trace.
+    /// Changes the link from one node to another, in this direction only. To cut it, use
+    /// [`cut`](Sim::cut), which is recorded in the trace.
     pub fn link(&self, from: Node, to: Node, change: impl FnOnce(&mut Link)) {
         let World { network, faults, .. } = &*self.world;
         let before = network.links.read(from, to, Link::clone);
@@ -139,11 +149,13 @@ impl Sim {
         is_change
     }
 
-    /// Allows communication only between servers in the same group. Servers that are not in any group are isolated.
+    /// Allows communication only between servers in the same group. Servers that are not in any
+    /// group are isolated.
     pub fn partition(&self, servers: &[Server], groups: &[&[Server]]) {
         let format_group =
             |group: &&[Server]| group.iter().map(Server::to_string).collect::<Vec<_>>().join(" ");
-        let isolated = servers.iter().filter(|server| !groups.iter().any(|group| group.contains(server)));
+        let isolated =
+            servers.iter().filter(|server| !groups.iter().any(|group| group.contains(server)));
         let group_texts = groups.iter().map(format_group).chain(isolated.map(Server::to_string));
         let description = group_texts.collect::<Vec<_>>().join(" | ");
         let is_separated = |from: &Server, to: &Server| {
@@ -152,8 +164,11 @@ impl Sim {
         let pairs = || servers.iter().flat_map(|from| servers.iter().map(move |to| (from, to)));
         let pairs = || pairs().filter(|(from, to)| from != to);
         let faults = &self.world.faults;
-        let number =
-            if pairs().any(|(from, to)| is_separated(from, to)) { faults.next_fault(None) } else { None };
+        let number = if pairs().any(|(from, to)| is_separated(from, to)) {
+            faults.next_fault(None)
+        } else {
+            None
+        };
         let mut changed = false;
         for (from, to) in pairs() {
             if !is_separated(from, to) {

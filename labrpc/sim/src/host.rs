@@ -85,7 +85,8 @@ pub(crate) type RefusedCall = Cell<Option<(Refused, &'static Location<'static>)>
 /// Implements tokio's functions for a node's code.
 pub(crate) struct TokioNode {
     pub(crate) runtime: Runtime,
-    /// A separate stream, so that an additional `select!` does not change the node's other random numbers.
+    /// A separate stream, so that an additional `select!` does not change the node's other random
+    /// numbers.
     select_rng: RefCell<Stream>,
     refused_call: Rc<RefusedCall>,
 }

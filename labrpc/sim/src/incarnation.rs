@@ -4,15 +4,16 @@ use labrpc::schema::Node;
 use std::cell::Cell;
 use std::rc::Rc;
 
-/// Identifies an incarnation. Everything that acts on a node's behalf holds a clone: its tasks, disk and calls. Once
-/// the incarnation has ended, none of them has any effect.
+/// Identifies an incarnation. Everything that acts on a node's behalf holds a clone: its tasks,
+/// disk and calls. Once the incarnation has ended, none of them has any effect.
 #[derive(Clone)]
 pub(crate) struct Incarnation {
     pub(crate) node: Node,
     /// Starts at 1 and increases with each restart.
     pub(crate) number: u32,
     alive: Rc<Cell<bool>>,
-    /// Whether its sockets are closed when it ends, as when only the process dies. Decided when it first matters.
+    /// Whether its sockets are closed when it ends, as when only the process dies. Decided when it
+    /// first matters.
     pub(crate) closes_sockets: Rc<Cell<Option<bool>>>,
 }
 

@@ -1,10 +1,12 @@
-//! Lets a test decide the fate of single messages: lose one, or hold it back for as long as the test likes.
+//! Lets a test decide the fate of single messages: lose one, or hold it back for as long as the
+//! test likes.
 
 use labrpc::schema::Node;
 use std::cell::Cell;
 use std::rc::Rc;
 
-/// A type of message. All requests for one method of a service have the same type, and so do their replies.
+/// A type of message. All requests for one method of a service have the same type, and so do their
+/// replies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MessageType {
     /// The name of the service.
@@ -28,13 +30,16 @@ pub struct Message {
     pub answers_held: bool,
 }
 
-/// What happens to an intercepted message. Each counts as a loss, which a [`Plan`](crate::Plan) can leave out.
+/// What happens to an intercepted message. Each counts as a loss, which a [`Plan`](crate::Plan) can
+/// leave out.
 pub enum Handling {
     /// It is lost.
     Lose,
-    /// It arrives when the latch is released, even if the link has been cut since: it has passed that point.
+    /// It arrives when the latch is released, even if the link has been cut since: it has passed
+    /// that point.
     Hold(Latch),
-    /// It is sent as usual, and a copy is held. Only requests can be repeated; a reply is just sent.
+    /// It is sent as usual, and a copy is held. Only requests can be repeated; a reply is just
+    /// sent.
     Repeat(Latch),
 }
 

@@ -10,8 +10,8 @@ pub type Ms = u64;
 
 pub(crate) const MS: u64 = 1_000_000;
 
-/// One direction of a link. Its settings apply to both requests and replies in this direction, unless a field's name
-/// says otherwise.
+/// One direction of a link. Its settings apply to both requests and replies in this direction,
+/// unless a field's name says otherwise.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Link {
     /// Delay of a message in nanoseconds, chosen at random for each message.
@@ -24,8 +24,8 @@ pub struct Link {
     pub lose_replies: u16,
     /// Number of requests duplicated per 1,000.
     pub duplicate_requests: u16,
-    /// Number of replies per 1,000 that get an extra delay, and the range of that delay in nanoseconds. This reorders
-    /// replies.
+    /// Number of replies per 1,000 that get an extra delay, and the range of that delay in
+    /// nanoseconds. This reorders replies.
     pub late_replies: (u16, RangeInclusive<u64>),
     /// Time in nanoseconds before a caller learns that its call failed.
     pub failure_ns: RangeInclusive<u64>,
@@ -34,7 +34,8 @@ pub struct Link {
 }
 
 impl Link {
-    /// Returns a lossless link with 1–2 ms of delay each way. Callers learn of a failed call after 0–100 ms.
+    /// Returns a lossless link with 1–2 ms of delay each way. Callers learn of a failed call after
+    /// 0–100 ms.
     pub fn reliable() -> Self {
         Link {
             delay_ns: MS..=2 * MS,
@@ -91,7 +92,8 @@ pub(crate) struct Links {
     /// Links with custom settings; all others use `default`.
     overrides: RefCell<SortedMap<(Node, Node), Link>>,
     default: RefCell<Link>,
-    /// When each direction will finish sending its queued messages; used only if `bytes_per_s` is set.
+    /// When each direction will finish sending its queued messages; used only if `bytes_per_s` is
+    /// set.
     busy_until: RefCell<SortedMap<(Node, Node), u64>>,
 }
 
@@ -118,8 +120,8 @@ impl Links {
         }
     }
 
-    /// Queues a message on the link, behind all earlier messages. Returns the number of nanoseconds until its last byte
-    /// is sent.
+    /// Queues a message on the link, behind all earlier messages. Returns the number of nanoseconds
+    /// until its last byte is sent.
     pub(crate) fn enqueue(&self, from: Node, to: Node, bytes: usize, now: u64) -> u64 {
         let Some(rate) = self.read(from, to, |link| link.bytes_per_s) else { return 0 };
         let mut busy_until = self.busy_until.borrow_mut();

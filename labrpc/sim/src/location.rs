@@ -6,9 +6,10 @@ use std::panic::Location;
 use std::path::PathBuf;
 use std::sync::{LazyLock, OnceLock};
 
-/// The kit's own source directories, relative to the workspace root. All other source files below the root count as the
-/// user's own.
-const KIT_DIRS: [&str; 5] = ["labrpc/", "labs/protocol/", "labs/scenario/src/", "tracecheck/", "labs/src/"];
+/// The kit's own source directories, relative to the workspace root. All other source files below
+/// the root count as the user's own.
+const KIT_DIRS: [&str; 5] =
+    ["labrpc/", "labs/protocol/", "labs/scenario/src/", "tracecheck/", "labs/src/"];
 
 /// Returns whether a file is student-written. The path is relative to the workspace root.
 pub type IsStudentFile = fn(&str) -> bool;
@@ -22,7 +23,8 @@ pub fn prefer_student_files(is_student_file: IsStudentFile) {
 
 /// Returns the root of the workspace under test, with a trailing slash.
 ///
-/// This crate may have been built in another copy of the course, so its own build-time location is only a fallback.
+/// This crate may have been built in another copy of the course, so its own build-time location is
+/// only a fallback.
 fn root() -> &'static str {
     const CRATE_DIR: &str = "labrpc/sim/";
     static ROOT: LazyLock<String> = LazyLock::new(|| {
@@ -34,8 +36,10 @@ fn root() -> &'static str {
             .find(|root| root.join(CRATE_DIR).is_dir());
         let build_root = concat!(env!("CARGO_MANIFEST_DIR"), "/");
         let build_root = build_root.strip_suffix(CRATE_DIR).unwrap_or(build_root);
-        runtime_root
-            .map_or_else(|| build_root.to_owned(), |root| format!("{}/", root.display()).replace('\\', "/"))
+        runtime_root.map_or_else(
+            || build_root.to_owned(),
+            |root| format!("{}/", root.display()).replace('\\', "/"),
+        )
     });
     &ROOT
 }
@@ -50,16 +54,17 @@ pub(crate) fn without_root(path: &str) -> &str {
     path.strip_prefix(root()).unwrap_or(path)
 }
 
-/// Returns the innermost location in the user's own code as file and line, or `None` if the backtrace contains only kit
-/// code.
+/// Returns the innermost location in the user's own code as file and line, or `None` if the
+/// backtrace contains only kit code.
 pub fn find_location(backtrace: &Backtrace) -> Option<String> {
     let frames = user_frames(backtrace);
     let frame = frames.iter().find(|frame| frame.is_student_code()).or_else(|| frames.first())?;
     Some(format!("{}:{}", frame.file, frame.line))
 }
 
-/// Returns the student-written functions in the backtrace or, if there are none, the innermost function in the user's
-/// own code. Removes duplicates, because a stack overflow can repeat the same function a hundred thousand times.
+/// Returns the student-written functions in the backtrace or, if there are none, the innermost
+/// function in the user's own code. Removes duplicates, because a stack overflow can repeat the
+/// same function a hundred thousand times.
 pub fn find_functions(backtrace: &Backtrace) -> Vec<String> {
     let mut frames = user_frames(backtrace);
     if frames.iter().any(Frame::is_student_code) {
@@ -67,7 +72,8 @@ pub fn find_functions(backtrace: &Backtrace) -> Vec<String> {
     } else {
         frames.truncate(1);
     }
-    let names: SortedMap<String, ()> = frames.into_iter().map(|frame| (frame.function, ())).collect();
+    let names: SortedMap<String, ()> =
+        frames.into_iter().map(|frame| (frame.function, ())).collect();
     names.iter().map(|(name, ())| name.clone()).collect()
 }
 
@@ -112,8 +118,8 @@ fn user_frames(backtrace: &Backtrace) -> Vec<Frame> {
     text.lines().filter_map(parse_frame).collect()
 }
 
-/// Returns the file and line of a frame such as `/path/file.rs:7:9`, if the file is in the workspace and not part of
-/// the kit.
+/// Returns the file and line of a frame such as `/path/file.rs:7:9`, if the file is in the
+/// workspace and not part of the kit.
 fn user_location(frame: &str) -> Option<(String, String)> {
     let frame = frame.replace('\\', "/");
     // The build may have made paths relative to the workspace.

@@ -19,8 +19,8 @@ use std::task::{Poll, Waker};
 use tarpc::ServerError;
 use tarpc::client::RpcError;
 
-/// Returns the kind of a serialized message, so that the trace can identify lost messages. The flag is true for
-/// replies.
+/// Returns the kind of a serialized message, so that the trace can identify lost messages. The flag
+/// is true for replies.
 pub type Describe = fn(&[u8], bool) -> Option<Kind>;
 
 /// Network traffic since the start of the run.
@@ -47,7 +47,12 @@ pub(crate) struct Network {
 }
 
 impl Network {
-    pub(crate) fn new(seed: u64, nodes: Rc<Nodes>, faults: Rc<FaultCounter>, recorder: Recorder) -> Self {
+    pub(crate) fn new(
+        seed: u64,
+        nodes: Rc<Nodes>,
+        faults: Rc<FaultCounter>,
+        recorder: Recorder,
+    ) -> Self {
         Network {
             clock: nodes.clock.clone(),
             nodes,
@@ -141,8 +146,13 @@ impl Wire for SimWire {
         let slot = Rc::new(Slot::default());
         // Requests are variants of an enum, whose encoding begins with the variant's number.
         let method = request.body.first().copied().unwrap_or(0);
-        Rc::new(Call { wire: self.clone(), slot: slot.clone(), method, was_held: Cell::new(false) })
-            .send(request);
+        Rc::new(Call {
+            wire: self.clone(),
+            slot: slot.clone(),
+            method,
+            was_held: Cell::new(false),
+        })
+        .send(request);
         Box::pin(poll_fn(move |cx| match slot.result.borrow_mut().take() {
             Some(result) => Poll::Ready(result),
             None => {
@@ -162,7 +172,8 @@ struct Call {
 }
 
 impl Call {
-    /// Asks the test what to do with the request or the reply. Returns `None` if it is sent as usual.
+    /// Asks the test what to do with the request or the reply. Returns `None` if it is sent as
+    /// usual.
     fn intercept(&self, is_reply: bool) -> Option<Handling> {
         let network = &self.wire.network;
         let (from, to) = self.sender_and_receiver(is_reply);
@@ -201,8 +212,9 @@ impl Call {
             Some(Handling::Lose) => return self.lose(Some(&request), false, "dropped at random"),
             Some(Handling::Hold(latch)) => {
                 self.was_held.set(true);
-                return latch
-                    .hold(move || self.wire.network.clone().schedule(0, move || self.serve(request)));
+                return latch.hold(move || {
+                    self.wire.network.clone().schedule(0, move || self.serve(request))
+                });
             }
             Some(Handling::Repeat(latch)) => {
                 let call = self.clone();
@@ -243,7 +255,11 @@ impl Call {
         let network = &self.wire.network;
         let (from, to) = self.sender_and_receiver(false);
         if network.links.is_cut(from, to) {
-            return self.lose(Some(&request), false, "the link was cut while the message was in flight");
+            return self.lose(
+                Some(&request),
+                false,
+                "the link was cut while the message was in flight",
+            );
         }
         self.serve(request);
     }
@@ -316,8 +332,9 @@ impl Call {
         self.slot.fill(response.map_err(RpcError::Server));
     }
 
-    /// Returns the minimum delay, for a message that would have been dropped but that the plan delivers. Draws the same
-    /// number of random values as a drop would, so that the rest of the run changes as little as possible.
+    /// Returns the minimum delay, for a message that would have been dropped but that the plan
+    /// delivers. Draws the same number of random values as a drop would, so that the rest of the
+    /// run changes as little as possible.
     fn delay_without_loss(&self, delay: &RangeInclusive<u64>) -> u64 {
         self.draw_time_to_failure();
         *delay.start()
@@ -334,10 +351,16 @@ impl Call {
     fn lose(&self, packet: Option<&Packet<Vec<u8>>>, is_reply: bool, reason: &str) {
         let (from, to) = self.sender_and_receiver(is_reply);
         if let Some(method) = &self.wire.method {
-            let event =
-                Event::RpcLost { from, to, method: method.to_string(), is_reply, why: reason.to_owned() };
+            let event = Event::RpcLost {
+                from,
+                to,
+                method: method.to_string(),
+                is_reply,
+                why: reason.to_owned(),
+            };
             self.wire.network.recorder.record(event, None, packet.and_then(|packet| packet.stamp));
-        } else if let (Some(from), Some(to), Some(Packet { body, .. })) = (from.server(), to.server(), packet)
+        } else if let (Some(from), Some(to), Some(Packet { body, .. })) =
+            (from.server(), to.server(), packet)
             && !body.is_empty()
         {
             let kind = (self.wire.describe)(body, is_reply);
@@ -353,12 +376,14 @@ impl Call {
     fn fail(&self) {
         let delay = self.draw_time_to_failure();
         let slot = self.slot.clone();
-        let error = RpcError::Server(ServerError::new(io::ErrorKind::TimedOut, "no answer".to_owned()));
+        let error =
+            RpcError::Server(ServerError::new(io::ErrorKind::TimedOut, "no answer".to_owned()));
         self.wire.network.schedule(delay, move || slot.fill(Err(error)));
     }
 }
 
-/// Held by the task that serves a request. If the task is dropped before it replies, the call fails.
+/// Held by the task that serves a request. If the task is dropped before it replies, the call
+/// fails.
 struct ReplyGuard(Option<Rc<Call>>);
 
 impl Drop for ReplyGuard {

@@ -35,7 +35,8 @@ pub(crate) struct Nodes {
 pub(crate) struct NodeState {
     pub(crate) incarnation: Incarnation,
     pub(crate) recorder: Recorder,
-    /// The incarnation's number in the trace. One that crashes before its first record leaves no gap.
+    /// The incarnation's number in the trace. One that crashes before its first record leaves no
+    /// gap.
     traced_number: u32,
     handlers: SortedMap<&'static str, Rc<dyn Handler>>,
     pub(crate) disk: Rc<SimDisk>,
@@ -77,8 +78,9 @@ impl Nodes {
         let previous = self.states.borrow_mut().remove(&node);
         let incarnation =
             Incarnation::new(node, previous.as_ref().map_or(1, |old| old.incarnation.number + 1));
-        let traced_number =
-            previous.as_ref().map_or(1, |old| old.traced_number + u32::from(old.recorder.last().is_some()));
+        let traced_number = previous
+            .as_ref()
+            .map_or(1, |old| old.traced_number + u32::from(old.recorder.last().is_some()));
         let disk = previous.map_or_else(|| self.new_disk(node), |old| old.disk);
         let number = incarnation.number;
         let recorder = Recorder::new(self.trace.clone(), node, traced_number);
@@ -119,11 +121,14 @@ impl Nodes {
         }
     }
 
-    /// Ends the node's incarnation immediately: from now on it sends, writes and records nothing. Its tasks are dropped
-    /// later by [`Nodes::drop_dead_tasks`], because one of them may be running. Does nothing if the node is down.
+    /// Ends the node's incarnation immediately: from now on it sends, writes and records nothing.
+    /// Its tasks are dropped later by [`Nodes::drop_dead_tasks`], because one of them may be
+    /// running. Does nothing if the node is down.
     pub(crate) fn crash(&self, node: Node) {
         let mut states = self.states.borrow_mut();
-        let Some(state) = states.get_mut(&node).filter(|state| state.incarnation.is_alive()) else { return };
+        let Some(state) = states.get_mut(&node).filter(|state| state.incarnation.is_alive()) else {
+            return;
+        };
         state.incarnation.end();
         let last = state.recorder.last();
         state.recorder.close();
@@ -136,8 +141,8 @@ impl Nodes {
         drop(handlers);
         disk.crash();
         if let Some(server_id) = node.server() {
-            // The crash happens after everything that the incarnation recorded, so its cause is the last of those
-            // records.
+            // The crash happens after everything that the incarnation recorded, so its cause is the
+            // last of those records.
             self.recorder.record(Event::Crash { server_id }, None, last);
         }
     }
@@ -176,7 +181,8 @@ impl Nodes {
         }
     }
 
-    /// Returns the handler for calls to `service` at this node, if the node is running and provides the service.
+    /// Returns the handler for calls to `service` at this node, if the node is running and provides
+    /// the service.
     pub(crate) fn handler(
         &self,
         node: Node,
@@ -204,8 +210,8 @@ impl Nodes {
         })
     }
 
-    /// Removes all nodes. Handlers can hold calls that in turn hold the network, so the run's memory would otherwise
-    /// leak.
+    /// Removes all nodes. Handlers can hold calls that in turn hold the network, so the run's
+    /// memory would otherwise leak.
     pub(crate) fn clear(&self) {
         let states = std::mem::take(&mut *self.states.borrow_mut());
         states.values().for_each(|state| state.incarnation.end());

@@ -42,7 +42,8 @@ pub enum Abort {
         /// File and line in the user's own code, if known.
         place: Option<String>,
     },
-    /// No further event is possible, but the test is still waiting. The message lists the nodes that are waiting.
+    /// No further event is possible, but the test is still waiting. The message lists the nodes
+    /// that are waiting.
     Deadlock(String),
     /// Tasks keep waking each other without virtual time advancing. The message gives the location.
     Livelock(String),

@@ -1,4 +1,5 @@
-//! Catches panics in simulated code, records their message and location, and keeps them off the terminal.
+//! Catches panics in simulated code, records their message and location, and keeps them off the
+//! terminal.
 
 use crate::location::without_root;
 use labrpc::{NotImplemented, STILL_BORROWED, panic_message, with_handled};
@@ -27,9 +28,9 @@ pub(crate) fn catch<T>(f: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
             if !CATCHING.get() {
                 return previous(info);
             }
-            let location = info
-                .location()
-                .map_or_else(String::new, |location| format!("{}:{}", location.file(), location.line()));
+            let location = info.location().map_or_else(String::new, |location| {
+                format!("{}:{}", location.file(), location.line())
+            });
             LAST_PANIC.set(Some((panic_message(info.payload()).to_owned(), location)));
         }));
     });
@@ -39,8 +40,9 @@ pub(crate) fn catch<T>(f: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
     result.map_err(|payload| match payload.downcast::<NotImplemented>() {
         Ok(stub) => CaughtPanic::NotImplemented(*stub),
         Err(payload) => {
-            let (message, location) =
-                LAST_PANIC.take().unwrap_or_else(|| (panic_message(&*payload).to_owned(), String::new()));
+            let (message, location) = LAST_PANIC
+                .take()
+                .unwrap_or_else(|| (panic_message(&*payload).to_owned(), String::new()));
             match message.strip_suffix(STILL_BORROWED) {
                 // Blame the code that holds the borrow, not the code that failed to borrow.
                 Some(location) => CaughtPanic::Panic {

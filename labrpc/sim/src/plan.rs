@@ -1,13 +1,14 @@
-//! Plans: which faults, losses and clients are left out of a run. Shrinking a failing run means searching for such a
-//! plan.
+//! Plans: which faults, losses and clients are left out of a run. Shrinking a failing run means
+//! searching for such a plan.
 //!
-//! A plan removes events from the run that the same seed would otherwise produce, without the scenario knowing. A
-//! suppressed event still draws as many random numbers as before, so that the rest of the run changes as little as
-//! possible. Rejected: replaying a list of faults instead of the scenario's code, because faults depend on which server
-//! is the leader; using fewer seeds, which does not shrink a run.
+//! A plan removes events from the run that the same seed would otherwise produce, without the
+//! scenario knowing. A suppressed event still draws as many random numbers as before, so that the
+//! rest of the run changes as little as possible. Rejected: replaying a list of faults instead of
+//! the scenario's code, because faults depend on which server is the leader; using fewer seeds,
+//! which does not shrink a run.
 //!
-//! Invariants: the default plan changes nothing. Any other plan yields a run that the same test could have produced
-//! under better conditions. Healing is never left out.
+//! Invariants: the default plan changes nothing. Any other plan yields a run that the same test
+//! could have produced under better conditions. Healing is never left out.
 
 use crate::clock::Clock;
 use crate::link::{Link, MS};
@@ -22,13 +23,13 @@ use std::rc::Rc;
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Plan {
-    /// The numbers of the faults to inject, or `None` for all of them. A fault is a crash, a pause, a partition, an
-    /// isolation, or all links that are cut (or degraded) at the same instant. Faults are numbered from 1 in call
-    /// order; a call that changes nothing still gets a number.
+    /// The numbers of the faults to inject, or `None` for all of them. A fault is a crash, a pause,
+    /// a partition, an isolation, or all links that are cut (or degraded) at the same instant.
+    /// Faults are numbered from 1 in call order; a call that changes nothing still gets a number.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub faults: Option<BTreeSet<u64>>,
-    /// The numbers of the losses to inject, or `None` for all of them. A loss is a message that is randomly lost,
-    /// duplicated or delayed. Losses are numbered from 1 in chronological order.
+    /// The numbers of the losses to inject, or `None` for all of them. A loss is a message that is
+    /// randomly lost, duplicated or delayed. Losses are numbered from 1 in chronological order.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub losses: Option<BTreeSet<u64>>,
     /// Whether every message gets its link's minimum delay.
@@ -106,7 +107,8 @@ pub(crate) enum Group {
     Links,
 }
 
-/// Numbers the faults and losses of a run, checks each against the plan, and records those that happen.
+/// Numbers the faults and losses of a run, checks each against the plan, and records those that
+/// happen.
 pub(crate) struct FaultCounter {
     clock: Rc<Clock>,
     plan: Plan,
@@ -149,14 +151,17 @@ impl FaultCounter {
         is_included.then_some(number)
     }
 
-    /// Records a fault that had an effect, as `verb what`. Further calls with the same number extend its description.
+    /// Records a fault that had an effect, as `verb what`. Further calls with the same number
+    /// extend its description.
     pub(crate) fn record_fault(&self, number: u64, verb: &str, description: &str) {
         let faults = &mut self.log.borrow_mut().faults;
         match faults.last_mut().filter(|last| last.number == number) {
             Some(last) => last.what.push_str(&format!(", {description}")),
-            None => {
-                faults.push(Fault { number, t_ns: self.clock.now(), what: format!("{verb} {description}") })
-            }
+            None => faults.push(Fault {
+                number,
+                t_ns: self.clock.now(),
+                what: format!("{verb} {description}"),
+            }),
         }
     }
 
@@ -185,23 +190,35 @@ impl FaultCounter {
 /// Briefly describes how a link was degraded, or returns `None` if it was not.
 pub(crate) fn describe_degradation(before: &Link, after: &Link) -> Option<String> {
     let mut changes = Vec::new();
-    let mut note = |is_worse: bool, description: String| is_worse.then(|| changes.push(description));
-    let format_ms = |range: &RangeInclusive<u64>| format!("{}–{} ms", range.start() / MS, range.end() / MS);
+    let mut note =
+        |is_worse: bool, description: String| is_worse.then(|| changes.push(description));
+    let format_ms =
+        |range: &RangeInclusive<u64>| format!("{}–{} ms", range.start() / MS, range.end() / MS);
     note(after.cut && !before.cut, "cut".to_owned());
     note(
         after.lose_requests > before.lose_requests,
         format!("loses {} in 1000 requests", after.lose_requests),
     );
-    note(after.lose_replies > before.lose_replies, format!("loses {} in 1000 replies", after.lose_replies));
+    note(
+        after.lose_replies > before.lose_replies,
+        format!("loses {} in 1000 replies", after.lose_replies),
+    );
     note(
         after.duplicate_requests > before.duplicate_requests,
         format!("duplicates {} in 1000 requests", after.duplicate_requests),
     );
     note(
         after.late_replies.0 > before.late_replies.0,
-        format!("delays {} in 1000 replies by {}", after.late_replies.0, format_ms(&after.late_replies.1)),
+        format!(
+            "delays {} in 1000 replies by {}",
+            after.late_replies.0,
+            format_ms(&after.late_replies.1)
+        ),
     );
-    note(after.delay_ns.end() > before.delay_ns.end(), format!("takes {}", format_ms(&after.delay_ns)));
+    note(
+        after.delay_ns.end() > before.delay_ns.end(),
+        format!("takes {}", format_ms(&after.delay_ns)),
+    );
     note(
         after.failure_ns.end() > before.failure_ns.end(),
         format!("reports failures after {}", format_ms(&after.failure_ns)),

@@ -1,6 +1,8 @@
-//! Records what a node's code prints during a run, line by line, at the virtual time at which it was printed.
+//! Records what a node's code prints during a run, line by line, at the virtual time at which it
+//! was printed.
 //!
-//! These records come from the network's recorder, so printing does not affect the numbering of a node's own records.
+//! These records come from the network's recorder, so printing does not affect the numbering of a
+//! node's own records.
 
 use crate::turn;
 use labrpc::Recorder;
@@ -36,8 +38,9 @@ pub(crate) fn start_capture(recorder: Option<Recorder>) {
 /// Ends a line that was left incomplete in this turn.
 pub(crate) fn end_line() {
     let is_open = || {
-        PRINTER
-            .with_borrow(|printer| printer.as_ref().is_some_and(|printer| !printer.partial_line.is_empty()))
+        PRINTER.with_borrow(|printer| {
+            printer.as_ref().is_some_and(|printer| !printer.partial_line.is_empty())
+        })
     };
     if is_open() {
         capture(format_args!("\n"));
@@ -75,7 +78,9 @@ impl Printer {
         let line = match self.lines {
             ..=MAX_LINES => line,
             _ if self.lines == MAX_LINES + 1 => {
-                format!("(more than {MAX_LINES} lines: the remaining output of this run is omitted)")
+                format!(
+                    "(more than {MAX_LINES} lines: the remaining output of this run is omitted)"
+                )
             }
             _ => return,
         };

@@ -1,7 +1,7 @@
 //! Seeded randomness, with an independent stream for each purpose.
 //!
-//! Drawing an extra number for one purpose therefore does not affect the others: a run with one fewer fault stays
-//! similar to the original.
+//! Drawing an extra number for one purpose therefore does not affect the others: a run with one
+//! fewer fault stays similar to the original.
 
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;

@@ -1,5 +1,5 @@
-//! The test's API for controlling nodes and time, and for inspecting the world. Fault injection and healing are in
-//! `faults`.
+//! The test's API for controlling nodes and time, and for inspecting the world. Fault injection and
+//! healing are in `faults`.
 
 use crate::intercept::{Handling, Message};
 use crate::network::{Counters, Describe, SimWire};
@@ -34,18 +34,20 @@ impl Sim {
         self.world.seed
     }
 
-    /// Calls `watcher` with every record as it is created, after the earlier watchers. If it returns true, the run stops.
+    /// Calls `watcher` with every record as it is created, after the earlier watchers. If it
+    /// returns true, the run stops.
     pub fn watch(&self, watcher: impl FnMut(&Record) -> bool + 'static) {
         self.world.trace.watch(Box::new(watcher));
     }
 
-    /// Calls `interceptor` with every message before it is sent. It returns `None` for those that are sent as usual.
+    /// Calls `interceptor` with every message before it is sent. It returns `None` for those that
+    /// are sent as usual.
     pub fn intercept(&self, interceptor: impl FnMut(&Message) -> Option<Handling> + 'static) {
         self.world.network.interceptor.replace(Some(Box::new(interceptor)));
     }
 
-    /// Runs `main` as the test's own task, together with the world around it, until the run ends; then closes the
-    /// trace. The world cannot run again.
+    /// Runs `main` as the test's own task, together with the world around it, until the run ends;
+    /// then closes the trace. The world cannot run again.
     pub fn run(&self, main: impl Future<Output = ()> + 'static) -> (Outcome, FinishedTrace) {
         printed::start_capture(Some(self.world.fault_recorder.clone()));
         let outcome = self.world.run(Box::pin(main));
@@ -73,14 +75,16 @@ impl Sim {
 
     /// Waits in virtual time, but no longer than the plan allows.
     pub async fn sleep(&self, duration: Duration) {
-        let max_wait = self.world.faults.plan().wait_ms.map_or(Duration::MAX, Duration::from_millis);
+        let max_wait =
+            self.world.faults.plan().wait_ms.map_or(Duration::MAX, Duration::from_millis);
         let duration = duration.min(max_wait).as_nanos() as u64;
         self.world.clock.sleep_until(self.world.clock.now() + duration).await;
     }
 
-    /// Runs `code` on behalf of `node`, even though the test awaits it in its own task. A panic, blocking call or
-    /// infinite loop is therefore attributed to the node, along with its location. Rejected: a separate task for each
-    /// such call, which would finish later than the call and change every run.
+    /// Runs `code` on behalf of `node`, even though the test awaits it in its own task. A panic,
+    /// blocking call or infinite loop is therefore attributed to the node, along with its location.
+    /// Rejected: a separate task for each such call, which would finish later than the call and
+    /// change every run.
     pub async fn on<T>(&self, node: Node, code: impl Future<Output = T>) -> T {
         let mut code = std::pin::pin!(code);
         std::future::poll_fn(|cx| self.world.run_as(node, || code.as_mut().poll(cx))).await
@@ -98,9 +102,9 @@ impl Sim {
 
     /// Starts a node, or the next incarnation of one that is down.
     ///
-    /// If the plan skipped the node's last crash, the node is still running even though the test assumes it is down. In
-    /// that case, it crashes now and keeps everything it wrote. Rejected: refusing to start it; making every scenario
-    /// check for this case.
+    /// If the plan skipped the node's last crash, the node is still running even though the test
+    /// assumes it is down. In that case, it crashes now and keeps everything it wrote. Rejected:
+    /// refusing to start it; making every scenario check for this case.
     ///
     /// # Panics
     /// Panics if the node is running for any other reason, which is a bug in the test.
@@ -122,13 +126,15 @@ impl Sim {
 
     /// Lets the nodes use `labrpc::system` and `labrpc::tcp` until the run ends.
     pub fn enable_sockets(&self) {
-        let system =
-            SimulatedSystem { network: self.world.network.clone(), machines: self.world.machines.clone() };
+        let system = SimulatedSystem {
+            network: self.world.network.clone(),
+            machines: self.world.machines.clone(),
+        };
         labrpc::system::simulate(Some(Rc::new(system)));
     }
 
-    /// Ends a node's incarnation because its program has exited. Unlike a crash, this is not a fault, and the node's own
-    /// task may call it.
+    /// Ends a node's incarnation because its program has exited. Unlike a crash, this is not a
+    /// fault, and the node's own task may call it.
     pub fn exit(&self, node: Node) {
         self.world.nodes.incarnation(node).closes_sockets.set(Some(true));
         self.halt(node);
@@ -153,18 +159,38 @@ impl Sim {
     }
 
     /// Returns a connection from the current incarnation of `from` to a service on `to`.
-    pub fn wire(&self, from: Node, to: Node, service: &'static str, describe: Describe) -> Rc<dyn Wire> {
+    pub fn wire(
+        &self,
+        from: Node,
+        to: Node,
+        service: &'static str,
+        describe: Describe,
+    ) -> Rc<dyn Wire> {
         let World { nodes, network, .. } = &*self.world;
         let caller = nodes.incarnation(from);
         Rc::new(SimWire { network: network.clone(), caller, to, service, describe, method: None })
     }
 
-    /// Like [`wire`](Self::wire), for calls of one method. Losses are recorded with its name and their cause.
-    pub fn wire_for_method(&self, from: Node, to: Node, service: &'static str, method: &str) -> Rc<dyn Wire> {
+    /// Like [`wire`](Self::wire), for calls of one method. Losses are recorded with its name and
+    /// their cause.
+    pub fn wire_for_method(
+        &self,
+        from: Node,
+        to: Node,
+        service: &'static str,
+        method: &str,
+    ) -> Rc<dyn Wire> {
         let World { nodes, network, .. } = &*self.world;
         let caller = nodes.incarnation(from);
         let method = Some(method.into());
-        Rc::new(SimWire { network: network.clone(), caller, to, service, describe: |_, _| None, method })
+        Rc::new(SimWire {
+            network: network.clone(),
+            caller,
+            to,
+            service,
+            describe: |_, _| None,
+            method,
+        })
     }
 
     /// Returns the test's own recorder.
@@ -177,7 +203,8 @@ impl Sim {
         self.world.nodes.is_up(node)
     }
 
-    /// Returns the number of crash points (writes and completed syncs) that the node's disk has passed.
+    /// Returns the number of crash points (writes and completed syncs) that the node's disk has
+    /// passed.
     pub fn crash_points(&self, node: Node) -> u64 {
         self.world.nodes.read(node, |state| state.disk.crash_points()).unwrap_or(0)
     }
@@ -197,7 +224,8 @@ impl Sim {
         self.world.network.sent_by(node, service)
     }
 
-    /// Returns the recorder of a node's latest incarnation, for nodes that the test implements itself.
+    /// Returns the recorder of a node's latest incarnation, for nodes that the test implements
+    /// itself.
     pub fn recorder(&self, node: Node) -> Option<Recorder> {
         self.world.nodes.read(node, |state| state.recorder.clone())
     }

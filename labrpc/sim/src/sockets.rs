@@ -1,8 +1,9 @@
-//! Connections that behave like TCP on the simulated links: bytes arrive once and in order, or the connection breaks.
+//! Connections that behave like TCP on the simulated links: bytes arrive once and in order, or the
+//! connection breaks.
 //!
-//! A segment that is lost or meets a cut link is sent again after a timeout that doubles each time, and holds up all later
-//! ones. When a process dies, its sockets are closed. When a whole machine does, the other end hears nothing until the
-//! machine is back and resets the connection.
+//! A segment that is lost or meets a cut link is sent again after a timeout that doubles each time,
+//! and holds up all later ones. When a process dies, its sockets are closed. When a whole machine
+//! does, the other end hears nothing until the machine is back and resets the connection.
 
 use crate::clock::register;
 use crate::incarnation::Incarnation;
@@ -85,8 +86,9 @@ impl Network {
 impl Connection {
     fn send(self: &Rc<Self>, side: usize, bytes: Vec<u8>) {
         let Connection { network, endpoints, directions } = &**self;
-        let delay_ns =
-            network.links.read(endpoints[side].node, endpoints[1 - side].node, |link| link.delay_ns.clone());
+        let delay_ns = network
+            .links
+            .read(endpoints[side].node, endpoints[1 - side].node, |link| link.delay_ns.clone());
         let delay_ns = network.delay(&delay_ns);
         network.count(bytes.len(), (side == 0).then_some((endpoints[side].node, "tcp")));
         let mut in_flight = directions[side].in_flight.borrow_mut();
@@ -116,7 +118,8 @@ impl Connection {
             || (network.chance(loss / 4) && network.faults.next_loss(from, to, "lose a segment"))
         {
             let retries = direction.retries.replace(direction.retries.get() + 1);
-            let timeout_ns = (RETRANSMISSION_NS.start() << retries.min(10)).min(*RETRANSMISSION_NS.end());
+            let timeout_ns =
+                (RETRANSMISSION_NS.start() << retries.min(10)).min(*RETRANSMISSION_NS.end());
             return self.deliver_after(side, timeout_ns);
         }
         direction.retries.set(0);
@@ -129,10 +132,14 @@ impl Connection {
             let handling =
                 network.interceptor.borrow_mut().as_mut().and_then(|intercept| intercept(&message));
             match handling {
-                Some(Handling::Lose) if network.faults.next_loss(from, to, "reset a connection") => {
+                Some(Handling::Lose)
+                    if network.faults.next_loss(from, to, "reset a connection") =>
+                {
                     return self.reset();
                 }
-                Some(Handling::Hold(latch)) if network.faults.next_loss(from, to, "stall a connection") => {
+                Some(Handling::Hold(latch))
+                    if network.faults.next_loss(from, to, "stall a connection") =>
+                {
                     let connection = self.clone();
                     return latch.hold(move || connection.deliver_after(side, 0));
                 }
@@ -156,10 +163,10 @@ impl Connection {
     /// Breaks the connection, once what is on its way from a closed end has had time to arrive.
     fn reset(self: &Rc<Self>) {
         let connection = self.clone();
-        let delay_ns = self
-            .network
-            .links
-            .read(self.endpoints[0].node, self.endpoints[1].node, |link| *link.delay_ns.end());
+        let delay_ns =
+            self.network
+                .links
+                .read(self.endpoints[0].node, self.endpoints[1].node, |link| *link.delay_ns.end());
         self.network.schedule(delay_ns, move || {
             for direction in &connection.directions {
                 direction.is_broken.set(true);
@@ -213,7 +220,11 @@ impl AsyncRead for Socket {
 }
 
 impl AsyncWrite for Socket {
-    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         let Connection { endpoints, directions, .. } = &*self.connection;
         let direction = &directions[self.side];
         let is_reset = directions[1 - self.side].is_broken.get();

@@ -6,9 +6,9 @@ use crate::panics::{self, CaughtPanic};
 use crate::{printed, turn};
 use labrpc::schema::Node;
 
-/// Calls code under test without a simulated world. Anything that would abort a simulated run is detected here as well:
-/// a panic, a blocked thread and, if another thread is monitoring this one, an infinite loop. Printed output is
-/// discarded, because explorations call the code 100,000 times.
+/// Calls code under test without a simulated world. Anything that would abort a simulated run is
+/// detected here as well: a panic, a blocked thread and, if another thread is monitoring this one,
+/// an infinite loop. Printed output is discarded, because explorations call the code 100,000 times.
 ///
 /// # Errors
 /// Returns an [`Abort`] if the code could not continue.

@@ -1,4 +1,5 @@
-//! The operating system of production programs that run in the simulation: addresses, wall clocks and threads.
+//! The operating system of production programs that run in the simulation: addresses, wall clocks
+//! and threads.
 //!
 //! The host name `hostN` has the address 10.0.0.N. Any node can listen at any address that is free.
 
@@ -63,8 +64,11 @@ impl SimulatedSystem {
         let mut timeout_ns = SYN_TIMEOUT_NS;
         loop {
             let to = find_listener().map_or(Node::Run, |(server, _)| server.node);
-            self.wait(2 * network.delay(&network.links.read(caller.node, to, |link| link.delay_ns.clone())))
-                .await;
+            self.wait(
+                2 * network
+                    .delay(&network.links.read(caller.node, to, |link| link.delay_ns.clone())),
+            )
+            .await;
             if !find_listener().is_some_and(is_unreachable) {
                 break;
             }
@@ -73,7 +77,9 @@ impl SimulatedSystem {
         }
         let local_address = match caller.node {
             Node::Server(server) => SocketAddr::from(([10, 0, 0, server.0], 50_000)),
-            Node::Client(number) => SocketAddr::from(([10, 1, (number >> 8) as u8, number as u8], 50_000)),
+            Node::Client(number) => {
+                SocketAddr::from(([10, 1, (number >> 8) as u8, number as u8], 50_000))
+            }
             _ => SocketAddr::from(([10, 2, 0, 1], 50_000)),
         };
         let refused_error = || io::Error::from(ErrorKind::ConnectionRefused);
@@ -86,8 +92,9 @@ impl SimulatedSystem {
 
 impl System for SimulatedSystem {
     fn resolve(&self, address: &str) -> io::Result<SocketAddr> {
-        let numeric_address =
-            address.strip_prefix("host").map_or_else(|| address.to_owned(), |rest| format!("10.0.0.{rest}"));
+        let numeric_address = address
+            .strip_prefix("host")
+            .map_or_else(|| address.to_owned(), |rest| format!("10.0.0.{rest}"));
         numeric_address.parse().map_err(|_| io::Error::new(ErrorKind::NotFound, "unknown host"))
     }
 
@@ -100,7 +107,10 @@ impl System for SimulatedSystem {
 
     fn listen(&self, address: SocketAddr) -> io::Result<Arrivals> {
         let mut listeners = self.machines.listeners.borrow_mut();
-        if listeners.get(&address).is_some_and(|(owner, backlog)| owner.is_alive() && !backlog.is_closed()) {
+        if listeners
+            .get(&address)
+            .is_some_and(|(owner, backlog)| owner.is_alive() && !backlog.is_closed())
+        {
             return Err(ErrorKind::AddrInUse.into());
         }
         let (backlog, arrivals) = mpsc::unbounded_channel();
@@ -109,13 +119,18 @@ impl System for SimulatedSystem {
     }
 
     fn unix_time(&self) -> Duration {
-        let offset = self.machines.clock_offsets.borrow().get(&self.current().node).copied().unwrap_or(0);
+        let offset =
+            self.machines.clock_offsets.borrow().get(&self.current().node).copied().unwrap_or(0);
         Duration::from_secs(START_SECONDS.saturating_add_signed(offset))
             + Duration::from_nanos(self.network.clock.now())
     }
 
     fn wait_for_thread(&self) -> LocalBoxFuture<'static, ()> {
         let max_ns = if self.network.chance(100) { 100 * MS } else { MS };
-        Box::pin(self.network.clock.sleep_until(self.network.clock.now() + self.network.delay(&(1..=max_ns))))
+        Box::pin(
+            self.network
+                .clock
+                .sleep_until(self.network.clock.now() + self.network.delay(&(1..=max_ns))),
+        )
     }
 }

@@ -10,7 +10,8 @@ use std::rc::Rc;
 /// Called with each record as it is created. Returns true to stop the run.
 pub(crate) type Watcher = Box<dyn FnMut(&Record) -> bool>;
 
-/// A run that outgrows a short one gets the memory for a long one at once, because each doubling copies all records.
+/// A run that outgrows a short one gets the memory for a long one at once, because each doubling
+/// copies all records.
 const SHORT_RUN_RECORDS: usize = 512;
 const LONG_RUN_RECORDS: usize = 16_384;
 
@@ -97,8 +98,8 @@ impl Sink for Trace {
     }
 }
 
-/// Vector clocks, computed in the simplest way: one clock per record. The judge computes them differently, so the two
-/// implementations cross-check each other.
+/// Vector clocks, computed in the simplest way: one clock per record. The judge computes them
+/// differently, so the two implementations cross-check each other.
 #[derive(Default)]
 pub(crate) struct Clocks {
     latest: SortedMap<Node, SortedMap<Node, u64>>,

@@ -13,8 +13,8 @@ thread_local! {
     static COUNTER: RefCell<Option<Arc<AtomicU64>>> = const { RefCell::new(None) };
 }
 
-/// Lets another thread monitor this one: `counter` is incremented whenever a turn starts or ends, so it is odd during a
-/// turn.
+/// Lets another thread monitor this one: `counter` is incremented whenever a turn starts or ends,
+/// so it is odd during a turn.
 pub fn count_turns(counter: Option<Arc<AtomicU64>>) {
     COUNTER.set(counter);
 }
@@ -57,7 +57,8 @@ pub(crate) fn end() {
     count(1);
 }
 
-/// Assigns the rest of this turn to another node. Returns the previous node, or `None` if there is no turn.
+/// Assigns the rest of this turn to another node. Returns the previous node, or `None` if there is
+/// no turn.
 pub(crate) fn switch_node(node: Node) -> Option<Node> {
     let (previous, ns) = TURN.get()?;
     TURN.set(Some((node, ns)));

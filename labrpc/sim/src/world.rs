@@ -19,8 +19,8 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-/// Maximum number of polls within one instant before the run counts as a livelock. A normal cluster step takes a few
-/// dozen.
+/// Maximum number of polls within one instant before the run counts as a livelock. A normal cluster
+/// step takes a few dozen.
 const MAX_POLLS_PER_INSTANT: u64 = 100_000;
 /// Number of extra polls used to find out which code is waking the tasks.
 const CAPTURED_POLLS: u64 = 100;
@@ -30,13 +30,13 @@ const CAPTURED_POLLS: u64 = 100;
 pub struct Options {
     /// Whether to store the records. Disabled only to measure the cost of recording.
     pub record: bool,
-    /// Whether to write vector clocks into the records. They are computed independently of the judge's clocks, and
-    /// doing so is slow.
+    /// Whether to write vector clocks into the records. They are computed independently of the
+    /// judge's clocks, and doing so is slow.
     pub clocks: bool,
     /// Virtual time after which the run ends with [`Abort::TimeUp`].
     pub limit: Duration,
-    /// The first `equal_draws` random numbers are the same on all nodes: with a value of 1, every node's first timer is
-    /// the same.
+    /// The first `equal_draws` random numbers are the same on all nodes: with a value of 1, every
+    /// node's first timer is the same.
     pub equal_draws: u32,
     /// What is left out of the run.
     pub plan: Plan,
@@ -77,13 +77,19 @@ impl World {
         let executor = Rc::<Executor>::default();
         let trace = Rc::new(Trace::new(clock.clone(), record, clocks));
         let fault_recorder = Recorder::new(trace.clone(), Node::Net, 1);
-        let nodes = Nodes::new(seed, equal_draws, executor.clone(), trace.clone(), fault_recorder.clone());
+        let nodes =
+            Nodes::new(seed, equal_draws, executor.clone(), trace.clone(), fault_recorder.clone());
         let faults = Rc::new(FaultCounter::new(clock.clone(), plan));
         World {
             seed,
             limit,
             test_recorder: Recorder::new(trace.clone(), Node::Run, 1),
-            network: Rc::new(Network::new(seed, nodes.clone(), faults.clone(), fault_recorder.clone())),
+            network: Rc::new(Network::new(
+                seed,
+                nodes.clone(),
+                faults.clone(),
+                fault_recorder.clone(),
+            )),
             clock,
             executor,
             trace,
@@ -105,17 +111,20 @@ impl World {
         }));
         let mut polls = 0;
         let mut next = None;
-        // A task is found at the end of one call and polled at the start of the next, so that it gets the whole budget.
+        // A task is found at the end of one call and polled at the start of the next, so that it
+        // gets the whole budget.
         tokio::world::with_budgets(|| {
-            if let Some(outcome) = next.take().and_then(|running| self.run_task(running, &done, &mut polls)) {
+            if let Some(outcome) =
+                next.take().and_then(|running| self.run_task(running, &done, &mut polls))
+            {
                 return Some(outcome);
             }
             self.next_task(&mut polls).map(|running| next = Some(running)).err()
         })
     }
 
-    /// Returns the next task that can run, and advances the clock if there is none at this instant. `polls` counts the
-    /// polls since the clock last advanced.
+    /// Returns the next task that can run, and advances the clock if there is none at this instant.
+    /// `polls` counts the polls since the clock last advanced.
     fn next_task(&self, polls: &mut u64) -> Result<RunningTask, Outcome> {
         loop {
             if let Some(running) = self.executor.next() {
@@ -134,7 +143,12 @@ impl World {
     }
 
     /// Polls a task. Returns the outcome if that ends the run.
-    fn run_task(&self, running: RunningTask, done: &Cell<bool>, polls: &mut u64) -> Option<Outcome> {
+    fn run_task(
+        &self,
+        running: RunningTask,
+        done: &Cell<bool>,
+        polls: &mut u64,
+    ) -> Option<Outcome> {
         if let Some(abort) = self.poll(running) {
             return Some(Outcome::Aborted(abort));
         }
@@ -166,7 +180,8 @@ impl World {
         turn::end();
         tokio::world::enter(previous_world);
         let t_ns = self.clock.now();
-        if let Some((node, misuse, location)) = self.pending_misuse.take().or_else(|| self.take_misuse(node))
+        if let Some((node, misuse, location)) =
+            self.pending_misuse.take().or_else(|| self.take_misuse(node))
         {
             return Some(Abort::Misused { node, t_ns, what: misuse, place: location });
         }
@@ -234,8 +249,8 @@ impl World {
             })
             .collect();
         Abort::Deadlock(format!(
-            "At {} the run is deadlocked: no timer is set, no message is in transit and no task can run. \
-             Still waiting: {}.",
+            "At {} the run is deadlocked: no timer is set, no message is in transit and no task \
+             can run. Still waiting: {}.",
             self.format_time(),
             waiting.join(", "),
         ))
@@ -246,8 +261,8 @@ impl World {
         let subject = node.map_or_else(|| "tasks".to_owned(), |node| format!("tasks of {node}"));
         let location = location.map_or_else(String::new, |location| format!(", at {location}"));
         Abort::Livelock(format!(
-            "At {} {subject} were woken {MAX_POLLS_PER_INSTANT} times even though no time passed: some code is \
-             polling in a loop instead of waiting for a message or a timer{location}.",
+            "At {} {subject} were woken {MAX_POLLS_PER_INSTANT} times even though no time passed: \
+             some code is polling in a loop instead of waiting for a message or a timer{location}.",
             self.format_time()
         ))
     }

@@ -1,12 +1,13 @@
 //! A node's disk, stored in a directory with the files `journal`, `incarnation` and `lock`.
 //!
-//! To replace a file, a new one is written under a temporary name, synced and renamed, and then the directory is
-//! synced. The journal is the only file that is also appended to.
+//! To replace a file, a new one is written under a temporary name, synced and renamed, and then the
+//! directory is synced. The journal is the only file that is also appended to.
 //!
 //! Invariants
-//! - The journal is synced when the disk is opened, so that everything read at that time is durable.
-//! - After the first failure, nothing is written and every later sync fails, because the state of the file is unknown
-//!   after a failed sync.
+//! - The journal is synced when the disk is opened, so that everything read at that time is
+//!   durable.
+//! - After the first failure, nothing is written and every later sync fails, because the state of
+//!   the file is unknown after a failed sync.
 //! - If the `incarnation` file exists, so does the journal.
 //! - Two processes never use the directory at the same time.
 //!
@@ -27,14 +28,15 @@ use std::sync::Arc;
 pub enum OpenError {
     /// Another process is using the directory.
     #[error(
-        "{} is in use by another process, but every server needs its own data directory: stop the other \
-         process, or choose another directory", .0.display()
+        "{} is in use by another process, but every server needs its own data directory: stop the \
+         other process, or choose another directory", .0.display()
     )]
     Locked(PathBuf),
     /// The files are damaged in a way that a crash cannot cause.
     #[error(
-        "{}, byte {offset}: {what}. A crash cannot cause this damage, and continuing after losing durable data \
-         could break promises that the server made. Replace the server with a new one that has an empty directory", file.display()
+        "{}, byte {offset}: {what}. A crash cannot cause this damage, and continuing after losing \
+         durable data could break promises that the server made. Replace the server with a new one \
+         that has an empty directory", file.display()
     )]
     Damaged {
         /// The file.
@@ -58,7 +60,10 @@ pub enum OpenError {
 }
 
 /// Adds the failed operation to an I/O error: `.map_err(io_context("read", path))`.
-fn io_context<'a>(operation: &'static str, path: &'a Path) -> impl FnOnce(io::Error) -> OpenError + use<'a> {
+fn io_context<'a>(
+    operation: &'static str,
+    path: &'a Path,
+) -> impl FnOnce(io::Error) -> OpenError + use<'a> {
     move |error| OpenError::Io { doing: operation, path: path.to_owned(), why: error }
 }
 
@@ -97,7 +102,8 @@ struct State {
 }
 
 impl FileDisk {
-    /// Locks the directory and starts the node's next incarnation. Creates the directory if it does not exist.
+    /// Locks the directory and starts the node's next incarnation. Creates the directory if it does
+    /// not exist.
     ///
     /// If a crash left an incomplete record at the end of the journal, it is truncated.
     ///
@@ -108,7 +114,8 @@ impl FileDisk {
         if !dir.exists() {
             crate::private::create_dir_all(&dir).map_err(io_context("create", &dir))?;
             let parent = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
-            sync_dir(parent.unwrap_or(Path::new("."))).map_err(io_context("sync the parent of", &dir))?;
+            sync_dir(parent.unwrap_or(Path::new(".")))
+                .map_err(io_context("sync the parent of", &dir))?;
         }
         let lock = acquire_lock(&dir)?;
         let counter_path = dir.join("incarnation");
@@ -121,7 +128,9 @@ impl FileDisk {
         let incarnation = previous.unwrap_or(0) + 1;
         replace(&dir, "incarnation", &[format!("{incarnation}\n").as_bytes()])
             .map_err(io_context("write", &counter_path))?;
-        Ok(FileDisk { inner: Rc::new(Inner { dir, incarnation, state: RefCell::new(state), _lock: lock }) })
+        Ok(FileDisk {
+            inner: Rc::new(Inner { dir, incarnation, state: RefCell::new(state), _lock: lock }),
+        })
     }
 
     /// Returns the node's current incarnation: 1 on the first start, incremented on every restart.
@@ -138,7 +147,9 @@ fn acquire_lock(dir: &Path) -> Result<File, OpenError> {
     match fs4::FileExt::try_lock(&file) {
         Ok(()) => Ok(file),
         Err(fs4::TryLockError::WouldBlock) => Err(OpenError::Locked(dir.to_owned())),
-        Err(fs4::TryLockError::Error(error)) => Err(OpenError::Io { doing: "lock", path, why: error }),
+        Err(fs4::TryLockError::Error(error)) => {
+            Err(OpenError::Io { doing: "lock", path, why: error })
+        }
     }
 }
 
@@ -160,19 +171,26 @@ fn read_counter(path: &Path) -> Result<Option<u32>, OpenError> {
 /// Opens the journal, or creates an empty one. Truncates a torn tail, and makes the rest durable.
 fn open_journal(dir: &Path, must_exist: bool) -> Result<State, OpenError> {
     let path = dir.join("journal");
-    let damage_error = |offset, problem| OpenError::Damaged { file: path.clone(), offset, what: problem };
+    let damage_error =
+        |offset, problem| OpenError::Damaged { file: path.clone(), offset, what: problem };
     if !path.exists() {
         if must_exist {
-            return Err(damage_error(0, "it does not exist, but the server has run before".to_owned()));
+            return Err(damage_error(
+                0,
+                "it does not exist, but the server has run before".to_owned(),
+            ));
         }
-        replace(dir, "journal", &[&journal::encode_header(1)]).map_err(io_context("write", &path))?;
+        replace(dir, "journal", &[&journal::encode_header(1)])
+            .map_err(io_context("write", &path))?;
     }
     let bytes = fs::read(&path).map_err(io_context("read", &path))?;
-    let scan = journal::scan(&bytes).map_err(|Damage { offset, problem }| damage_error(offset, problem))?;
+    let scan = journal::scan(&bytes)
+        .map_err(|Damage { offset, problem }| damage_error(offset, problem))?;
     let file = open_for_append(&path).map_err(io_context("open", &path))?;
     if scan.end < bytes.len() as u64 {
         // Windows cannot truncate a file that was opened for appending.
-        let truncated = OpenOptions::new().write(true).open(&path).and_then(|file| file.set_len(scan.end));
+        let truncated =
+            OpenOptions::new().write(true).open(&path).and_then(|file| file.set_len(scan.end));
         truncated.map_err(io_context("truncate", &path))?;
     }
     file.sync_all().map_err(io_context("sync", &path))?;
@@ -215,8 +233,13 @@ impl State {
         journal::encode_frame(self.last_written, self.last_durable, record, &mut self.buffer);
         // One call per record, so that killing the process leaves only the last record incomplete.
         self.file.as_ref().write_all(&self.buffer)?;
-        let length = u32::try_from(record.len()).expect("the length was checked when the frame was created");
-        self.positions.push_back(RecordPosition { number: self.last_written, offset: self.end, length });
+        let length =
+            u32::try_from(record.len()).expect("the length was checked when the frame was created");
+        self.positions.push_back(RecordPosition {
+            number: self.last_written,
+            offset: self.end,
+            length,
+        });
         self.end += self.buffer.len() as u64;
         self.size += u64::from(length);
         Ok(())
@@ -228,7 +251,9 @@ impl State {
     }
 
     fn failure(&self) -> io::Result<()> {
-        self.error.as_ref().map_or(Ok(()), |(kind, message)| Err(io::Error::new(*kind, message.clone())))
+        self.error
+            .as_ref()
+            .map_or(Ok(()), |(kind, message)| Err(io::Error::new(*kind, message.clone())))
     }
 
     /// Drops old records, if that is due, by rewriting the journal without them.
@@ -247,7 +272,10 @@ impl State {
         let mut rest = Vec::new();
         file.seek(SeekFrom::Start(from))?;
         file.read_to_end(&mut rest)?;
-        let first = self.positions.get(drop_count).map_or(self.last_written + 1, |position| position.number);
+        let first = self
+            .positions
+            .get(drop_count)
+            .map_or(self.last_written + 1, |position| position.number);
         replace(dir, "journal", &[&journal::encode_header(first), &rest])?;
         self.file = Arc::new(open_for_append(&dir.join("journal"))?);
         for position in self.positions.drain(..drop_count) {

@@ -1,12 +1,13 @@
 //! The journal's file format: how records are written, and which of them can be read after a crash.
 //!
-//! A file consists of a header and frames; all numbers are little-endian. Header: magic bytes (8), the number of the
-//! first record (8), a checksum of these 16 bytes (8). Frame: the record's length (4), its number (8), the highest
-//! number covered by a completed sync at the time of writing (8), a checksum of these 20 bytes and the record (8), the
-//! record. The checksums are xxh3.
+//! A file consists of a header and frames; all numbers are little-endian. Header: magic bytes (8),
+//! the number of the first record (8), a checksum of these 16 bytes (8). Frame: the record's length
+//! (4), its number (8), the highest number covered by a completed sync at the time of writing (8),
+//! a checksum of these 20 bytes and the record (8), the record. The checksums are xxh3.
 //!
-//! Invariant: either a synced record is returned, or its loss is reported as an error. An invalid frame is treated as a
-//! torn tail left by a crash, unless a later frame shows that it was already durable.
+//! Invariant: either a synced record is returned, or its loss is reported as an error. An invalid
+//! frame is treated as a torn tail left by a crash, unless a later frame shows that it was already
+//! durable.
 
 use std::hash::Hasher;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
@@ -80,8 +81,8 @@ fn read_u64(bytes: &[u8], offset: usize) -> Option<u64> {
     Some(u64::from_le_bytes(bytes.get(offset..offset + 8)?.try_into().ok()?))
 }
 
-/// Returns the frame at `offset` if it is complete: its number, the durable number that it contains, and its record's
-/// length.
+/// Returns the frame at `offset` if it is complete: its number, the durable number that it
+/// contains, and its record's length.
 fn complete_frame(
     bytes: &[u8],
     offset: usize,
@@ -101,7 +102,8 @@ fn complete_frame(
 
 /// Finds the records in a file, stopping at a torn tail if a crash left one.
 pub(super) fn scan(bytes: &[u8]) -> Result<Scan, Damage> {
-    // A file is renamed only after its header has been written, so a crash cannot damage the header.
+    // A file is renamed only after its header has been written, so a crash cannot damage the
+    // header.
     let first = read_u64(bytes, 8)
         .filter(|first| *first > 0 && bytes.get(..HEADER_BYTES) == Some(&encode_header(*first)));
     let Some(first) = first else {
@@ -110,24 +112,28 @@ pub(super) fn scan(bytes: &[u8]) -> Result<Scan, Damage> {
     let mut scan = Scan { first, positions: Vec::new(), end: HEADER_BYTES as u64 };
     let mut offset = HEADER_BYTES;
     let mut next = first;
-    while let Some((number, _, length)) = complete_frame(bytes, offset, |number, _| number == next) {
+    while let Some((number, _, length)) = complete_frame(bytes, offset, |number, _| number == next)
+    {
         scan.positions.push(RecordPosition { number, offset: offset as u64, length });
         offset += FRAME_HEADER_BYTES + length as usize;
         next += 1;
     }
     scan.end = offset as u64;
-    // Later frames may be complete, because a disk can reorder writes. This counts as damage only if one of them shows
-    // that `next` was durable.
+    // Later frames may be complete, because a disk can reorder writes. This counts as damage only
+    // if one of them shows that `next` was durable.
     let remaining_bytes = (bytes.len() - offset) as u64;
-    let proves_durability =
-        |number: u64, durable: u64| next < number && number <= next + remaining_bytes && next <= durable;
-    let later = (offset + 1..bytes.len()).find_map(|later| complete_frame(bytes, later, proves_durability));
+    let proves_durability = |number: u64, durable: u64| {
+        next < number && number <= next + remaining_bytes && next <= durable
+    };
+    let later =
+        (offset + 1..bytes.len()).find_map(|later| complete_frame(bytes, later, proves_durability));
     match later {
         None => Ok(scan),
         Some((later, ..)) => Err(Damage {
             offset: offset as u64,
             problem: format!(
-                "record {next} is damaged, even though it was durable when record {later} was written"
+                "record {next} is damaged, even though it was durable when record {later} was \
+                 written"
             ),
         }),
     }

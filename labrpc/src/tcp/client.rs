@@ -1,9 +1,10 @@
-//! The caller's side: one TCP connection. The first call opens it, and after a failure, the next call reopens it.
+//! The caller's side: one TCP connection. The first call opens it, and after a failure, the next
+//! call reopens it.
 //!
 //! Invariants
 //! - At most one connection attempt is in progress at a time, and all calls wait for it.
-//! - After the n-th consecutive failure, the backoff is 20 ms · 2ⁿ⁻¹, capped at 500 ms. A peer that accepts a
-//!   connection and closes it without replying also counts as a failure.
+//! - After the n-th consecutive failure, the backoff is 20 ms · 2ⁿ⁻¹, capped at 500 ms. A peer that
+//!   accepts a connection and closes it without replying also counts as a failure.
 //! - A socket closes once its last call and its last [`Connection`] have been dropped.
 
 use super::exchange::Exchange;
@@ -26,7 +27,8 @@ use tarpc::client::RpcError;
 const MIN_BACKOFF: Duration = Duration::from_millis(20);
 /// The longest time that a connection waits before it tries to connect again.
 pub const MAX_BACKOFF: Duration = Duration::from_millis(500);
-/// How long a caller must have waited in vain before giving up counts against the socket. Just below a common timeout.
+/// How long a caller must have waited in vain before giving up counts against the socket. Just
+/// below a common timeout.
 const MAX_SILENCE: Duration = Duration::from_millis(900);
 
 /// A request was not sent because there is no connection. Wrapped in [`RpcError::Send`].
@@ -82,8 +84,8 @@ struct Socket<Resp> {
 
 impl<Resp> Drop for Socket<Resp> {
     fn drop(&mut self) {
-        // No call is waiting for a reply any more. Without the abort, the task would keep sending for up to 15 minutes
-        // if the peer is gone.
+        // No call is waiting for a reply any more. Without the abort, the task would keep sending
+        // for up to 15 minutes if the peer is gone.
         self.dispatch.abort();
     }
 }
@@ -98,8 +100,9 @@ struct PendingCall<'a, Resp> {
 }
 
 impl<Resp> PendingCall<'_, Resp> {
-    /// TCP takes minutes to notice that a peer is gone or has restarted, or to resume after a long partition. If no reply
-    /// at all has arrived while this call was waiting, later calls use a new socket. Calls in flight keep the old one.
+    /// TCP takes minutes to notice that a peer is gone or has restarted, or to resume after a long
+    /// partition. If no reply at all has arrived while this call was waiting, later calls use a new
+    /// socket. Calls in flight keep the old one.
     fn abandon_socket_if_silent(&self) {
         if self.socket.replies.get() == self.replies && !self.socket.dispatch.is_finished() {
             self.shared.abandon_socket(&self.socket);
@@ -123,8 +126,8 @@ impl<Req, Resp> Clone for Connection<Req, Resp> {
 }
 
 impl<Req, Resp> Connection<Req, Resp> {
-    /// Creates a connection to `address`: a `SocketAddr`, or `name:port`, which is resolved on every connection
-    /// attempt. The socket is opened lazily by the first call.
+    /// Creates a connection to `address`: a `SocketAddr`, or `name:port`, which is resolved on
+    /// every connection attempt. The socket is opened lazily by the first call.
     pub fn new(address: impl ToString, options: Options) -> Self {
         Connection::through(address, options, Rc::new(PlainConnector))
     }
@@ -147,14 +150,17 @@ where
     Req: Serialize + RequestName + 'static,
     Resp: DeserializeOwned + 'static,
 {
-    /// Sends a request and waits up to [`Options::call_timeout`] for the reply. Dropping the future abandons the call.
+    /// Sends a request and waits up to [`Options::call_timeout`] for the reply. Dropping the future
+    /// abandons the call.
     ///
     /// # Errors
-    /// - [`RpcError::Send`]: not sent, because there is no connection ([`Unreachable`]) or the request is larger than
-    ///   [`Options::max_frame_bytes`].
+    /// - [`RpcError::Send`]: not sent, because there is no connection ([`Unreachable`]) or the
+    ///   request is larger than [`Options::max_frame_bytes`].
     /// - [`RpcError::DeadlineExceeded`]: no reply arrived in time.
-    /// - [`RpcError::Shutdown`], [`RpcError::Channel`]: the connection failed before the reply arrived.
-    /// - [`RpcError::Server`]: the server returned an error, for example because its handler panicked.
+    /// - [`RpcError::Shutdown`], [`RpcError::Channel`]: the connection failed before the reply
+    ///   arrived.
+    /// - [`RpcError::Server`]: the server returned an error, for example because its handler
+    ///   panicked.
     ///
     /// # Panics
     /// Panics outside a `LocalSet`.
@@ -213,7 +219,8 @@ where
 }
 
 impl<Resp> Shared<Resp> {
-    /// Returns the current state, after checking whether the socket has failed or the backoff has elapsed.
+    /// Returns the current state, after checking whether the socket has failed or the backoff has
+    /// elapsed.
     fn state(&self) -> Ref<'_, State<Resp>> {
         let mut state = self.state.borrow_mut();
         if let State::Open(socket) = &*state
@@ -222,8 +229,10 @@ impl<Resp> Shared<Resp> {
             let next = if socket.replies.get() > 0 {
                 State::Idle
             } else {
-                let error =
-                    io::Error::new(io::ErrorKind::ConnectionAborted, "the peer closed the connection");
+                let error = io::Error::new(
+                    io::ErrorKind::ConnectionAborted,
+                    "the peer closed the connection",
+                );
                 let cause = Unreachable { address: self.address.clone(), why: Arc::new(error) };
                 self.back_off(socket.opened_at, cause)
             };
@@ -239,7 +248,11 @@ impl<Resp> Shared<Resp> {
     }
 
     /// Updates the state after an attempt, unless another call has already done so.
-    fn finish_attempt(&self, attempt: &Attempt<Resp>, outcome: &Result<Rc<Socket<Resp>>, Unreachable>) {
+    fn finish_attempt(
+        &self,
+        attempt: &Attempt<Resp>,
+        outcome: &Result<Rc<Socket<Resp>>, Unreachable>,
+    ) {
         let mut state = self.state.borrow_mut();
         if matches!(&*state, State::Connecting(current) if current.ptr_eq(attempt)) {
             *state = match outcome {
@@ -265,8 +278,8 @@ impl<Resp> Shared<Resp> {
     }
 }
 
-/// Makes one connection attempt. It borrows nothing from the call that started it, because that call may be dropped
-/// while others are waiting for the attempt.
+/// Makes one connection attempt. It borrows nothing from the call that started it, because that
+/// call may be dropped while others are waiting for the attempt.
 async fn connect<Resp: DeserializeOwned + 'static>(
     address: String,
     options: Options,
@@ -274,8 +287,10 @@ async fn connect<Resp: DeserializeOwned + 'static>(
 ) -> Result<Rc<Socket<Resp>>, Unreachable> {
     let connecting = connector.open(address.clone());
     let timeout_error = || Err(io::Error::new(io::ErrorKind::TimedOut, "connection timed out"));
-    let stream = timeout(options.connect_timeout, connecting).await.unwrap_or_else(|_| timeout_error());
-    let stream = stream.map_err(|error| Unreachable { address: address.clone(), why: Arc::new(error) })?;
+    let stream =
+        timeout(options.connect_timeout, connecting).await.unwrap_or_else(|_| timeout_error());
+    let stream =
+        stream.map_err(|error| Unreachable { address: address.clone(), why: Arc::new(error) })?;
     let calls = Rc::new(Exchange::new(options.max_frame_bytes, options.max_in_flight));
     let exchange = calls.clone();
     let dispatch = spawn_local(async move {

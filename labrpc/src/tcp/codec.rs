@@ -1,14 +1,15 @@
 //! The messages between callers and servers.
 //!
-//! tarpc's deadline and trace context are never sent. Only the caller enforces timeouts, and a deadline decoded from
-//! untrusted bytes could overflow the clock and cause a panic.
+//! tarpc's deadline and trace context are never sent. Only the caller enforces timeouts, and a
+//! deadline decoded from untrusted bytes could overflow the clock and cause a panic.
 
 use super::frames::encode_frame;
 use serde::{Deserialize, Serialize};
 use std::io::ErrorKind;
 use tarpc::ServerError;
 
-/// A message from a caller. `T` is a reference when it is serialized, and a value when it is deserialized.
+/// A message from a caller. `T` is a reference when it is serialized, and a value when it is
+/// deserialized.
 #[derive(Serialize, Deserialize)]
 pub(super) enum ToServer<T> {
     Call {
@@ -21,8 +22,8 @@ pub(super) enum ToServer<T> {
     },
 }
 
-/// A message from a server. tarpc's own type serializes an error's kind as `i32` and deserializes it as `u32`. postcard
-/// encodes these differently, so every kind would be decoded incorrectly.
+/// A message from a server. tarpc's own type serializes an error's kind as `i32` and deserializes
+/// it as `u32`. postcard encodes these differently, so every kind would be decoded incorrectly.
 #[derive(Serialize, Deserialize)]
 pub(super) enum ToClient<T> {
     Answer { id: u64, message: T },
@@ -63,8 +64,8 @@ impl<T> ToClient<T> {
     }
 }
 
-/// Appends the reply to call `id`. If the reply cannot be sent, the caller receives an error instead: returning an
-/// error here would close the connection and fail every other call.
+/// Appends the reply to call `id`. If the reply cannot be sent, the caller receives an error
+/// instead: returning an error here would close the connection and fail every other call.
 pub(super) fn encode_reply<T: Serialize>(
     id: u64,
     reply: Result<T, ServerError>,
@@ -72,17 +73,21 @@ pub(super) fn encode_reply<T: Serialize>(
     out: &mut Vec<u8>,
 ) {
     let error = match reply {
-        Ok(message) => match encode_frame(&ToClient::Answer { id, message }, max_frame_bytes, out) {
-            Ok(()) => return,
-            Err(error) => {
-                ServerError::new(ErrorKind::InvalidData, format!("cannot send the response: {error}"))
+        Ok(message) => {
+            match encode_frame(&ToClient::Answer { id, message }, max_frame_bytes, out) {
+                Ok(()) => return,
+                Err(error) => ServerError::new(
+                    ErrorKind::InvalidData,
+                    format!("cannot send the response: {error}"),
+                ),
             }
-        },
+        }
         Err(error) => error,
     };
     let index = ERROR_KINDS.iter().position(|index| *index == error.kind);
     // Any number outside the table stands for `Other`.
     let kind = index.and_then(|index| u8::try_from(index).ok()).unwrap_or(u8::MAX);
     // An error message always fits.
-    let _ = encode_frame(&ToClient::<()>::Failure { id, kind, detail: error.detail }, usize::MAX, out);
+    let _ =
+        encode_frame(&ToClient::<()>::Failure { id, kind, detail: error.detail }, usize::MAX, out);
 }

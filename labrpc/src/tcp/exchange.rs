@@ -1,7 +1,7 @@
 //! The calls in flight on one connection.
 //!
-//! Each call queues its frame and waits. A single task writes everything that was queued since it last ran, and passes
-//! each reply to its caller, so many calls share one system call.
+//! Each call queues its frame and waits. A single task writes everything that was queued since it
+//! last ran, and passes each reply to its caller, so many calls share one system call.
 
 use super::Stream;
 use super::codec::{ToClient, ToServer};
@@ -91,7 +91,8 @@ impl<Resp: DeserializeOwned> Exchange<Resp> {
             match frames.poll_message::<ToClient<Resp>>(cx) {
                 Poll::Ready(Ok(message)) => {
                     let (id, reply) = message.into_reply();
-                    let caller = self.callers.borrow_mut().as_mut().and_then(|waiting| waiting.remove(&id));
+                    let caller =
+                        self.callers.borrow_mut().as_mut().and_then(|waiting| waiting.remove(&id));
                     if let Some(caller) = caller {
                         // Ignore the error if the caller is gone.
                         let _ = caller.send(reply);

@@ -1,4 +1,5 @@
-//! Messages on a byte stream. Each is a frame: a 4-byte big-endian length, followed by the postcard-encoded message.
+//! Messages on a byte stream. Each is a frame: a 4-byte big-endian length, followed by the
+//! postcard-encoded message.
 //!
 //! Invariants
 //! - Memory use grows with the bytes received, not with the length that a peer declares.
@@ -44,16 +45,22 @@ impl Frames {
         }
     }
 
-    /// Returns the next message, or the error that ended the stream. End of file also counts as an error.
-    pub(super) fn poll_message<T: DeserializeOwned>(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<T>> {
+    /// Returns the next message, or the error that ended the stream. End of file also counts as an
+    /// error.
+    pub(super) fn poll_message<T: DeserializeOwned>(
+        &mut self,
+        cx: &mut Context<'_>,
+    ) -> Poll<io::Result<T>> {
         loop {
             let buffered = &self.input[self.start..self.end];
             let mut needed = HEADER_BYTES;
             if let Some((head, rest)) = buffered.split_first_chunk::<HEADER_BYTES>() {
                 let length = u32::from_be_bytes(*head) as usize;
                 if length > self.max_frame_bytes {
-                    let reason =
-                        format!("a frame is {length} bytes long, but the limit is {}", self.max_frame_bytes);
+                    let reason = format!(
+                        "a frame is {length} bytes long, but the limit is {}",
+                        self.max_frame_bytes
+                    );
                     return Poll::Ready(Err(io::Error::new(ErrorKind::InvalidData, reason)));
                 }
                 if let Some(message) = rest.get(..length) {
@@ -67,14 +74,16 @@ impl Frames {
         }
     }
 
-    /// Reads the bytes that are available. `needed` is the length of the frame at the start of the buffer.
+    /// Reads the bytes that are available. `needed` is the length of the frame at the start of the
+    /// buffer.
     fn poll_fill(&mut self, cx: &mut Context<'_>, needed: usize) -> Poll<io::Result<()>> {
         if self.start > 0 {
             self.input.copy_within(self.start..self.end, 0);
             self.end -= self.start;
             self.start = 0;
         }
-        // Grow to at most twice the bytes received: a declared length is no guarantee that the data will arrive.
+        // Grow to at most twice the bytes received: a declared length is no guarantee that the data
+        // will arrive.
         let capacity = needed.min(self.end * 2).max(self.end + MIN_READ_BYTES);
         if self.input.len() < capacity
             || (self.end < MIN_READ_BYTES && self.input.len() > 16 * MIN_READ_BYTES)
@@ -161,7 +170,9 @@ fn decode_frame<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     let invalid_data_error = |reason: String| io::Error::new(ErrorKind::InvalidData, reason);
     match postcard::take_from_bytes(bytes) {
         Ok((message, [])) => Ok(message),
-        Ok((_, rest)) => Err(invalid_data_error(format!("a frame has {} trailing bytes", rest.len()))),
+        Ok((_, rest)) => {
+            Err(invalid_data_error(format!("a frame has {} trailing bytes", rest.len())))
+        }
         Err(error) => Err(invalid_data_error(error.to_string())),
     }
 }

@@ -1,4 +1,5 @@
-//! The server's side: accepts connections, and runs each connection's handlers in that connection's task.
+//! The server's side: accepts connections, and runs each connection's handlers in that connection's
+//! task.
 //!
 //! Invariants
 //! - Every task ends when its [`Server`] does; nothing else cancels a handler once it has started.
@@ -46,7 +47,8 @@ impl Listener {
     /// Binds the address. Port 0 selects any free port.
     ///
     /// # Errors
-    /// Returns an I/O error if the address is in use, does not belong to this machine, or is not permitted.
+    /// Returns an I/O error if the address is in use, does not belong to this machine, or is not
+    /// permitted.
     pub async fn bind(address: impl ToSocketAddrs) -> io::Result<Self> {
         Listener::from_socket(TcpListener::bind(address).await?)
     }
@@ -82,8 +84,9 @@ impl Listener {
         self.address
     }
 
-    /// Sets the maximum size of a message in bytes, in either direction: 16 MiB by default, at most 2³² - 1. A peer
-    /// that declares a larger request is disconnected; a larger response is replaced by an error to the caller.
+    /// Sets the maximum size of a message in bytes, in either direction: 16 MiB by default, at most
+    /// 2³² - 1. A peer that declares a larger request is disconnected; a larger response is
+    /// replaced by an error to the caller.
     #[must_use]
     pub fn max_frame_bytes(mut self, bytes: usize) -> Self {
         self.max_frame_bytes = bytes;
@@ -91,8 +94,8 @@ impl Listener {
     }
 }
 
-/// A running server. Dropping it stops the server: it stops accepting connections, closes the open ones, and drops
-/// their handlers.
+/// A running server. Dropping it stops the server: it stops accepting connections, closes the open
+/// ones, and drops their handlers.
 #[derive(Debug)]
 #[must_use = "dropping a server stops it"]
 pub struct Server {
@@ -123,7 +126,8 @@ impl Server {
 
 /// Serves connections on `listener` until the returned [`Server`] is dropped or stopped.
 ///
-/// A handler keeps running after its caller has given up, so a handler that could wait forever needs its own timeout.
+/// A handler keeps running after its caller has given up, so a handler that could wait forever
+/// needs its own timeout.
 ///
 /// # Panics
 /// Panics outside a `LocalSet`.
@@ -134,11 +138,14 @@ where
     S::Resp: Serialize,
 {
     let max_frame_bytes = listener.max_frame_bytes;
-    serve_streams(listener, move |stream, _| Box::pin(answer(stream, max_frame_bytes, handler.clone())))
+    serve_streams(listener, move |stream, _| {
+        Box::pin(answer(stream, max_frame_bytes, handler.clone()))
+    })
 }
 
-/// Passes each connection on `listener` to `serve`, until the returned [`Server`] is dropped or stopped. The futures
-/// returned by `serve` are then dropped as well; if one ends with an error, only its connection closes.
+/// Passes each connection on `listener` to `serve`, until the returned [`Server`] is dropped or
+/// stopped. The futures returned by `serve` are then dropped as well; if one ends with an error,
+/// only its connection closes.
 ///
 /// # Panics
 /// Panics outside a `LocalSet`.
@@ -149,8 +156,13 @@ pub fn serve_streams(
     let Some(system) = system::simulated().filter(|_| listener.socket.is_none()) else {
         return serve_sockets(listener, move |socket, peer| serve(Box::new(socket), peer));
     };
-    let mut arrivals = system.listen(listener.address).expect("the address was free when it was bound");
-    start(listener.address, async move || arrivals.recv().await.ok_or(ErrorKind::NotConnected.into()), serve)
+    let mut arrivals =
+        system.listen(listener.address).expect("the address was free when it was bound");
+    start(
+        listener.address,
+        async move || arrivals.recv().await.ok_or(ErrorKind::NotConnected.into()),
+        serve,
+    )
 }
 
 /// Like [`serve_streams`], for a function that needs the sockets of the operating system.
@@ -175,12 +187,16 @@ fn start<S: 'static>(
 ) -> Server {
     let (stop, stopped) = watch::channel(());
     let accept_task =
-        spawn_local(until_stopped(stopped.clone(), accept(accept_next, serve, stopped))).abort_handle();
+        spawn_local(until_stopped(stopped.clone(), accept(accept_next, serve, stopped)))
+            .abort_handle();
     Server { address, stop, accept_task }
 }
 
 /// Runs `work` to completion. Returns `None` if the server is stopped first.
-async fn until_stopped<T>(mut stopped: watch::Receiver<()>, work: impl Future<Output = T>) -> Option<T> {
+async fn until_stopped<T>(
+    mut stopped: watch::Receiver<()>,
+    work: impl Future<Output = T>,
+) -> Option<T> {
     tokio::select! {
         // Polled first, so that a stopped server does nothing more.
         biased;
@@ -207,8 +223,8 @@ async fn accept<S>(
             }
             // The peer disconnected before it was accepted.
             Err(error) if peer_hung_up(error.kind()) => {}
-            // There are probably too many open files. The connection stays in the queue, so this would be a busy loop
-            // without a delay.
+            // There are probably too many open files. The connection stays in the queue, so this
+            // would be a busy loop without a delay.
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a connection");
                 sleep(ACCEPT_RETRY_DELAY).await;
@@ -218,11 +234,15 @@ async fn accept<S>(
 }
 
 fn peer_hung_up(kind: ErrorKind) -> bool {
-    matches!(kind, ErrorKind::ConnectionAborted | ErrorKind::ConnectionReset | ErrorKind::Interrupted)
+    matches!(
+        kind,
+        ErrorKind::ConnectionAborted | ErrorKind::ConnectionReset | ErrorKind::Interrupted
+    )
 }
 
-/// Serves one peer until it disconnects or violates the protocol; both are errors. Messages are limited to
-/// `max_frame_bytes` bytes. Closes the stream, and then completes once all running handlers have finished.
+/// Serves one peer until it disconnects or violates the protocol; both are errors. Messages are
+/// limited to `max_frame_bytes` bytes. Closes the stream, and then completes once all running
+/// handlers have finished.
 ///
 /// # Errors
 /// Always returns the error that ended the stream.
@@ -239,7 +259,8 @@ where
     let mut frames = Frames::new(stream, max_frame_bytes);
     let mut handlers = FuturesUnordered::new();
     let mut replies = Vec::new();
-    // Not cancelled when the replies are sent early, so that most delayed replies need no timer of their own.
+    // Not cancelled when the replies are sent early, so that most delayed replies need no timer of
+    // their own.
     let mut delay: Option<Pin<Box<Sleep>>> = None;
     let result = poll_fn(|cx| {
         loop {
@@ -257,7 +278,12 @@ where
             let mut is_due = false;
             while let Poll::Ready(Some((id, response))) = handlers.poll_next_unpin(cx) {
                 is_due |= !matches!(response, Ok((_, true)));
-                codec::encode_reply(id, response.map(|(packet, _)| packet), max_frame_bytes, &mut replies);
+                codec::encode_reply(
+                    id,
+                    response.map(|(packet, _)| packet),
+                    max_frame_bytes,
+                    &mut replies,
+                );
             }
             if !is_due && !replies.is_empty() {
                 delay.get_or_insert_with(|| Box::pin(sleep(MAX_REPLY_DELAY)));

@@ -123,11 +123,13 @@ impl Echo for EchoServer {
 }
 
 impl EchoServer {
-    /// Creates a handler for the simulated network or for TCP. Its last record is always [`server_stamp`].
+    /// Creates a handler for the simulated network or for TCP. Its last record is always
+    /// [`server_stamp`].
     pub(super) fn handler(
         &self,
-    ) -> ServiceHandler<impl tarpc::server::Serve<Req = EchoRequest, Resp = EchoResponse> + Clone + 'static>
-    {
+    ) -> ServiceHandler<
+        impl tarpc::server::Serve<Req = EchoRequest, Resp = EchoResponse> + Clone + 'static,
+    > {
         ServiceHandler::new(SERVER, Rc::new(|| Some(server_stamp())), self.clone().serve())
     }
 
@@ -171,7 +173,8 @@ pub(super) fn client<E: Stub<Req = EchoRequest, Resp = EchoResponse>>(end: E) ->
     EchoClient::from(end)
 }
 
-/// Starts a server on a free port. Returns its state, its handle, and a client with [`long_timeouts`].
+/// Starts a server on a free port. Returns its state, its handle, and a client with
+/// [`long_timeouts`].
 pub(super) async fn server_and_client() -> (EchoServer, labrpc::tcp::Server, EchoClient<EchoEnd>) {
     let server = EchoServer::default();
     let listener = server.start(any_port()).await;
@@ -195,8 +198,9 @@ pub(super) async fn until_ok<T>(mut call: impl AsyncFnMut() -> Result<T, RpcErro
     }
 }
 
-/// Reserves a free port on which nothing is listening. On Linux, no other process gets the port while the socket
-/// exists, but a server can still listen on it. On other systems, the port is merely likely to stay free.
+/// Reserves a free port on which nothing is listening. On Linux, no other process gets the port
+/// while the socket exists, but a server can still listen on it. On other systems, the port is
+/// merely likely to stay free.
 pub(super) fn reserve_port() -> (Option<TcpSocket>, SocketAddr) {
     let socket = TcpSocket::new_v4().expect("a socket can be created");
     socket.set_reuseaddr(true).expect("every system has this option");

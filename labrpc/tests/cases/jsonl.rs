@@ -2,8 +2,8 @@
 
 use super::echo::stamp;
 use labrpc::schema::{
-    Durability, EntryId, Event, Header, Kind, Line, Node, Record, Role, RunId, SCHEMA, Server, State, Timer,
-    read_line,
+    Durability, EntryId, Event, Header, Kind, Line, Node, Record, Role, RunId, SCHEMA, Server,
+    State, Timer, read_line,
 };
 use labrpc::{JsonLines, emit};
 use std::io::{self, Write};
@@ -29,7 +29,9 @@ impl File {
         assert!(text.ends_with('\n'));
         text.lines()
             .enumerate()
-            .map(|(number, line)| read_line(line, number == 0).expect("the line matches the schema"))
+            .map(|(number, line)| {
+                read_line(line, number == 0).expect("the line matches the schema")
+            })
             .collect()
     }
 }
@@ -116,7 +118,8 @@ fn records_survive_a_round_trip() {
         }
     });
     json.finish().expect("there is space for everything");
-    let expected = std::iter::once(Line::Header(header())).chain(records.into_iter().map(Line::Record));
+    let expected =
+        std::iter::once(Line::Header(header())).chain(records.into_iter().map(Line::Record));
     assert!(file.lines().into_iter().eq(expected));
 }
 
@@ -124,12 +127,15 @@ fn records_survive_a_round_trip() {
 fn the_first_failed_write_is_reported() {
     let (file, json) = trace_file(2000);
     let records = records(100);
-    tracing::subscriber::with_default(registry().with(json.layer()), || records.iter().for_each(emit));
+    tracing::subscriber::with_default(registry().with(json.layer()), || {
+        records.iter().for_each(emit)
+    });
     assert_eq!(json.finish().expect_err("the file is full").kind(), io::ErrorKind::StorageFull);
     // Nothing is written after the gap.
     let record_count = file.lines().len() - 1;
     assert!(0 < record_count && record_count < records.len());
-    let expected = std::iter::once(Line::Header(header())).chain(records.into_iter().map(Line::Record));
+    let expected =
+        std::iter::once(Line::Header(header())).chain(records.into_iter().map(Line::Record));
     assert!(file.lines().into_iter().eq(expected.take(record_count + 1)));
 }
 

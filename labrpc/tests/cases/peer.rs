@@ -1,4 +1,5 @@
-//! Peers that do not implement the protocol: a relay that counts connections, and sockets that misbehave.
+//! Peers that do not implement the protocol: a relay that counts connections, and sockets that
+//! misbehave.
 
 use super::echo::any_port;
 use std::cell::Cell;
@@ -33,7 +34,8 @@ impl Peer {
                 match self {
                     Peer::Relay(to) => {
                         spawn_local(async move {
-                            let mut server = TcpStream::connect(to).await.expect("the server is running");
+                            let mut server =
+                                TcpStream::connect(to).await.expect("the server is running");
                             // An error ends the relay; the test sees it on its own sockets.
                             let _ = tokio::io::copy_bidirectional(&mut socket, &mut server).await;
                         });

@@ -1,5 +1,5 @@
-//! Tests the file-backed disk: synced records survive, a prefix of the unsynced ones may survive, and damage is
-//! reported.
+//! Tests the file-backed disk: synced records survive, a prefix of the unsynced ones may survive,
+//! and damage is reported.
 
 use labrpc::Disk;
 use labrpc::real::{FileDisk, OpenError, run};
@@ -86,7 +86,8 @@ fn a_torn_tail_is_truncated_at_any_byte() {
     let original = fs::read(&journal).expect("the file exists");
     for length in HEADER_BYTES as usize..original.len() {
         for filler in [&[][..], &[0; 50], &[0xff; 50]] {
-            fs::write(&journal, [&original[..length], filler].concat()).expect("the file can be written");
+            fs::write(&journal, [&original[..length], filler].concat())
+                .expect("the file can be written");
             let disk = open(folder.path());
             let mut kept_count = 0;
             let mut end = HEADER_BYTES;
@@ -210,7 +211,8 @@ fn missing_or_edited_files_are_detected() {
 fn an_interrupted_first_start_is_recovered() {
     let folder = temp_dir();
     drop(open(folder.path()));
-    // The first start crashed between creating the two files, and the second while replacing a file.
+    // The first start crashed between creating the two files, and the second while replacing a
+    // file.
     fs::remove_file(folder.path().join("incarnation")).expect("the file exists");
     fs::write(folder.path().join("incarnation.new"), "").expect("the file can be written");
     fs::write(folder.path().join("journal.new"), "raft").expect("the file can be written");
@@ -227,8 +229,8 @@ fn a_foreign_file_is_rejected_and_unchanged() {
     assert_eq!(fs::read(&path).expect("the file exists"), b"a diary");
 }
 
-/// Performs random writes, syncs, drops and crashes. After a crash, any part of the unsynced data may remain,
-/// corrupted.
+/// Performs random writes, syncs, drops and crashes. After a crash, any part of the unsynced data
+/// may remain, corrupted.
 #[test]
 fn random_crashes_keep_a_prefix_with_all_synced_records() {
     for seed in 0..100 {

@@ -67,7 +67,8 @@ fn queued_calls_time_out() {
     run_local(async {
         let server = EchoServer::default();
         let listener = server.start(any_port()).await;
-        let client = client(end(listener.local_addr(), Options { max_in_flight: 1, ..short_timeouts() }));
+        let client =
+            client(end(listener.local_addr(), Options { max_in_flight: 1, ..short_timeouts() }));
         let (first, second) = tokio::join!(client.wait(context()), client.wait(context()));
         assert!(matches!(first, Err(RpcError::DeadlineExceeded)), "{first:?}");
         assert!(matches!(second, Err(RpcError::DeadlineExceeded)), "{second:?}");
@@ -116,7 +117,8 @@ fn a_failing_handler_affects_only_its_caller() {
         for (unimplemented, expected) in
             [(false, "the handler panicked: as planned"), (true, "not implemented: everything")]
         {
-            let error = client.fail(context(), unimplemented).await.expect_err("the handler panics");
+            let error =
+                client.fail(context(), unimplemented).await.expect_err("the handler panics");
             let RpcError::Server(error) = error else { panic!("{error:?}") };
             assert!(error.detail.starts_with(expected), "{error}");
         }
@@ -135,7 +137,10 @@ fn oversized_message_affects_only_its_caller() {
         let client = client(end(address, Options { max_frame_bytes: 1000, ..long_timeouts() }));
 
         let calls = async {
-            let error = client.echo(context(), "x".repeat(1000)).await.expect_err("the request is too large");
+            let error = client
+                .echo(context(), "x".repeat(1000))
+                .await
+                .expect_err("the request is too large");
             assert!(matches!(error, RpcError::Send(_)), "{error:?}");
             let error = client.bytes(context(), 1000).await.expect_err("the response is too large");
             let RpcError::Server(error) = error else { panic!("{error:?}") };

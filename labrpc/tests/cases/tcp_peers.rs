@@ -21,7 +21,8 @@ fn encode_call(id: u64, body: EchoRequest) -> Vec<u8> {
 async fn send_until_closed(server: SocketAddr, bytes: &[u8]) -> Vec<u8> {
     let mut socket = TcpStream::connect(server).await.expect("the server is listening");
     let mut response = Vec::new();
-    // If the server closes early, the connection may be reset in either direction, which is expected here.
+    // If the server closes early, the connection may be reset in either direction, which is
+    // expected here.
     let _ = socket.write_all(bytes).await;
     let _ = socket.read_to_end(&mut response).await;
     response
@@ -81,8 +82,10 @@ fn cancelled_call_closes_socket_mid_write() {
     const PAYLOAD_BYTES: usize = 15 << 20;
     run_local(async {
         let listener = TcpListener::bind(any_port()).await.expect("a port is free");
-        let client = client(end(listener.local_addr().expect("the socket is listening"), long_timeouts()));
-        let call = spawn_local(async move { client.echo(context(), "x".repeat(PAYLOAD_BYTES)).await });
+        let client =
+            client(end(listener.local_addr().expect("the socket is listening"), long_timeouts()));
+        let call =
+            spawn_local(async move { client.echo(context(), "x".repeat(PAYLOAD_BYTES)).await });
         let (mut socket, _) = listener.accept().await.expect("the call connects");
         socket.read_u32().await.expect("the call has begun to send");
         call.abort();
@@ -99,12 +102,13 @@ fn connection_is_closed_after_caller_disconnects() {
     run_local(async {
         let server = EchoServer::default();
         let listener = server.start(any_port()).await;
-        let mut socket = TcpStream::connect(listener.local_addr()).await.expect("the server is listening");
+        let mut socket =
+            TcpStream::connect(listener.local_addr()).await.expect("the server is listening");
         socket.write_all(&encode_call(1, EchoRequest::Wait {})).await.expect("the socket is open");
         consume_permits(&server.started, 1).await;
         socket.shutdown().await.expect("the socket is open");
-        // The handler is still waiting, so this would hang if the server kept the socket open until the handler
-        // finished.
+        // The handler is still waiting, so this would hang if the server kept the socket open until
+        // the handler finished.
         let mut response = Vec::new();
         let _ = socket.read_to_end(&mut response).await;
         assert!(response.is_empty());
@@ -118,7 +122,8 @@ fn a_valid_raw_call_is_answered() {
     run_local(async {
         let server = EchoServer::default();
         let listener = server.start(any_port()).await;
-        let mut socket = TcpStream::connect(listener.local_addr()).await.expect("the server is listening");
+        let mut socket =
+            TcpStream::connect(listener.local_addr()).await.expect("the server is listening");
         let request = encode_call(1, EchoRequest::Echo { text: "hello".to_owned() });
         socket.write_all(&request).await.expect("the socket is open");
         let body = EchoResponse::Echo("hello".to_owned());

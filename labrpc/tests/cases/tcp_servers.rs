@@ -22,12 +22,14 @@ fn closed_port_returns_clear_error_until_server_listens() {
         let (_reserved, address) = reserve_port();
         let client = client(end(address, long_timeouts()));
         // The timeouts exceed the test's own time limit, so they cannot be the cause of the error.
-        let error = expect_unreachable(client.echo(context(), String::new()).await.expect_err(
-            "nothing listens \
-            there",
-        ));
+        let error = expect_unreachable(
+            client.echo(context(), String::new()).await.expect_err("nothing listens there"),
+        );
         assert_eq!(error.why.kind(), ErrorKind::ConnectionRefused);
-        assert!(error.to_string().starts_with(&format!("cannot connect to {address}: ")), "{error}");
+        assert!(
+            error.to_string().starts_with(&format!("cannot connect to {address}: ")),
+            "{error}"
+        );
 
         let server = EchoServer::default();
         let _listener = server.start(address).await;
@@ -42,12 +44,12 @@ fn calls_fail_fast_during_backoff() {
         let (_reserved, address) = reserve_port();
         let client = client(end(address, long_timeouts()));
         let mut last = None;
-        // Two consecutive calls share one attempt once the backoff is longer than the gap between them.
+        // Two consecutive calls share one attempt once the backoff is longer than the gap between
+        // them.
         loop {
-            let error = expect_unreachable(client.echo(context(), String::new()).await.expect_err(
-                "nothing listens \
-                there",
-            ));
+            let error = expect_unreachable(
+                client.echo(context(), String::new()).await.expect_err("nothing listens there"),
+            );
             if last.is_some_and(|last| Arc::ptr_eq(&last, &error.why)) {
                 break;
             }
@@ -63,7 +65,8 @@ fn unresolvable_host_returns_error() {
     run_local(async {
         let connection = labrpc::tcp::Connection::new("no port here", long_timeouts());
         let end = EchoEnd::over_tcp(CLIENT, std::rc::Rc::new(|| None), connection);
-        let error = client(end).echo(context(), String::new()).await.expect_err("the name does not exist");
+        let error =
+            client(end).echo(context(), String::new()).await.expect_err("the name does not exist");
         assert_eq!(expect_unreachable(error).address, "no port here");
     });
 }
@@ -83,7 +86,10 @@ fn clients_reconnect_to_a_restarted_server() {
             consume_permits(&server.started, 1).await;
             listener.stop().await;
             assert_eq!(server.dropped.get(), 1, "a stopped server drops its handlers");
-            let error = pending_call.await.expect("the task does not panic").expect_err("the server stopped");
+            let error = pending_call
+                .await
+                .expect("the task does not panic")
+                .expect_err("the server stopped");
             assert!(matches!(error, RpcError::Shutdown | RpcError::Channel(_)), "{error:?}");
         }
     });
@@ -129,7 +135,8 @@ fn a_caller_with_its_own_timeout_also_replaces_a_silent_connection() {
     run_local(async {
         let (address, accepted) = Peer::Mute.start().await;
         let client = client(end(address, long_timeouts()));
-        let times_out = async || timeout(Duration::from_secs(1), client.wait(context())).await.is_err();
+        let times_out =
+            async || timeout(Duration::from_secs(1), client.wait(context())).await.is_err();
         for _ in 0..30 {
             assert!(times_out().await);
             if accepted.get() > 1 {

@@ -1,40 +1,45 @@
-//! The parts of tokio that the labs need, for code that runs both in a simulation and on a real system.
+//! The parts of tokio that the labs need, for code that runs both in a simulation and on a real
+//! system.
 //!
-//! Students' crates depend on this crate under the name `tokio`, and contain ordinary async Rust. On a real system,
-//! this crate calls the real tokio. In a simulation, it uses the node whose task is being polled ([`world`]): time is
-//! virtual, tasks end when their node crashes, and [`select!`] derives its polling order from the seed. A run is
-//! therefore determined by its seed on any platform. Rejected: forbidding tokio's functions, which students already
-//! know; tokio's own seeded runtime, which needs `--cfg tokio_unstable`; a runtime for each node on a paused clock,
+//! Students' crates depend on this crate under the name `tokio`, and contain ordinary async Rust.
+//! On a real system, this crate calls the real tokio. In a simulation, it uses the node whose task
+//! is being polled ([`world`]): time is virtual, tasks end when their node crashes, and [`select!`]
+//! derives its polling order from the seed. A run is therefore determined by its seed on any
+//! platform. Rejected: forbidding tokio's functions, which students already know; tokio's own
+//! seeded runtime, which needs `--cfg tokio_unstable`; a runtime for each node on a paused clock,
 //! which needs tokio's internals.
 //!
-//! Anything that needs no time, threads or randomness comes straight from tokio: channels, locks, [`join!`], and the
-//! body of [`select!`]. The latter is an internal interface, hence the pinned version in `Cargo.toml`.
+//! Anything that needs no time, threads or randomness comes straight from tokio: channels, locks,
+//! [`join!`], and the body of [`select!`]. The latter is an internal interface, hence the pinned
+//! version in `Cargo.toml`.
 //!
-//! This crate provides [`spawn`], [`task`] (with `JoinHandle`, `JoinSet`, `yield_now`), [`time`] (sleeps, timeouts,
-//! intervals, `Instant`), [`sync`] (channels, locks, `Notify`, `Semaphore`), [`select!`], [`join!`], [`try_join!`],
-//! [`pin!`] and [`task_local!`].
+//! This crate provides [`spawn`], [`task`] (with `JoinHandle`, `JoinSet`, `yield_now`), [`time`]
+//! (sleeps, timeouts, intervals, `Instant`), [`sync`] (channels, locks, `Notify`, `Semaphore`),
+//! [`select!`], [`join!`], [`try_join!`], [`pin!`] and [`task_local!`].
 //!
 //! # What is missing
 //!
-//! `net`, `fs`, `io`, `process`, `signal`, `runtime`, `LocalSet`, `#[tokio::main]` and `#[tokio::test]`. The compiler
-//! reports that it cannot find them in `tokio`. A node needs none of them: it reaches other nodes through its calls,
-//! its disk is `Host::disk`, and its environment runs it.
+//! `net`, `fs`, `io`, `process`, `signal`, `runtime`, `LocalSet`, `#[tokio::main]` and
+//! `#[tokio::test]`. The compiler reports that it cannot find them in `tokio`. A node needs none of
+//! them: it reaches other nodes through its calls, its disk is `Host::disk`, and its environment
+//! runs it.
 //!
 //! # Differences from tokio
 //!
-//! - **Nothing needs to be `Send`.** A node's tasks always share one thread, and the stubs of remote calls are not
-//!   `Send`. [`spawn`] therefore accepts any `'static` future; on a real system, it is `spawn_local` on the node's
-//!   `LocalSet`. Handles stay on their thread as well.
-//! - **A panic in a simulated task ends the run**, and the report shows the panic. On a real system, it ends the task,
-//!   and the `JoinError` contains it.
-//! - **`spawn_blocking` and `block_in_place` fail the run in a simulation**, which has no threads; the report shows the
-//!   call site. A `blocking_` method of a lock or channel blocks the only thread forever.
+//! - **Nothing needs to be `Send`.** A node's tasks always share one thread, and the stubs of
+//!   remote calls are not `Send`. [`spawn`] therefore accepts any `'static` future; on a real
+//!   system, it is `spawn_local` on the node's `LocalSet`. Handles stay on their thread as well.
+//! - **A panic in a simulated task ends the run**, and the report shows the panic. On a real
+//!   system, it ends the task, and the `JoinError` contains it.
+//! - **`spawn_blocking` and `block_in_place` fail the run in a simulation**, which has no threads;
+//!   the report shows the call site. A `blocking_` method of a lock or channel blocks the only
+//!   thread forever.
 //! - **Simulated timers are exact** to the nanosecond; the real ones round up to a millisecond.
 //! - There are no task ids, no `Builder`, and no way to spawn on another runtime.
 //!
-//! Invariants: in a simulation, nothing here reads a clock or starts a thread, and all random numbers come from the
-//! node. The crate builds with any `RUSTFLAGS`, and does not depend on the simulation, which implements
-//! [`world::Node`].
+//! Invariants: in a simulation, nothing here reads a clock or starts a thread, and all random
+//! numbers come from the node. The crate builds with any `RUSTFLAGS`, and does not depend on the
+//! simulation, which implements [`world::Node`].
 
 pub mod sync;
 pub mod task;
@@ -51,11 +56,12 @@ pub mod inner {
     pub use real::select;
 }
 
-/// Waits on several branches at once, and continues with the first one that completes. The syntax and rules are the
-/// same as for tokio's `select!`.
+/// Waits on several branches at once, and continues with the first one that completes. The syntax
+/// and rules are the same as for tokio's `select!`.
 ///
-/// Every poll starts with a randomly chosen branch. In a simulation, the node chooses it ([`world::Node::choose`]), so
-/// it is determined by the seed. With `biased;`, branches are polled in the order in which they are written.
+/// Every poll starts with a randomly chosen branch. In a simulation, the node chooses it
+/// ([`world::Node::choose`]), so it is determined by the seed. With `biased;`, branches are polled
+/// in the order in which they are written.
 #[macro_export]
 macro_rules! select {
     (biased; $($branches:tt)*) => {
@@ -67,7 +73,8 @@ macro_rules! select {
     () => {
         ::core::compile_error!("select! requires at least one branch.")
     };
-    // Like tokio's own macro, but with a different random function. BRANCHES is a constant in its expansion.
+    // Like tokio's own macro, but with a different random function. BRANCHES is a constant in its
+    // expansion.
     ($($branches:tt)*) => {
         $crate::inner::select!(@{ start={ $crate::inner::first_branch(BRANCHES) }; () } $($branches)*)
     };

@@ -1,5 +1,5 @@
-//! Spawning, awaiting and aborting tasks. See tokio's documentation, and the [crate documentation](crate) for the
-//! differences.
+//! Spawning, awaiting and aborting tasks. See tokio's documentation, and the [crate
+//! documentation](crate) for the differences.
 //!
 //! This module does not run tasks itself; the simulation or the real tokio does.
 
@@ -17,7 +17,8 @@ use crate::world::{Refused, current_node};
 use std::future::Future;
 use std::panic::Location;
 
-/// Runs a future concurrently on the same thread, even if the handle is dropped. The task ends with its node.
+/// Runs a future concurrently on the same thread, even if the handle is dropped. The task ends with
+/// its node.
 ///
 /// # Panics
 /// Panics on a real system outside a `LocalSet`.
@@ -46,8 +47,8 @@ where
     spawn(future)
 }
 
-/// Runs a closure on a thread for blocking work. In a simulation, the run fails after the current poll. The closure is
-/// still called, so the handle is valid until then.
+/// Runs a closure on a thread for blocking work. In a simulation, the run fails after the current
+/// poll. The closure is still called, so the handle is valid until then.
 ///
 /// # Panics
 /// Panics on a real system outside a runtime.
@@ -66,7 +67,8 @@ where
     }
 }
 
-/// Runs blocking work on this thread, and moves the other tasks to other threads. In a simulation, the run fails.
+/// Runs blocking work on this thread, and moves the other tasks to other threads. In a simulation,
+/// the run fails.
 ///
 /// # Panics
 /// Panics on a real system, as tokio's function does on the single-threaded runtime that nodes use.
@@ -81,8 +83,8 @@ where
             work()
         }
         None => panic!(
-            "can call blocking only when running on the multi-threaded runtime, but a node has only one \
-             thread"
+            "can call blocking only when running on the multi-threaded runtime, but a node has \
+             only one thread"
         ),
     }
 }

@@ -1,7 +1,8 @@
-//! The environment in which code runs: the simulated node whose task is being polled, or the real system.
+//! The environment in which code runs: the simulated node whose task is being polled, or the real
+//! system.
 //!
-//! Each thread has its own current node, so simulations on several threads do not affect each other. Timers and tasks
-//! never store a node, but look up the current one each time.
+//! Each thread has its own current node, so simulations on several threads do not affect each
+//! other. Timers and tasks never store a node, but look up the current one each time.
 
 use std::cell::{OnceCell, RefCell};
 use std::fmt;
@@ -29,7 +30,8 @@ pub trait Node {
     /// Returns a seed-determined number below `count`. `count` is at least 1.
     fn choose(&self, count: u32) -> u32;
 
-    /// Records that the code called a function that cannot be simulated, and where. The run ends after this poll.
+    /// Records that the code called a function that cannot be simulated, and where. The run ends
+    /// after this poll.
     fn refuse(&self, call: Refused, location: &'static Location<'static>);
 }
 
@@ -55,8 +57,9 @@ thread_local! {
     static CURRENT_NODE: RefCell<Option<Rc<dyn Node>>> = const { RefCell::new(None) };
 }
 
-/// Sets this thread's current node (`None` for the real system), and returns the previous one. A simulation calls it
-/// before each poll of a task, and again afterwards to restore the previous node.
+/// Sets this thread's current node (`None` for the real system), and returns the previous one. A
+/// simulation calls it before each poll of a task, and again afterwards to restore the previous
+/// node.
 pub fn enter(node: Option<Rc<dyn Node>>) -> Option<Rc<dyn Node>> {
     CURRENT_NODE.with(|current| current.replace(node))
 }
@@ -66,9 +69,9 @@ pub(crate) fn current_node() -> Option<Rc<dyn Node>> {
     CURRENT_NODE.with(|current| current.borrow().clone())
 }
 
-/// Gives a thread's tasks the cooperative budget that tokio assigns to each poll: after 128 immediately ready results,
-/// all tokio functions return pending, so that other tasks can run. Only a runtime can assign a budget, so this type
-/// holds an otherwise idle runtime.
+/// Gives a thread's tasks the cooperative budget that tokio assigns to each poll: after 128
+/// immediately ready results, all tokio functions return pending, so that other tasks can run. Only
+/// a runtime can assign a budget, so this type holds an otherwise idle runtime.
 #[derive(Debug)]
 pub struct Budget(real::runtime::Runtime);
 
@@ -77,9 +80,9 @@ thread_local! {
 }
 
 impl Budget {
-    /// Creates a budget. Creating a runtime draws random bytes, which changes the order of later hash maps on this
-    /// thread. On threads where that order is determined by a seed, [use](Budget::use_here) one that another thread
-    /// created.
+    /// Creates a budget. Creating a runtime draws random bytes, which changes the order of later
+    /// hash maps on this thread. On threads where that order is determined by a seed,
+    /// [use](Budget::use_here) one that another thread created.
     ///
     /// # Panics
     /// Never panics: a runtime without drivers and threads needs nothing from the system.
@@ -102,7 +105,8 @@ pub fn with_budget<T>(poll: impl FnOnce() -> T) -> T {
     with_budgets(|| poll.take().map(|poll| poll()))
 }
 
-/// Calls `poll` with a new budget each time, until it returns a result. This enters the runtime only once.
+/// Calls `poll` with a new budget each time, until it returns a result. This enters the runtime
+/// only once.
 pub fn with_budgets<T>(mut poll: impl FnMut() -> Option<T>) -> T {
     let poll_future = std::future::poll_fn(|cx| match poll() {
         Some(result) => Poll::Ready(result),

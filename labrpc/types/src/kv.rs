@@ -1,4 +1,5 @@
-//! The data types of the key/value service: operations and their outcomes. `kvclient::protocol` re-exports them.
+//! The data types of the key/value service: operations and their outcomes. `kvclient::protocol`
+//! re-exports them.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -21,15 +22,16 @@ impl fmt::Display for Op {
     }
 }
 
-/// Returns the two ranges of client IDs that a production server may assign: one for clients and one for itself. The
-/// server uses its own IDs for operations from programs that have no session.
+/// Returns the two ranges of client IDs that a production server may assign: one for clients and
+/// one for itself. The server uses its own IDs for operations from programs that have no session.
 pub fn client_ids(server: u8) -> [RangeInclusive<u32>; 2] {
     const HALF: u32 = 1 << 23;
     let first = u32::from(server) * 2 * HALF;
     [first, first + HALF].map(|first| first..=first + (HALF - 1))
 }
 
-/// An operation on one key. A key that was never written, or that was deleted, reads as the empty value.
+/// An operation on one key. A key that was never written, or that was deleted, reads as the empty
+/// value.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum KvCall {

@@ -1,5 +1,6 @@
-//! The basic types of Raft and of the key/value service. They are in a separate crate because traces and clients
-//! contain them too: traces must not depend on Raft, and Raft's core must not depend on traces.
+//! The basic types of Raft and of the key/value service. They are in a separate crate because
+//! traces and clients contain them too: traces must not depend on Raft, and Raft's core must not
+//! depend on traces.
 //!
 //! Invariant: their JSON and binary encodings never change, because traces and disks contain them.
 

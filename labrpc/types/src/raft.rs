@@ -1,4 +1,5 @@
-//! The basic types of Raft: servers, terms, indexes, roles and timers. `raft::core` re-exports them.
+//! The basic types of Raft: servers, terms, indexes, roles and timers. `raft::core` re-exports
+//! them.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::fmt;
@@ -82,9 +83,9 @@ impl FromStr for Server {
     type Err = ParseServerError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let digits = text
-            .strip_prefix('s')
-            .filter(|digits| !digits.starts_with('0') && digits.bytes().all(|digit| digit.is_ascii_digit()));
+        let digits = text.strip_prefix('s').filter(|digits| {
+            !digits.starts_with('0') && digits.bytes().all(|digit| digit.is_ascii_digit())
+        });
         let number = digits.and_then(|digits| digits.parse().ok());
         number.map(Server).ok_or_else(|| ParseServerError(text.to_owned()))
     }
@@ -102,7 +103,8 @@ impl fmt::Debug for Server {
     }
 }
 
-/// The first byte of a server's binary encoding. Traces contain other kinds of nodes, which have different first bytes.
+/// The first byte of a server's binary encoding. Traces contain other kinds of nodes, which have
+/// different first bytes.
 const SERVER_TAG: u8 = 2;
 
 impl Serialize for Server {

@@ -10,13 +10,15 @@ pub type Shard = usize;
 /// The number of shards.
 pub const SHARDS: usize = 10;
 
-/// Returns the shard of a key. A key that ends with a digit is in the shard with that number, so traces are easy to
-/// read: `k3` and `k13` are in shard 3. A production store would hash the key instead.
+/// Returns the shard of a key. A key that ends with a digit is in the shard with that number, so
+/// traces are easy to read: `k3` and `k13` are in shard 3. A production store would hash the key
+/// instead.
 pub fn shard_of(key: &str) -> Shard {
     key.bytes().last().map_or(0, |byte| usize::from(byte.wrapping_sub(b'0')) % SHARDS)
 }
 
-/// The ID of a group, which is a Raft cluster that serves some of the shards. Written `g1`, `g2`, ….
+/// The ID of a group, which is a Raft cluster that serves some of the shards. Written `g1`, `g2`,
+/// ….
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct GroupId(pub u8);
 

@@ -1,10 +1,11 @@
 //! Ordered collections that compile quickly.
 //!
-//! - Choice: a sorted vector for maps whose keys are few (servers, groups, clients) or arrive in order (terms).
-//! - Reason: the compiler optimises a copy of `BTreeMap` for each type of entry. These copies were two fifths of the
-//!   build time of the judge and the simulation.
-//! - Rejected: this map everywhere. Inserting at the front takes linear time, so maps that grow with the length of a
-//!   trace are hash maps, or a `BTreeMap` if their order matters.
+//! - Choice: a sorted vector for maps whose keys are few (servers, groups, clients) or arrive in
+//!   order (terms).
+//! - Reason: the compiler optimises a copy of `BTreeMap` for each type of entry. These copies were
+//!   two fifths of the build time of the judge and the simulation.
+//! - Rejected: this map everywhere. Inserting at the front takes linear time, so maps that grow
+//!   with the length of a trace are hash maps, or a `BTreeMap` if their order matters.
 
 #![allow(missing_docs, reason = "the methods behave like those of `BTreeMap`")]
 
@@ -135,8 +136,8 @@ pub fn distinct<T: Ord>(mut items: Vec<T>) -> Vec<T> {
     items
 }
 
-/// Sorts a list that is short or nearly sorted. Equal items keep their order. This is an insertion sort, which is a
-/// hundredth of the code of the standard library's.
+/// Sorts a list that is short or nearly sorted. Equal items keep their order. This is an insertion
+/// sort, which is a hundredth of the code of the standard library's.
 pub fn sort_short<T: Ord>(items: &mut [T]) {
     for end in 1..items.len() {
         let mut index = end;
@@ -147,7 +148,8 @@ pub fn sort_short<T: Ord>(items: &mut [T]) {
     }
 }
 
-/// Sorts indexes by what they refer to. Equal items keep their order. All callers share one copy of the sort.
+/// Sorts indexes by what they refer to. Equal items keep their order. All callers share one copy of
+/// the sort.
 #[inline(never)]
 pub fn sort_indexes(indexes: &mut [u32], compare: &dyn Fn(u32, u32) -> Ordering) {
     indexes.sort_by(|left, right| compare(*left, *right));

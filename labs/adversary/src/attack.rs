@@ -1,4 +1,5 @@
-//! Attacks: a few traps, each of which injects one kind of fault at one type of event, again and again.
+//! Attacks: a few traps, each of which injects one kind of fault at one type of event, again and
+//! again.
 
 use crate::Adversary;
 use crate::events::{EventType, Location, Occurrence, Trigger};
@@ -50,15 +51,23 @@ struct Trap {
     end: Option<EventType>,
 }
 
-/// The longest time for which a message can be in the network after an attack, apart from the usual delay.
+/// The longest time for which a message can be in the network after an attack, apart from the usual
+/// delay.
 pub const MAX_LATE_MS: u64 = 600;
 
 /// Longer than any attack, in virtual milliseconds.
 const FOREVER_MS: u64 = 60_000;
 
 /// The faults that leave the other servers alone.
-const LOCAL_FAULTS: [Fault; 7] =
-    [Fault::Crash, Fault::Pause, Fault::Isolate, Fault::Deafen, Fault::Mute, Fault::CutLink, Fault::Slow];
+const LOCAL_FAULTS: [Fault; 7] = [
+    Fault::Crash,
+    Fault::Pause,
+    Fault::Isolate,
+    Fault::Deafen,
+    Fault::Mute,
+    Fault::CutLink,
+    Fault::Slow,
+];
 /// Some faults are listed again, to make them more likely.
 const OTHER_FAULTS: [Fault; 7] = [
     Fault::PowerFailure,
@@ -75,22 +84,27 @@ async fn race(first: impl Future, second: impl Future) {
     let mut first = pin!(first);
     let mut second = pin!(second);
     poll_fn(|context| {
-        let is_done = first.as_mut().poll(context).is_ready() || second.as_mut().poll(context).is_ready();
+        let is_done =
+            first.as_mut().poll(context).is_ready() || second.as_mut().poll(context).is_ready();
         if is_done { Poll::Ready(()) } else { Poll::Pending }
     })
     .await;
 }
 
 impl Adversary {
-    /// Begins an attack, which lasts until [`heal`](Self::heal) is called. Returns how long it should last, in virtual
-    /// milliseconds.
+    /// Begins an attack, which lasts until [`heal`](Self::heal) is called. Returns how long it
+    /// should last, in virtual milliseconds.
     pub fn attack(&self) -> u64 {
         let mut duration_ms = self.dice.draw(3_000..=6_000);
         let lossy_link = Link::unreliable();
         let jitter = Link { lose_requests: 0, lose_replies: 0, ..lossy_link.clone() };
         let late = Link { late_replies: (100, 0..=MAX_LATE_MS * 1_000_000), ..jitter.clone() };
         let link = self.dice.pick(&[Link::reliable(), Link::reliable(), lossy_link, jitter, late]);
-        self.sim.links(&link.duplicating(if self.target.repeats { self.dice.pick(&[0, 0, 200]) } else { 0 }));
+        self.sim.links(&link.duplicating(if self.target.repeats {
+            self.dice.pick(&[0, 0, 200])
+        } else {
+            0
+        }));
         let faults = [&LOCAL_FAULTS[..], &OTHER_FAULTS].concat();
         if let Some(election) = self.target.election.filter(|_| self.dice.percent(20)) {
             self.repeat_elections(election);
@@ -111,10 +125,16 @@ impl Adversary {
 
     /// Begins an attack on one server, which the others of its group should hardly notice.
     pub fn attack_only(&self, victim: Server) {
-        for disruption in
-            [self.draw_fault(&LOCAL_FAULTS), self.draw_fault(&LOCAL_FAULTS), self.draw_message_fault()]
-        {
-            self.arm_trap(Trap { victim: Victim::Only(victim), event: None, ..self.draw_trap(disruption) });
+        for disruption in [
+            self.draw_fault(&LOCAL_FAULTS),
+            self.draw_fault(&LOCAL_FAULTS),
+            self.draw_message_fault(),
+        ] {
+            self.arm_trap(Trap {
+                victim: Victim::Only(victim),
+                event: None,
+                ..self.draw_trap(disruption)
+            });
         }
     }
 
@@ -143,7 +163,9 @@ impl Adversary {
         let is_allowed = |fault: &Fault| {
             self.target.restart.is_some() || !matches!(fault, Fault::Crash | Fault::PowerFailure)
         };
-        Disruption::Server(self.dice.pick(&faults.iter().copied().filter(is_allowed).collect::<Vec<_>>()))
+        Disruption::Server(
+            self.dice.pick(&faults.iter().copied().filter(is_allowed).collect::<Vec<_>>()),
+        )
     }
 
     /// Chooses among types of events, not among events, so a rare one is as likely as a heartbeat.
@@ -167,8 +189,9 @@ impl Adversary {
         Disruption::Messages { rule: self.draw_rule(), is_caller: self.dice.percent(65) }
     }
 
-    /// Cuts off the whole group soon after each election, until the leader has given up. No log gets ahead of the others in
-    /// the meantime, so the same server often leads again, and gets the replies from its own past.
+    /// Cuts off the whole group soon after each election, until the leader has given up. No log
+    /// gets ahead of the others in the meantime, so the same server often leads again, and gets the
+    /// replies from its own past.
     fn repeat_elections(&self, election: Action) {
         let trap = self.draw_trap(Disruption::Server(Fault::Blackout));
         let trap = Trap { max_count: 1, end: None, victim: Victim::Node, ..trap };
@@ -176,7 +199,8 @@ impl Adversary {
         self.arm_trap(Trap { event: None, pause_ms: FOREVER_MS..=FOREVER_MS, ..trap.clone() });
         self.arm_trap(Trap { event: Some(election.into()), max_delay_ms: 900, ..trap });
         let release = Some(Release { event: election.into(), at_caller: true, max_count: 1 });
-        let rule = Rule { fault: MessageFault::Hold, is_reply: false, method: None, percent: 50, release };
+        let rule =
+            Rule { fault: MessageFault::Hold, is_reply: false, method: None, percent: 50, release };
         for caller in self.target.groups.concat() {
             let scope = Scope { caller: Some(caller.into()), callee: None };
             self.messages.add(rule.clone(), scope);
@@ -214,7 +238,11 @@ impl Adversary {
                 if adversary.attacks.get() != attack {
                     return;
                 }
-                adversary.fire_trap(&trap, occurrence, adversary.dice.draw(trap.duration_ms.clone()));
+                adversary.fire_trap(
+                    &trap,
+                    occurrence,
+                    adversary.dice.draw(trap.duration_ms.clone()),
+                );
                 adversary.sleep_ms(adversary.dice.draw(trap.pause_ms.clone())).await;
             }
         };
@@ -224,7 +252,10 @@ impl Adversary {
     async fn await_trigger(&self, trap: &Trap) -> Occurrence {
         let Some(event) = trap.event else {
             self.sleep_ms(self.dice.draw(0..=600)).await;
-            return Occurrence { node: self.dice.pick(&self.target.groups.concat()).into(), peer: None };
+            return Occurrence {
+                node: self.dice.pick(&self.target.groups.concat()).into(),
+                peer: None,
+            };
         };
         let count = self.dice.draw(1..=trap.max_count);
         let occurrence = self.events.next(Trigger { event, at: trap.location, count }).await;
@@ -244,16 +275,22 @@ impl Adversary {
         let undo: Box<dyn FnOnce(&Adversary)> = match &trap.disruption {
             Disruption::Server(fault) => {
                 let is_target = |server: &Server| self.group_of(*server).is_some();
-                let involved_server =
-                    [Some(victim), peer].into_iter().flatten().filter_map(Node::server).find(is_target);
-                let server = involved_server.unwrap_or_else(|| self.dice.pick(&self.target.groups.concat()));
+                let involved_server = [Some(victim), peer]
+                    .into_iter()
+                    .flatten()
+                    .filter_map(Node::server)
+                    .find(is_target);
+                let server =
+                    involved_server.unwrap_or_else(|| self.dice.pick(&self.target.groups.concat()));
                 let damages = self.inject(*fault, server, peer.and_then(Node::server));
                 Box::new(move |adversary| adversary.repair(&damages))
             }
             Disruption::Messages { rule, is_caller } => {
-                let peer =
-                    peer.or_else(pick_neighbor).filter(|peer| *peer != victim && self.dice.percent(50));
-                let (caller, callee) = if *is_caller { (Some(victim), peer) } else { (peer, Some(victim)) };
+                let peer = peer
+                    .or_else(pick_neighbor)
+                    .filter(|peer| *peer != victim && self.dice.percent(50));
+                let (caller, callee) =
+                    if *is_caller { (Some(victim), peer) } else { (peer, Some(victim)) };
                 let rule_handle = self.messages.add(rule.clone(), Scope { caller, callee });
                 Box::new(move |adversary| adversary.messages.remove(&rule_handle))
             }

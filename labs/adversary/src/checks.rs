@@ -1,4 +1,5 @@
-//! Expectations that hold for every protocol: calls return, and work stops growing when nothing changes.
+//! Expectations that hold for every protocol: calls return, and work stops growing when nothing
+//! changes.
 
 use crate::Adversary;
 use labrpc::schema::{Node, Record};
@@ -105,18 +106,21 @@ impl Adversary {
     /// # Errors
     /// Returns the oldest task that is still running after `within_ms`.
     pub async fn await_tasks(&self, within_ms: u64) -> ScenarioResult {
-        let find_oldest = || self.checks.tasks.borrow().iter().find(|task| task.is_running()).cloned();
+        let find_oldest =
+            || self.checks.tasks.borrow().iter().find(|task| task.is_running()).cloned();
         self.wait_until(within_ms, &|| find_oldest().is_none()).await;
         let Some(Task { node, request, started_at }) = find_oldest() else { return Ok(()) };
         Err(unmet(
             DESIGN_SOURCE,
             format!(
-                "At {:.3} s, {node} was asked {}, and it has not answered {} s after the last fault.",
+                "At {:.3} s, {node} was asked {}, and it has not answered {} s after the last \
+                 fault.",
                 started_at.as_secs_f64(),
                 request.upgrade().as_deref().unwrap_or_default(),
                 within_ms / 1_000
             ),
-            "Once the faults have ended, it should answer every request, with a result or an error.",
+            "Once the faults have ended, it should answer every request, with a result or an \
+             error.",
             self.last_record(node),
         ))
     }
@@ -151,8 +155,9 @@ impl Adversary {
         loads
     }
 
-    /// Lets `ms` virtual milliseconds pass, during which the faults and the workload must stay the same. Compares the
-    /// second sixth of that time with the last. `situation` completes the sentence "While …".
+    /// Lets `ms` virtual milliseconds pass, during which the faults and the workload must stay the
+    /// same. Compares the second sixth of that time with the last. `situation` completes the
+    /// sentence "While …".
     ///
     /// # Errors
     /// Returns a node whose tasks or requests have kept growing.
@@ -175,15 +180,20 @@ impl Adversary {
                     ms / 6
                 )
             } else if late_load.requests > MAX_REQUESTS_PER_S * ms / 6_000 {
-                format!("{node} still sent {} requests in the last {} ms", late_load.requests, ms / 6)
+                format!(
+                    "{node} still sent {} requests in the last {} ms",
+                    late_load.requests,
+                    ms / 6
+                )
             } else {
                 continue;
             };
             return Err(unmet(
                 DESIGN_SOURCE,
                 format!("While {situation} for {} s, {growth}.", ms / 1_000),
-                "Its work should be small, and not grow with the length of an outage. It should pause between attempts, and \
-                 start a task only if none is running for the same purpose.",
+                "Its work should be small, and not grow with the length of an outage. It should \
+                 pause between attempts, and start a task only if none is running for the same \
+                 purpose.",
                 self.last_record(*node),
             ));
         }

@@ -117,7 +117,9 @@ impl Events {
                 let is_at_location = match trigger.at {
                     Location::Anywhere => true,
                     Location::Node(required_node) => required_node == node,
-                    Location::Leader => record.state.is_some_and(|state| state.role == Role::Leader),
+                    Location::Leader => {
+                        record.state.is_some_and(|state| state.role == Role::Leader)
+                    }
                 };
                 trigger.count -= u64::from(trigger.event == event && is_at_location);
                 match reaction {

@@ -1,4 +1,5 @@
-//! Faults of servers and links. They can overlap: a link is healed when the last fault that cut it ends.
+//! Faults of servers and links. They can overlap: a link is healed when the last fault that cut it
+//! ends.
 
 use crate::Adversary;
 use labrpc::schema::{Node, Server};
@@ -62,7 +63,8 @@ impl Adversary {
         self.target.groups.iter().find(|group| group.contains(&server)).map(Vec::as_slice)
     }
 
-    /// Injects a fault. `peer` is the other end of a single link. Returns what [`repair`](Self::repair) undoes.
+    /// Injects a fault. `peer` is the other end of a single link. Returns what
+    /// [`repair`](Self::repair) undoes.
     pub(crate) fn inject(&self, fault: Fault, victim: Server, peer: Option<Server>) -> Vec<Damage> {
         let group = self.group_of(victim).unwrap_or_default();
         let others: Vec<Server> = group.iter().copied().filter(|other| *other != victim).collect();
@@ -75,7 +77,8 @@ impl Adversary {
             Fault::Mute => others.iter().map(|other| Damage::Cut(victim, *other)).collect(),
             Fault::CutLink => {
                 let peer = peer.filter(|peer| others.contains(peer));
-                let peers = peer.map_or_else(|| self.dice.sample(&others, 1..=1), |peer| vec![peer]);
+                let peers =
+                    peer.map_or_else(|| self.dice.sample(&others, 1..=1), |peer| vec![peer]);
                 links(&[victim], &peers, Damage::Cut)
             }
             Fault::Partition => {
@@ -87,7 +90,8 @@ impl Adversary {
                     *ally = peer;
                 }
                 side.push(victim);
-                let rest: Vec<Server> = others.into_iter().filter(|other| !side.contains(other)).collect();
+                let rest: Vec<Server> =
+                    others.into_iter().filter(|other| !side.contains(other)).collect();
                 links(&side, &rest, Damage::Cut)
             }
             Fault::Blackout => links(group, group, Damage::Cut),
@@ -129,15 +133,15 @@ impl Adversary {
             Damage::Down(server) => self.restart(server),
             Damage::Paused(server) => self.sim.resume(server),
             Damage::Cut(from, to) => self.sim.heal(from, to),
-            Damage::Slow(from, to) => {
-                self.sim.link(from.into(), to.into(), |link| link.delay_ns = Link::reliable().delay_ns)
-            }
+            Damage::Slow(from, to) => self
+                .sim
+                .link(from.into(), to.into(), |link| link.delay_ns = Link::reliable().delay_ns),
         }
     }
 
     fn restart(&self, server: Server) {
-        let is_needed =
-            !self.sim.is_up(Node::Server(server)) && !self.faults.retired.borrow().contains(&server);
+        let is_needed = !self.sim.is_up(Node::Server(server))
+            && !self.faults.retired.borrow().contains(&server);
         if let Some(restart) = self.target.restart.as_ref().filter(|_| is_needed) {
             restart(server);
         }
@@ -152,7 +156,8 @@ impl Adversary {
         self.events.release_all();
     }
 
-    /// Shuts down a server that is no longer needed. It stays down until it is [recalled](Self::recall).
+    /// Shuts down a server that is no longer needed. It stays down until it is
+    /// [recalled](Self::recall).
     pub fn retire(&self, server: Server) {
         if !self.faults.retired.borrow().contains(&server) {
             self.faults.retired.borrow_mut().push(server);

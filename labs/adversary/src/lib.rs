@@ -1,14 +1,17 @@
 //! The adversary: finds mistakes that no scenario was written for.
 //!
-//! A scenario alternates between attacks and calm periods. Each attack uses a few kinds of faults, chosen by the seed, so
-//! that one kind does not hide the effects of another ("Swarm Testing", Groce et al., 2012). Faults begin and end at
-//! events, because bugs live in the moments between two steps of a protocol, which random times rarely hit.
+//! A scenario alternates between attacks and calm periods. Each attack uses a few kinds of faults,
+//! chosen by the seed, so that one kind does not hide the effects of another ("Swarm Testing",
+//! Groce et al., 2012). Faults begin and end at events, because bugs live in the moments between
+//! two steps of a protocol, which random times rarely hit.
 //!
-//! `events` waits for events. `faults` acts on servers and links, and `messages` on single messages. `attack` combines
-//! them. `checks` has the expectations that hold for every protocol, and `dice` the random choices.
+//! `events` waits for events. `faults` acts on servers and links, and `messages` on single
+//! messages. `attack` combines them. `checks` has the expectations that hold for every protocol,
+//! and `dice` the random choices.
 //!
-//! Invariants: every choice follows from the seed and the run so far, so a failure replays. Every fault goes through the
-//! simulation's plan, so a failure shrinks. After an attack, no fault and no held message is left.
+//! Invariants: every choice follows from the seed and the run so far, so a failure replays. Every
+//! fault goes through the simulation's plan, so a failure shrinks. After an attack, no fault and no
+//! held message is left.
 //!
 //! This crate contains nothing specific to Raft or the key/value service.
 
@@ -38,10 +41,11 @@ use std::time::Duration;
 pub struct Target {
     /// The servers, in the groups that replicate with each other.
     pub groups: Vec<Vec<Server>>,
-    /// The events that mark progress in the protocol. Faults follow these more often than other events. Without any,
-    /// all events count alike, and an attack must not begin before the first.
+    /// The events that mark progress in the protocol. Faults follow these more often than other
+    /// events. Without any, all events count alike, and an attack must not begin before the first.
     pub milestones: Vec<Action>,
-    /// The event with which a server takes the lead, if there is one. Many messages are held until then.
+    /// The event with which a server takes the lead, if there is one. Many messages are held until
+    /// then.
     pub election: Option<Action>,
     /// Starts a server that has crashed; `None` if servers must not crash.
     pub restart: Option<Box<dyn Fn(Server)>>,
@@ -62,7 +66,8 @@ pub struct State {
     faults: Faults,
     messages: Messages,
     checks: Checks,
-    /// The number of attacks that have ended. A task of an attack does nothing once this has changed.
+    /// The number of attacks that have ended. A task of an attack does nothing once this has
+    /// changed.
     attacks: Cell<u32>,
 }
 
@@ -97,7 +102,8 @@ impl Adversary {
         adversary
     }
 
-    /// Waits until a condition holds, for at most `ms` virtual milliseconds. Returns whether it does.
+    /// Waits until a condition holds, for at most `ms` virtual milliseconds. Returns whether it
+    /// does.
     pub async fn wait_until(&self, ms: u64, condition: &dyn Fn() -> bool) -> bool {
         let end = self.sim.now() + Duration::from_millis(ms);
         while !condition() && self.sim.now() < end {
@@ -114,7 +120,8 @@ impl Adversary {
         }
     }
 
-    /// Waits in virtual time. Shrinking can shorten this wait, so no expectation may depend on its length.
+    /// Waits in virtual time. Shrinking can shorten this wait, so no expectation may depend on its
+    /// length.
     pub async fn sleep_ms(&self, ms: u64) {
         self.sim.sleep(Duration::from_millis(ms)).await;
     }

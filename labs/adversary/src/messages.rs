@@ -93,8 +93,10 @@ impl Adversary {
         let latch = |Release { event, at_caller, max_count }| {
             let latch = Latch::default();
             let at = Location::Node(if at_caller { caller } else { callee });
-            self.events
-                .release_at(Trigger { event, at, count: self.dice.draw(1..=max_count) }, latch.clone());
+            self.events.release_at(
+                Trigger { event, at, count: self.dice.draw(1..=max_count) },
+                latch.clone(),
+            );
             latch
         };
         // Such a reply is recent, but is about an old request.
@@ -147,7 +149,8 @@ impl Adversary {
         }
     }
 
-    /// Interferes with some methods everywhere. A rare method is hit more often, so that each gets its share of trouble.
+    /// Interferes with some methods everywhere. A rare method is hit more often, so that each gets
+    /// its share of trouble.
     pub(crate) fn disturb_methods(&self) {
         let methods = self.messages.methods.borrow().clone();
         let total: u64 = methods.iter().map(|(_, count)| count).sum();
@@ -155,8 +158,10 @@ impl Adversary {
             let rule = self.draw_rule();
             let share = if 5 * count > total { 15 } else { 40 };
             let percent = if rule.fault == MessageFault::Repeat { 2 * share } else { share };
-            self.messages
-                .add(Rule { method: Some(method), percent, release: None, ..rule }, Scope::default());
+            self.messages.add(
+                Rule { method: Some(method), percent, release: None, ..rule },
+                Scope::default(),
+            );
         }
         self.messages.held_twice_percent.set(self.dice.pick(&[0, 70, 100, 100]));
     }

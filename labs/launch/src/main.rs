@@ -1,8 +1,8 @@
-//! Builds and runs the commands `cargo labs`, `cargo tracecheck`, `cargo kvserver`, `cargo kv`, `cargo grade` and
-//! `cargo kit`.
+//! Builds and runs the commands `cargo labs`, `cargo tracecheck`, `cargo kvserver`, `cargo kv`,
+//! `cargo grade` and `cargo kit`.
 //!
-//! This is a separate small program that builds in a second. A cargo alias would either show nothing during the minutes
-//! of a first build, or print two extra lines before every command.
+//! This is a separate small program that builds in a second. A cargo alias would either show
+//! nothing during the minutes of a first build, or print two extra lines before every command.
 //!
 //! It has no dependencies.
 
@@ -19,9 +19,10 @@ const MOVED_TO_KIT: [&str; 8] =
 fn main() -> ExitCode {
     let mut arguments = env::args_os().skip(1).peekable();
     let package = arguments.next().unwrap_or_default();
-    let is_kit_command = arguments.peek().is_some_and(|first| MOVED_TO_KIT.iter().any(|name| first == name));
-    // `cargo labs chaos` is a separate binary, because compiling the real-server code would slow down every student's
-    // first build.
+    let is_kit_command =
+        arguments.peek().is_some_and(|first| MOVED_TO_KIT.iter().any(|name| first == name));
+    // `cargo labs chaos` is a separate binary, because compiling the real-server code would slow
+    // down every student's first build.
     let is_chaos = package == "labs" && arguments.next_if(|first| first == "chaos").is_some();
     let is_quiz = package == "labs" && arguments.next_if(|first| first == "quiz").is_some();
     let is_lesson = package == "grading" && arguments.next_if(|first| first == "lesson").is_some();
@@ -43,9 +44,9 @@ fn main() -> ExitCode {
         _ if arguments.peek().is_some_and(|first| first == "step") => ("labs", &["tracecheck"]),
         _ => ("labs", &[]),
     };
-    match build(program, extra_programs)
-        .and_then(|is_built| if is_built { run(program, arguments) } else { Ok(ExitCode::from(101)) })
-    {
+    match build(program, extra_programs).and_then(|is_built| {
+        if is_built { run(program, arguments) } else { Ok(ExitCode::from(101)) }
+    }) {
         Ok(code) => code,
         Err(error) => {
             eprintln!("error: cannot build and start {program}: {error}");
@@ -54,31 +55,33 @@ fn main() -> ExitCode {
     }
 }
 
-/// Builds a program, and the `extra_programs` that it needs. Returns false if the build failed; cargo has already printed the
-/// reason.
+/// Builds a program, and the `extra_programs` that it needs. Returns false if the build failed;
+/// cargo has already printed the reason.
 fn build(program: &str, extra_programs: &[&str]) -> io::Result<bool> {
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.args(["build", "--color", if io::stderr().is_terminal() { "always" } else { "auto" }]);
     cargo.args([program].iter().chain(extra_programs).flat_map(|program| ["--bin", program]));
-    // With the whole workspace selected, dependencies get the same features as under `cargo test`, and are not built
-    // again. Students' first commands select less, because cargo downloads the dependencies of all that is selected.
+    // With the whole workspace selected, dependencies get the same features as under `cargo test`,
+    // and are not built again. Students' first commands select less, because cargo downloads the
+    // dependencies of all that is selected.
     if matches!(program, "labs" | "tracecheck") {
         cargo.args(["--package", "labs", "--package", "tracecheck"]);
     } else if let Some(manifest_dir) = env::var_os("CARGO_MANIFEST_DIR") {
-        cargo
-            .arg("--manifest-path")
-            .arg(Path::new(&manifest_dir).ancestors().nth(2).unwrap_or(Path::new("")).join("Cargo.toml"));
+        cargo.arg("--manifest-path").arg(
+            Path::new(&manifest_dir).ancestors().nth(2).unwrap_or(Path::new("")).join("Cargo.toml"),
+        );
     }
-    // `cargo run` describes this package in variables. Some build scripts, such as ring's, run again if those change.
+    // `cargo run` describes this package in variables. Some build scripts, such as ring's, run
+    // again if those change.
     for (name, _) in env::vars_os() {
-        if name
-            .to_str()
-            .is_some_and(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_"))
-        {
+        if name.to_str().is_some_and(|name| {
+            name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_")
+        }) {
             cargo.env_remove(name);
         }
     }
-    let mut child = cargo.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
+    let mut child =
+        cargo.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
     let stderr = BufReader::new(child.stderr.take().expect("stderr is piped"));
     for line in stderr.split(b'\n') {
         let line = line?;
@@ -92,7 +95,8 @@ fn build(program: &str, extra_programs: &[&str]) -> io::Result<bool> {
 
 /// Runs the program, which cargo has built next to this executable.
 fn run(program: &str, arguments: impl Iterator<Item = OsString>) -> io::Result<ExitCode> {
-    let path = env::current_exe()?.with_file_name(program).with_extension(env::consts::EXE_EXTENSION);
+    let path =
+        env::current_exe()?.with_file_name(program).with_extension(env::consts::EXE_EXTENSION);
     let mut command = Command::new(path);
     command.args(arguments);
     #[cfg(unix)]

@@ -1,6 +1,8 @@
-//! `cargo kit lesson`: runs a membership change on real servers that omit a step, and then on normal ones.
+//! `cargo kit lesson`: runs a membership change on real servers that omit a step, and then on
+//! normal ones.
 //!
-//! Exit codes: 0 only the unsafe servers lost a write, 1 any other outcome, 2 the lesson could not be run.
+//! Exit codes: 0 only the unsafe servers lost a write, 1 any other outcome, 2 the lesson could not
+//! be run.
 
 use anyhow::{Context, bail};
 use chaos::{Lesson, Outcome, run_lesson};
@@ -11,8 +13,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Instant;
 
-/// Demonstrate on real servers that omitting a step of a membership change loses data, and that the full procedure does
-/// not
+/// Demonstrate on real servers that omitting a step of a membership change loses data, and that the
+/// full procedure does not
 #[derive(Debug, Parser)]
 #[command(name = "cargo kit lesson", bin_name = "cargo kit lesson", version)]
 struct Arguments {
@@ -67,9 +69,11 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
     let play = |program: &str, cluster: &str| {
         println!("\n== {cluster}");
         let start = Instant::now();
-        let mut print_step = |step: &str| println!("{:>5.1} s  {step}.", start.elapsed().as_secs_f64());
+        let mut print_step =
+            |step: &str| println!("{:>5.1} s  {step}.", start.elapsed().as_secs_f64());
         let program = executable.with_file_name(program);
-        let outcome = run_lesson(lesson, &program, cluster, &out_dir.join(cluster), &mut print_step)?;
+        let outcome =
+            run_lesson(lesson, &program, cluster, &out_dir.join(cluster), &mut print_step)?;
         print(&outcome);
         anyhow::Ok(outcome)
     };
@@ -83,7 +87,10 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
 }
 
 fn print(outcome: &Outcome) {
-    println!("\n{}", if outcome.kept { "Nothing was lost." } else { "An acknowledged write was LOST." });
+    println!(
+        "\n{}",
+        if outcome.kept { "Nothing was lost." } else { "An acknowledged write was LOST." }
+    );
     for (message, proof) in &outcome.broken {
         println!("\nBROKEN  {message}");
         proof.lines().for_each(|line| println!("        {line}"));

@@ -1,5 +1,5 @@
-//! The `kvserver-lesson` binary: a server that omits one step of a membership change and therefore loses data. It is
-//! otherwise identical to `kvserver`.
+//! The `kvserver-lesson` binary: a server that omits one step of a membership change and therefore
+//! loses data. It is otherwise identical to `kvserver`.
 
 use raft::core::UnsafeMode;
 use std::process::ExitCode;

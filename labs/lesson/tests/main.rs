@@ -27,7 +27,13 @@ fn lesson_binary() -> PathBuf {
 }
 
 /// Returns the command for a single server with this data directory.
-fn server(program: &Path, subcommand: &str, cluster: &str, address: &str, dir: &TempDir) -> Command {
+fn server(
+    program: &Path,
+    subcommand: &str,
+    cluster: &str,
+    address: &str,
+    dir: &TempDir,
+) -> Command {
     let mut command = command(program);
     command.args([subcommand, "--id=s1", "--api-listen=off", "--cluster-name", cluster]);
     command.arg(format!("--cluster-nodes=s1={address}")).arg("--storage-data").arg(dir.path());
@@ -68,7 +74,13 @@ fn data_directories_cannot_switch_between_lessons_and_normal_use() {
     let lesson = lesson_binary();
     for (program, subcommand, cluster, folder, message) in [
         (&normal_program, "run", "kv", &lesson_data, "belongs to the cluster \"unsafe-no-joint\""),
-        (&normal_program, "run", LESSON, &lesson_data, "is for teaching and deliberately loses data"),
+        (
+            &normal_program,
+            "run",
+            LESSON,
+            &lesson_data,
+            "is for teaching and deliberately loses data",
+        ),
         (&normal_program, "recover", LESSON, &lesson_data, "is for teaching"),
         (&lesson, "run", "unsafe-early-vote", &lesson_data, "belongs to the cluster"),
         (&lesson, "run", LESSON, &normal_data, "belongs to the cluster \"kv\""),
@@ -84,7 +96,8 @@ fn data_directories_cannot_switch_between_lessons_and_normal_use() {
 
 #[test]
 fn lesson_and_normal_servers_reject_each_other() {
-    let addresses: Vec<String> = free_addresses(4).expect("ports").iter().map(ToString::to_string).collect();
+    let addresses: Vec<String> =
+        free_addresses(4).expect("ports").iter().map(ToString::to_string).collect();
     let assert_rejected = |(member, member_cluster): (PathBuf, &str),
                            (program, own_cluster): (PathBuf, &str),
                            addresses: &[String]| {
@@ -93,11 +106,18 @@ fn lesson_and_normal_servers_reject_each_other() {
         let _running = start(&member, member_cluster, &addresses[0], &member_dir);
         let mut join_command = server(&program, "run", own_cluster, &addresses[1], &folder);
         join_command.arg(format!("--cluster-join={}", addresses[0]));
-        assert_fails_with(&mut join_command, &format!("the caller expected cluster `{own_cluster}`"));
+        assert_fails_with(
+            &mut join_command,
+            &format!("the caller expected cluster `{own_cluster}`"),
+        );
     };
     // Each attempt takes ten seconds.
     thread::scope(|scope| {
-        scope.spawn(|| assert_rejected((lesson_binary(), LESSON), (normal_binary(), "kv"), &addresses[..2]));
-        scope.spawn(|| assert_rejected((normal_binary(), "kv"), (lesson_binary(), LESSON), &addresses[2..]));
+        scope.spawn(|| {
+            assert_rejected((lesson_binary(), LESSON), (normal_binary(), "kv"), &addresses[..2])
+        });
+        scope.spawn(|| {
+            assert_rejected((normal_binary(), "kv"), (lesson_binary(), LESSON), &addresses[2..])
+        });
     });
 }

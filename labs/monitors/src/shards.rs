@@ -31,7 +31,8 @@ pub struct Observer {
     latest_config: u64,
     /// The number of each controller's swaps that failed.
     pub failed_swaps: SortedMap<Node, u32>,
-    /// The shard and the receiver of each controller's last command, unless it has written the layout since.
+    /// The shard and the receiver of each controller's last command, unless it has written the
+    /// layout since.
     pub last_commands: SortedMap<Node, (Shard, GroupId)>,
 }
 
@@ -48,9 +49,9 @@ impl Observer {
                 self.record_status(node, *index, *shard, holding.status)
             }
             Event::ShardsRestored { index: 0, shards } => {
-                shards
-                    .iter()
-                    .for_each(|(shard, holding)| self.record_status(node, 0, *shard, holding.status));
+                shards.iter().for_each(|(shard, holding)| {
+                    self.record_status(node, 0, *shard, holding.status)
+                });
             }
             Event::Return { outcome: KvOutcome::Swapped { swapped: false }, .. } => {
                 *self.failed_swaps.get_or_default(node) += 1;
@@ -74,7 +75,8 @@ impl Observer {
                 }
             }
             Event::LayoutStored { by, layout } => {
-                if layout.latest().number > std::mem::replace(&mut self.latest_config, layout.latest().number)
+                if layout.latest().number
+                    > std::mem::replace(&mut self.latest_config, layout.latest().number)
                 {
                     self.begun.get_or_default(*by).push(Layout::clone(layout));
                 }
@@ -93,7 +95,9 @@ impl Observer {
             }
             Event::Executed { op, outcome, .. } if outcome.is_ok() => {
                 let attempts = self.clients.get_mut(&Node::Client(op.client_id));
-                attempts.into_iter().for_each(|attempts| attempts.is_executed |= attempts.op == *op);
+                attempts
+                    .into_iter()
+                    .for_each(|attempts| attempts.is_executed |= attempts.op == *op);
             }
             _ => {}
         }
@@ -124,7 +128,8 @@ impl Observer {
 
     /// Whether every group holds only its shards in this configuration.
     pub fn holds_only(&self, config: &ShardConfig) -> bool {
-        let mut held_shards = self.statuses.iter().filter(|(_, (_, status))| *status != ShardStatus::Absent);
+        let mut held_shards =
+            self.statuses.iter().filter(|(_, (_, status))| *status != ShardStatus::Absent);
         held_shards.all(|((shard, group), _)| config.owners[*shard] == *group)
     }
 
@@ -139,8 +144,12 @@ impl Observer {
             {
                 format!("{to} has installed shard {shard}, but does not serve it")
             }
-            (Some(group), _) => format!("{group} has not frozen shard {shard}, which is moving to {to}"),
-            (None, Some(group)) => format!("{group} has frozen shard {shard}, but {to} has not installed it"),
+            (Some(group), _) => {
+                format!("{group} has not frozen shard {shard}, which is moving to {to}")
+            }
+            (None, Some(group)) => {
+                format!("{group} has frozen shard {shard}, but {to} has not installed it")
+            }
             (None, None) => format!("no group holds shard {shard}"),
         }
     }
@@ -150,11 +159,13 @@ impl Observer {
         match (0..SHARDS).find(|shard| self.serving(*shard) != Some(next.owners[*shard])) {
             Some(shard) => self.whereabouts(shard, next.owners[shard]),
             None if self.failed_swaps.contains_key(&controller) => {
-                "all shards have arrived, but its swap expects a layout other than the stored one, which has both \
-                 configurations"
+                "all shards have arrived, but its swap expects a layout other than the stored one, \
+                 which has both configurations"
                     .to_owned()
             }
-            None => "all shards have arrived, but it has not been stored as the current one".to_owned(),
+            None => {
+                "all shards have arrived, but it has not been stored as the current one".to_owned()
+            }
         }
     }
 
@@ -165,7 +176,8 @@ impl Observer {
         (format!("{op} (`{call}`)"), vec![Witness { at: *at, note: "the operation".to_owned() }])
     }
 
-    /// Explains why a client's last operation had no result. `outcome` completes the sentence "c1/2 …".
+    /// Explains why a client's last operation had no result. `outcome` completes the sentence "c1/2
+    /// …".
     pub fn explain_operation(&self, client: Node, layout: &Layout, outcome: &str) -> Expectation {
         let Attempts { call, contacted_groups, reads, .. } = self.attempts(client);
         let shard = shard_of(call.key());
@@ -176,30 +188,43 @@ impl Observer {
             ),
             Some(group) if contacted_groups.contains(&group) => (
                 format!(
-                    "the client asked {group}, which serves shard {shard}, but returned no result from it"
+                    "the client asked {group}, which serves shard {shard}, but returned no result \
+                     from it"
                 ),
-                "The client should retry until its time is up, and return the first result that it gets.",
+                "The client should retry until its time is up, and return the first result that it \
+                 gets.",
             ),
             Some(group) if *reads == 0 => (
                 format!(
-                    "the client never asked {group}, which serves shard {shard}, and did not read the layout again"
+                    "the client never asked {group}, which serves shard {shard}, and did not read \
+                     the layout again"
                 ),
-                "After a refusal, and after no response, the client should read the layout again and retry.",
+                "After a refusal, and after no response, the client should read the layout again \
+                 and retry.",
             ),
             Some(group) if layout.next.is_some() => (
                 format!(
-                    "a change is in progress, and the client never asked {group}, which serves shard {shard}"
+                    "a change is in progress, and the client never asked {group}, which serves \
+                     shard {shard}"
                 ),
-                "The client should ask the shard's owners in both the current and the next configuration.",
+                "The client should ask the shard's owners in both the current and the next \
+                 configuration.",
             ),
             Some(group) => (
                 format!(
-                    "the client read the layout again, but never asked {group}, which serves shard {shard}"
+                    "the client read the layout again, but never asked {group}, which serves shard \
+                     {shard}"
                 ),
-                "The client should send the request to the shard's owner in the layout that it read last.",
+                "The client should send the request to the shard's owner in the layout that it \
+                 read last.",
             ),
         };
         let (operation, witnesses) = self.operation(client);
-        unmet("the course's design", format!("{operation} {outcome}: {reason}."), expected, witnesses)
+        unmet(
+            "the course's design",
+            format!("{operation} {outcome}: {reason}."),
+            expected,
+            witnesses,
+        )
     }
 }

@@ -12,8 +12,9 @@ pub struct Body {
     pub bytes: Range<usize>,
 }
 
-/// Returns the functions of a file in source order. A nested function is part of the function that contains it. Tests
-/// are excluded, and so are `const` functions, because the compiler may evaluate them.
+/// Returns the functions of a file in source order. A nested function is part of the function that
+/// contains it. Tests are excluded, and so are `const` functions, because the compiler may evaluate
+/// them.
 ///
 /// # Errors
 /// Returns an error if the file is not valid Rust.
@@ -32,7 +33,10 @@ pub(crate) fn byte_range(block: &syn::Block) -> Range<usize> {
 }
 
 /// Calls `visit` with the name, signature and block of each function that [`bodies`] returns.
-pub(crate) fn for_each_function(file: &syn::File, visit: impl FnMut(String, &syn::Signature, &syn::Block)) {
+pub(crate) fn for_each_function(
+    file: &syn::File,
+    visit: impl FnMut(String, &syn::Signature, &syn::Block),
+) {
     FunctionVisitor { self_type: None, visit }.visit_file(file);
 }
 
@@ -45,8 +49,11 @@ struct FunctionVisitor<F> {
 impl<F: FnMut(String, &syn::Signature, &syn::Block)> FunctionVisitor<F> {
     fn add(&mut self, signature: &syn::Signature, block: &syn::Block) {
         if signature.constness.is_none() {
-            let prefix =
-                self.self_type.as_deref().map(|self_type| format!("{self_type}::")).unwrap_or_default();
+            let prefix = self
+                .self_type
+                .as_deref()
+                .map(|self_type| format!("{self_type}::"))
+                .unwrap_or_default();
             (self.visit)(format!("{prefix}{}", signature.ident), signature, block);
         }
     }

@@ -7,12 +7,13 @@ use labs::error::CliError;
 use labs::run::Suite;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The maximum number of compiler runs. Several are needed, because the borrow checker runs only after type checking
-/// succeeds, and reports errors in some functions only after others are fixed.
+/// The maximum number of compiler runs. Several are needed, because the borrow checker runs only
+/// after type checking succeeds, and reports errors in some functions only after others are fixed.
 const MAX_ROUNDS: usize = 12;
 
-/// Returns the mutants that compile, in order, and the test suites of the single program that contains them all.
-/// Mutants are numbered from 1. The next build with the same `name` overwrites this program.
+/// Returns the mutants that compile, in order, and the test suites of the single program that
+/// contains them all. Mutants are numbered from 1. The next build with the same `name` overwrites
+/// this program.
 pub fn build(
     tree: &mut Tree<'_>,
     sources: &Sources,
@@ -24,7 +25,9 @@ pub fn build(
     let changed_packages: BTreeSet<String> =
         mutants.iter().map(|generated| sources.package(&generated.path)).collect();
     let combine_all = |mutants: &[GeneratedMutant]| {
-        combine(sources, mutants, |text, versions, path| program::with_versions(text, versions, Some(path)))
+        combine(sources, mutants, |text, versions, path| {
+            program::with_versions(text, versions, Some(path))
+        })
     };
     let mut valid_texts = BTreeMap::new();
     let mutants = keep_valid(mutants, |mutants| {
@@ -44,8 +47,8 @@ pub fn build(
     }
 }
 
-/// Removes the mutants that the compiler rejects, until it accepts the rest. `compile` returns the combined source
-/// files, and the errors in them.
+/// Removes the mutants that the compiler rejects, until it accepts the rest. `compile` returns the
+/// combined source files, and the errors in them.
 ///
 /// # Errors
 /// Returns an error if the code does not compile even without the mutants.
@@ -60,13 +63,14 @@ pub fn keep_valid<T>(
         }
         let mut invalid = BTreeSet::new();
         for error in &errors {
-            let culprit = error.spans.iter().find_map(|(path, bytes)| programs.get(path)?.mutant_at(bytes));
+            let culprit =
+                error.spans.iter().find_map(|(path, bytes)| programs.get(path)?.mutant_at(bytes));
             invalid.extend(culprit);
         }
         if invalid.is_empty() {
             return Err(CliError::failed(format!(
-                "the solution does not compile with the mutants, and the errors do not point to any of \
-                 them:\n{}",
+                "the solution does not compile with the mutants, and the errors do not point to \
+                 any of them:\n{}",
                 errors[0].text
             )));
         }
@@ -84,8 +88,8 @@ pub fn texts(programs: &BTreeMap<String, Program>) -> BTreeMap<String, String> {
     programs.iter().map(|(path, program)| (path.clone(), program.text.clone())).collect()
 }
 
-/// Returns the source files with all the given mutants combined, numbered from 1. `generate` receives a file's text,
-/// its versions and its path.
+/// Returns the source files with all the given mutants combined, numbered from 1. `generate`
+/// receives a file's text, its versions and its path.
 ///
 /// # Errors
 /// Returns an error if a file is not valid Rust.

@@ -10,7 +10,11 @@ use std::collections::BTreeSet;
 ///
 /// # Errors
 /// Returns an error if the program cannot be started or the list of blocks cannot be read.
-pub fn covered_blocks(binary: &Binary, name: &str, seeds: Seeds) -> Result<BTreeSet<String>, CliError> {
+pub fn covered_blocks(
+    binary: &Binary,
+    name: &str,
+    seeds: Seeds,
+) -> Result<BTreeSet<String>, CliError> {
     let request = Request { names: vec![name.to_owned()], seeds, jobs: 1, traces: Traces::Never };
     blocks_covered_by(binary, |binary| binary.run(&request, |_| {}).map(drop))
 }
@@ -29,6 +33,7 @@ pub fn blocks_covered_by(
     std::fs::write(&file, "").with_context(|| format!("cannot write {}", file.display()))?;
     let binary = binary.with_results(dir.path()).with_variable(MUTANT_VAR, &PROBE.to_string());
     run(&binary.with_variable(COVERAGE_VAR, &file.to_string_lossy()))?;
-    let blocks = std::fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))?;
+    let blocks = std::fs::read_to_string(&file)
+        .with_context(|| format!("cannot read {}", file.display()))?;
     Ok(blocks.lines().map(str::to_owned).collect())
 }

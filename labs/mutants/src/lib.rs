@@ -1,15 +1,16 @@
 //! Generates mutants, which are small bugs in any solution, and builds all of them as one program.
 //!
-//! - [`find`] reads a file and returns every possible small change to its functions, each as a single text edit.
-//! - [`program`] emits each function with all of its mutated bodies. An environment variable selects one of them at
-//!   startup, so a thousand mutants need only one build.
-//! - [`compile`] builds this program in a copy of the workspace ([`tree`]), which shares all unchanged packages with
-//!   the course ([`sharing`]).
+//! - [`find`] reads a file and returns every possible small change to its functions, each as a
+//!   single text edit.
+//! - [`program`] emits each function with all of its mutated bodies. An environment variable
+//!   selects one of them at startup, so a thousand mutants need only one build.
+//! - [`compile`] builds this program in a copy of the workspace ([`tree`]), which shares all
+//!   unchanged packages with the course ([`sharing`]).
 //!
-//! Decision: a mutant is a text edit, and the compiler decides which edits are valid. Reason: the same edit can be used
-//! in a combined program, in a plain file for readers, and in an exam, and this crate does not need to know types or
-//! lifetimes. Rejected: switches inside expressions. Patterns, places and borrows cannot contain them, and they affect
-//! type inference.
+//! Decision: a mutant is a text edit, and the compiler decides which edits are valid. Reason: the
+//! same edit can be used in a combined program, in a plain file for readers, and in an exam, and
+//! this crate does not need to know types or lifetimes. Rejected: switches inside expressions.
+//! Patterns, places and borrows cannot contain them, and they affect type inference.
 //!
 //! Nothing here depends on what a solution does.
 
@@ -32,8 +33,8 @@ use std::ops::Range;
 
 /// Parses a file so that its spans are byte positions in `text`.
 ///
-/// `syn::parse_file` strips a byte-order mark or a shebang line such as `#!/usr/bin/env …`, which would shift the
-/// offsets of all edits.
+/// `syn::parse_file` strips a byte-order mark or a shebang line such as `#!/usr/bin/env …`, which
+/// would shift the offsets of all edits.
 ///
 /// # Errors
 /// Returns an error if the file is not valid Rust.
@@ -114,10 +115,12 @@ impl Mutant {
 
     /// Returns the changed body of the function, including the braces.
     pub fn body(&self, text: &str, body: &Body) -> String {
-        [&text[body.bytes.start..self.at.start], &self.new, &text[self.at.end..body.bytes.end]].concat()
+        [&text[body.bytes.start..self.at.start], &self.new, &text[self.at.end..body.bytes.end]]
+            .concat()
     }
 
-    /// Describes the change in one line: the old and the new code. Instructors' files contain these descriptions.
+    /// Describes the change in one line: the old and the new code. Instructors' files contain these
+    /// descriptions.
     pub fn describe(&self, text: &str) -> String {
         let to_one_line = |text: &str| {
             let words = text.lines().map(without_comment).flat_map(str::split_whitespace);
@@ -137,7 +140,8 @@ impl Mutant {
     }
 }
 
-/// Removes the comment from a line of code, so that editing a comment does not change the description of a mutant.
+/// Removes the comment from a line of code, so that editing a comment does not change the
+/// description of a mutant.
 fn without_comment(line: &str) -> &str {
     let is_outside_string = |index: &usize| line[..*index].matches('"').count().is_multiple_of(2);
     let start = line.match_indices("//").map(|(index, _)| index).find(is_outside_string);

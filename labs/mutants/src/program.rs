@@ -1,30 +1,31 @@
-//! Builds one program with many mutants: each function contains all of its versions, and an environment variable
-//! selects one.
+//! Builds one program with many mutants: each function contains all of its versions, and an
+//! environment variable selects one.
 //!
-//! Do not use such a program to find source locations: its line numbers differ from those of the original files.
+//! Do not use such a program to find source locations: its line numbers differ from those of the
+//! original files.
 
 use crate::bodies::bodies;
 use std::fmt::Write;
 use std::ops::Range;
 use syn::visit::{self, Visit};
 
-/// The environment variable that selects a mutant by its 1-based number. If it is not set, the program behaves like the
-/// original.
+/// The environment variable that selects a mutant by its 1-based number. If it is not set, the
+/// program behaves like the original.
 pub const MUTANT_VAR: &str = "RAFTLAB_MUTANT";
 
-/// The environment variable that holds the path of a coverage file. If it is set and [`MUTANT_VAR`] is [`PROBE`], the
-/// program behaves like the original and appends a line to the file for each block it enters, containing the source
-/// path and the block number.
+/// The environment variable that holds the path of a coverage file. If it is set and [`MUTANT_VAR`]
+/// is [`PROBE`], the program behaves like the original and appends a line to the file for each
+/// block it enters, containing the source path and the block number.
 pub const COVERAGE_VAR: &str = "RAFTLAB_REACHED";
 /// A reserved number that matches no mutant.
 pub const PROBE: usize = 1_000_000_000;
 
-/// The version of the generated code. Increment it whenever the same mutants would produce a program with different
-/// behaviour or output, so that cached programs are rebuilt.
+/// The version of the generated code. Increment it whenever the same mutants would produce a
+/// program with different behaviour or output, so that cached programs are rebuilt.
 pub const FORMAT_VERSION: u32 = 2;
 
-/// The maximum number of loop iterations. A correct solution never reaches it. A mutant with an infinite loop panics at
-/// this limit, always at the same point.
+/// The maximum number of loop iterations. A correct solution never reaches it. A mutant with an
+/// infinite loop panics at this limit, always at the same point.
 const MAX_ITERATIONS: u32 = 200_000;
 /// The same limit for programs with switchable versions, which only run on small states.
 const MAX_SWITCHABLE_ITERATIONS: u32 = 500;
@@ -62,13 +63,17 @@ impl Program {
 
 /// Returns the file with these versions added alongside the original functions.
 ///
-/// If a `path` is given, the program can record which blocks it enters ([`COVERAGE_VAR`]), and the number of loop iterations
-/// is limited. The limit also applies to the original functions, because a mutant elsewhere may prevent them from
-/// finishing.
+/// If a `path` is given, the program can record which blocks it enters ([`COVERAGE_VAR`]), and the
+/// number of loop iterations is limited. The limit also applies to the original functions, because
+/// a mutant elsewhere may prevent them from finishing.
 ///
 /// # Errors
 /// Returns an error if the file is not valid Rust.
-pub fn with_versions(original: &str, versions: &[Version], path: Option<&str>) -> syn::Result<Program> {
+pub fn with_versions(
+    original: &str,
+    versions: &[Version],
+    path: Option<&str>,
+) -> syn::Result<Program> {
     // The variable is read only once, because some functions run a million times per second.
     let selector = format!(
         "static MUTANT: std::sync::LazyLock<usize> = std::sync::LazyLock::new(|| {{
@@ -79,8 +84,8 @@ pub fn with_versions(original: &str, versions: &[Version], path: Option<&str>) -
     generate(original, versions, &selector, path.map(|_| MAX_ITERATIONS), path)
 }
 
-/// Like [`with_versions`], but the program can switch versions while it runs: each call of a function reads the
-/// `AtomicUsize` named `variable`. The number of loop iterations is limited.
+/// Like [`with_versions`], but the program can switch versions while it runs: each call of a
+/// function reads the `AtomicUsize` named `variable`. The number of loop iterations is limited.
 ///
 /// # Errors
 /// Returns an error if the file is not valid Rust.
@@ -93,7 +98,8 @@ pub fn with_switchable_versions(
     generate(original, versions, &selector, Some(MAX_SWITCHABLE_ITERATIONS), None)
 }
 
-/// Generates the program. `selector` is the start of a `match` on the number of the selected version.
+/// Generates the program. `selector` is the start of a `match` on the number of the selected
+/// version.
 fn generate(
     original: &str,
     versions: &[Version],
@@ -101,20 +107,24 @@ fn generate(
     max_iterations: Option<u32>,
     path: Option<&str>,
 ) -> syn::Result<Program> {
-    let with_limits =
-        |body: &str| max_iterations.map_or_else(|| body.to_owned(), |max| with_loop_limits(body, max));
+    let with_limits = |body: &str| {
+        max_iterations.map_or_else(|| body.to_owned(), |max| with_loop_limits(body, max))
+    };
     let mut program = Program::default();
     let mut copied_until = 0;
     for (number, body) in bodies(original)?.into_iter().enumerate() {
         program.text.push_str(&original[copied_until..body.bytes.start]);
         copied_until = body.bytes.end;
-        let body_versions: Vec<&Version> = versions.iter().filter(|version| version.body == number).collect();
+        let body_versions: Vec<&Version> =
+            versions.iter().filter(|version| version.body == number).collect();
         if body_versions.is_empty() {
             program.text.push_str(&with_limits(&original[body.bytes]));
             continue;
         }
-        let mut arms: Vec<(usize, String)> =
-            body_versions.iter().map(|version| (version.mutant, with_limits(&version.text))).collect();
+        let mut arms: Vec<(usize, String)> = body_versions
+            .iter()
+            .map(|version| (version.mutant, with_limits(&version.text)))
+            .collect();
         if let Some(path) = path {
             arms.push((PROBE, with_coverage(path, original, &body.bytes)?));
         }
@@ -147,12 +157,14 @@ pub fn blocks(text: &str) -> syn::Result<Vec<Range<usize>>> {
     Ok(blocks.0)
 }
 
-/// Returns the name of the innermost block around these bytes, as written to the [`COVERAGE_VAR`] file.
+/// Returns the name of the innermost block around these bytes, as written to the [`COVERAGE_VAR`]
+/// file.
 ///
-/// Decision: blocks are identified by number. Byte offsets would shift with every comment edit, and would no longer
-/// match a cached program.
+/// Decision: blocks are identified by number. Byte offsets would shift with every comment edit, and
+/// would no longer match a cached program.
 pub fn block_name(path: &str, blocks: &[Range<usize>], range: &Range<usize>) -> String {
-    let enclosing_block = blocks.iter().rposition(|block| block.start < range.start && range.end < block.end);
+    let enclosing_block =
+        blocks.iter().rposition(|block| block.start < range.start && range.end < block.end);
     format!("{path}#{}", enclosing_block.map_or(0, |number| number + 1))
 }
 
@@ -161,7 +173,9 @@ fn with_coverage(path: &str, text: &str, body: &Range<usize>) -> syn::Result<Str
     let mut out = String::new();
     let mut copied_until = body.start;
     let blocks = (1..).zip(blocks(text)?);
-    for (number, block) in blocks.filter(|(_, block)| body.start <= block.start && block.end <= body.end) {
+    for (number, block) in
+        blocks.filter(|(_, block)| body.start <= block.start && block.end <= body.end)
+    {
         let offset = block.start + 1;
         let _ = write!(
             out,
@@ -221,7 +235,8 @@ impl LoopLimiter {
         let node = node.span().byte_range();
         let body_start = block.brace_token.span.open().byte_range().end;
         let max = self.max_iterations;
-        let check = format!(" __turns += 1; if __turns > {max} {{ panic!(\"a loop never ends\") }} ");
+        let check =
+            format!(" __turns += 1; if __turns > {max} {{ panic!(\"a loop never ends\") }} ");
         self.insertions.push((node.start, "{ let mut __turns = 0_u32; ".to_owned()));
         self.insertions.push((body_start, check));
         self.insertions.push((node.end, " }".to_owned()));

@@ -1,10 +1,11 @@
-//! Regions: the function bodies that belong to the solution. The starter contains stubs in their place.
+//! Regions: the function bodies that belong to the solution. The starter contains stubs in their
+//! place.
 //!
-//! A marker is a line of the form `// region lab2a: <sentence>`, directly above a function or among its attributes and
-//! docs. The region is the whole body of that function.
+//! A marker is a line of the form `// region lab2a: <sentence>`, directly above a function or among
+//! its attributes and docs. The region is the whole body of that function.
 //!
-//! Invariants: a parser finds the functions, so braces in strings and comments have no effect. Everything outside the
-//! replaced bodies stays the same, byte for byte.
+//! Invariants: a parser finds the functions, so braces in strings and comments have no effect.
+//! Everything outside the replaced bodies stays the same, byte for byte.
 
 use std::ops::Range;
 use syn::spanned::Spanned;
@@ -13,7 +14,7 @@ use syn::visit::{self, Visit};
 /// The start of a marker line, after the indentation.
 const MARKER: &str = "// region";
 /// The line width at which rustfmt wraps.
-const MAX_LINE_WIDTH: usize = 110;
+const MAX_LINE_WIDTH: usize = 100;
 
 /// A function body that belongs to the solution.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,7 +36,8 @@ pub struct Region {
 }
 
 impl Region {
-    /// Returns the solution's body, including the braces. `text` is the file that contains this region.
+    /// Returns the solution's body, including the braces. `text` is the file that contains this
+    /// region.
     pub fn body<'a>(&self, text: &'a str) -> &'a str {
         &text[self.body.clone()]
     }
@@ -53,8 +55,8 @@ pub struct MarkerError {
 /// Returns the regions of a file, in order.
 ///
 /// # Errors
-/// Returns an error if the file is not valid Rust, or if a marker is malformed or does not belong to exactly one
-/// function. Only the first such marker is reported.
+/// Returns an error if the file is not valid Rust, or if a marker is malformed or does not belong
+/// to exactly one function. Only the first such marker is reported.
 pub fn find(text: &str) -> Result<Vec<Region>, MarkerError> {
     let lines: Vec<&str> = text.lines().collect();
     let markers = lines.iter().enumerate().filter_map(|(index, line)| {
@@ -75,13 +77,16 @@ pub fn find(text: &str) -> Result<Vec<Region>, MarkerError> {
         })?;
         let function = function_below(line, &functions, &lines).ok_or_else(|| {
             error_at(
-                "no function directly below this marker; put the marker above the function whose body is \
-                 the solution, or among its attributes",
+                "no function directly below this marker; put the marker above the function whose \
+                 body is the solution, or among its attributes",
             )
         })?;
-        if let Some(other) = regions.iter().find(|region| region.body.contains(&function.body.start)) {
+        if let Some(other) =
+            regions.iter().find(|region| region.body.contains(&function.body.start))
+        {
             return Err(error_at(&format!(
-                "`{}` already belongs to the region on line {}; a function can have only one marker",
+                "`{}` already belongs to the region on line {}; a function can have only one \
+                 marker",
                 function.name, other.line
             )));
         }
@@ -110,17 +115,24 @@ fn parse_lab_and_description(rest: &str) -> Option<(&str, &str)> {
     (!lab.is_empty() && !lab.contains(' ') && !description.is_empty()).then_some((lab, description))
 }
 
-/// Returns the next function below this line, if there are only comments, blank lines and the function's own attributes
-/// in between.
-fn function_below<'a>(marker: usize, functions: &'a [Function], lines: &[&str]) -> Option<&'a Function> {
-    let next =
-        functions.iter().filter(|function| function.line > marker).min_by_key(|function| function.line)?;
-    let mut lines_between = lines.iter().take(next.first_line - 1).skip(marker).map(|line| line.trim());
+/// Returns the next function below this line, if there are only comments, blank lines and the
+/// function's own attributes in between.
+fn function_below<'a>(
+    marker: usize,
+    functions: &'a [Function],
+    lines: &[&str],
+) -> Option<&'a Function> {
+    let next = functions
+        .iter()
+        .filter(|function| function.line > marker)
+        .min_by_key(|function| function.line)?;
+    let mut lines_between =
+        lines.iter().take(next.first_line - 1).skip(marker).map(|line| line.trim());
     lines_between.all(|line| line.is_empty() || line.starts_with("//")).then_some(next)
 }
 
-/// Returns the file with the bodies of all these regions replaced. `new_body` receives the region and its current body.
-/// Both the old and the new body include the braces.
+/// Returns the file with the bodies of all these regions replaced. `new_body` receives the region
+/// and its current body. Both the old and the new body include the braces.
 pub fn replace_bodies<'a>(
     text: &str,
     regions: impl IntoIterator<Item = &'a Region>,
@@ -145,7 +157,9 @@ pub fn stub(region: &Region) -> String {
     let message = format!("{lab}: {function}: {sentence}");
     let mut call = format!("{indent}    labrpc::not_implemented!({message:?})");
     if call.chars().count() > MAX_LINE_WIDTH {
-        call = format!("{indent}    labrpc::not_implemented!(\n{indent}        {message:?}\n{indent}    )");
+        call = format!(
+            "{indent}    labrpc::not_implemented!(\n{indent}        {message:?}\n{indent}    )"
+        );
     }
     format!("{{\n{call}\n{indent}}}")
 }

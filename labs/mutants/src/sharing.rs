@@ -1,14 +1,14 @@
 //! Lets a copy of the course reuse the original's build artifacts.
 //!
-//! Cargo identifies a compiled package by its path in the workspace and its settings, and checks the modification times
-//! of the source files. A copy that uses the same build directory can therefore reuse the course's artifacts, as long
-//! as its files have the same modification times.
+//! Cargo identifies a compiled package by its path in the workspace and its settings, and checks
+//! the modification times of the source files. A copy that uses the same build directory can
+//! therefore reuse the course's artifacts, as long as its files have the same modification times.
 //!
 //! Invariants:
-//! - A package that differs from the original is built with different settings. Otherwise Cargo would mistake one for
-//!   the other.
-//! - Copies live outside the build directory. If their sources were inside it, Cargo would record the copy's paths and
-//!   miss later changes to the course.
+//! - A package that differs from the original is built with different settings. Otherwise Cargo
+//!   would mistake one for the other.
+//! - Copies live outside the build directory. If their sources were inside it, Cargo would record
+//!   the copy's paths and miss later changes to the course.
 
 use anyhow::{Context, anyhow};
 use labs::files::{self, Files};
@@ -28,10 +28,13 @@ const EMBEDDED_FILE: &str = labs::student_files::PATH;
 pub fn copy_directory(root: &Path, name: &str) -> anyhow::Result<PathBuf> {
     let copies = root.join(files::COPIES_DIR);
     let directory = copies.join(name);
-    let result =
-        std::fs::create_dir_all(&directory).and_then(|()| std::fs::write(copies.join(".gitignore"), "*\n"));
+    let result = std::fs::create_dir_all(&directory)
+        .and_then(|()| std::fs::write(copies.join(".gitignore"), "*\n"));
     result.map_err(|error| {
-        anyhow!("cannot write {}: {error}; check free disk space and permissions", directory.display())
+        anyhow!(
+            "cannot write {}: {error}; check free disk space and permissions",
+            directory.display()
+        )
     })?;
     Ok(directory)
 }
@@ -47,8 +50,9 @@ pub struct ModifiedPackages {
 }
 
 impl ModifiedPackages {
-    /// Returns the packages that contain one of these files and may therefore differ from the course's. `debug` is the
-    /// debug info level, which Cargo uses to distinguish these packages from those in the course and in other copies.
+    /// Returns the packages that contain one of these files and may therefore differ from the
+    /// course's. `debug` is the debug info level, which Cargo uses to distinguish these packages
+    /// from those in the course and in other copies.
     ///
     /// # Errors
     /// Returns an error if a manifest cannot be read.
@@ -61,13 +65,17 @@ impl ModifiedPackages {
         for path in changed_paths {
             if path == EMBEDDED_FILE {
                 // In this case, every package of the kit may differ.
-                packages.dirs = files.keys().filter_map(|path| parent_dir(path, MANIFEST)).collect();
+                packages.dirs =
+                    files.keys().filter_map(|path| parent_dir(path, MANIFEST)).collect();
                 break;
             }
             packages.dirs.extend(package_of(files, path));
         }
-        packages.names =
-            packages.dirs.iter().map(|folder| package_name(files, folder)).collect::<Result<_, _>>()?;
+        packages.names = packages
+            .dirs
+            .iter()
+            .map(|folder| package_name(files, folder))
+            .collect::<Result<_, _>>()?;
         Ok(packages.with_setting(&format!("debug={debug}")))
     }
 
@@ -109,25 +117,29 @@ impl ModifiedPackages {
     /// Returns an error if a modification time cannot be read or set.
     pub fn copy_mtimes(&self, files: &Files, course: &Path, copy: &Path) -> anyhow::Result<()> {
         // Clippy checks every package again if the workspace's manifest is newer than its last run.
-        let is_input = |path: &&String| path.ends_with(".rs") || path.contains("/src/") || *path == MANIFEST;
+        let is_input =
+            |path: &&String| path.ends_with(".rs") || path.contains("/src/") || *path == MANIFEST;
         for path in files.keys().filter(is_input) {
             if self.contains(files, path) {
                 continue;
             }
             let result = std::fs::metadata(course.join(path))
                 .and_then(|metadata| metadata.modified())
-                .and_then(|time| File::options().append(true).open(copy.join(path))?.set_modified(time));
+                .and_then(|time| {
+                    File::options().append(true).open(copy.join(path))?.set_modified(time)
+                });
             result.with_context(|| format!("cannot set the modification time of {path}"))?;
         }
         Ok(())
     }
 }
 
-/// Returns the files in a copy that could make a package differ from the course's. Manifests are excluded, because they
-/// are not compiled into a package.
+/// Returns the files in a copy that could make a package differ from the course's. Manifests are
+/// excluded, because they are not compiled into a package.
 pub fn differing_files<'a>(copy: &'a Files, course: &Files) -> Vec<&'a str> {
-    let differs =
-        |(path, bytes): &(&String, &Vec<u8>)| !path.ends_with(MANIFEST) && course.get(*path) != Some(bytes);
+    let differs = |(path, bytes): &(&String, &Vec<u8>)| {
+        !path.ends_with(MANIFEST) && course.get(*path) != Some(bytes)
+    };
     copy.iter().filter(differs).map(|(path, _)| path.as_str()).collect()
 }
 
@@ -160,6 +172,8 @@ pub fn parse_manifest(files: &Files, path: &str) -> anyhow::Result<DocumentMut> 
 fn package_name(files: &Files, dir: &str) -> anyhow::Result<String> {
     let path = format!("{dir}/{MANIFEST}");
     let manifest = parse_manifest(files, &path)?;
-    let name = manifest.get("package").and_then(|package| package.get("name")?.as_str().map(str::to_owned));
+    let name = manifest
+        .get("package")
+        .and_then(|package| package.get("name")?.as_str().map(str::to_owned));
     name.with_context(|| format!("{path} does not contain a package name"))
 }

@@ -7,7 +7,8 @@ use std::path::Path;
 fn mutated_bodies(text: &str) -> Vec<String> {
     let mut names = Names::default();
     names.read(
-        "struct Server { commit: u64, applied: u64, log: Log } enum Role { Leader, Follower, At(u64) }",
+        "struct Server { commit: u64, applied: u64, log: Log } enum Role \
+         { Leader, Follower, At(u64) }",
     );
     let body = &bodies(text).expect("the text is valid Rust")[0];
     let result = find(text, &names).expect("the text is valid Rust");
@@ -28,7 +29,14 @@ fn assert_has_mutants(text: &str, expected: &[&str]) {
 fn comparison_boundaries_are_shifted() {
     assert_has_mutants(
         "fn f(a: u64, b: u64) -> bool { a < b }",
-        &["{ a <= b }", "{ a >= b }", "{ a == b }", "{ b < b }", "{ a < a }", "{ return true; a < b }"],
+        &[
+            "{ a <= b }",
+            "{ a >= b }",
+            "{ a == b }",
+            "{ b < b }",
+            "{ a < a }",
+            "{ return true; a < b }",
+        ],
     );
 }
 
@@ -77,7 +85,10 @@ fn names_are_replaced_by_others_of_the_same_type() {
         ],
     );
     let mutated = mutated_bodies("fn f(&self, a: u64, c: bool) { g(a, self.commit) }");
-    assert!(!mutated.iter().any(|body| body.contains("g(c") || body.contains("self.log")), "{mutated:#?}");
+    assert!(
+        !mutated.iter().any(|body| body.contains("g(c") || body.contains("self.log")),
+        "{mutated:#?}"
+    );
 }
 
 #[test]
@@ -120,13 +131,18 @@ fn macros_with_expressions_are_changed_and_others_reported() {
         &["{ vec![a.min(3)] }", "{ vec![a] }", "{ vec![a.max(4)] }"],
     );
     let unsupported = "fn f(a: u64) -> bool {\n    matches!(a, x if x > 2)\n}";
-    assert_eq!(find(unsupported, &Names::default()).expect("the text is valid Rust").not_covered, [2]);
+    assert_eq!(
+        find(unsupported, &Names::default()).expect("the text is valid Rust").not_covered,
+        [2]
+    );
 }
 
 #[test]
 fn every_change_to_the_solution_stays_within_one_function() {
-    let root =
-        Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the crate is in the workspace");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .ancestors()
+        .nth(2)
+        .expect("the crate is in the workspace");
     let mut kinds = std::collections::BTreeMap::<Kind, usize>::new();
     for path in [
         "raft/src/core/election.rs",
@@ -153,8 +169,8 @@ fn every_change_to_the_solution_stays_within_one_function() {
     assert_eq!(kinds.len(), 10, "not every kind of change occurs: {kinds:?}");
 }
 
-/// Editors on Windows write a byte-order mark, and scripts start with a shebang line. syn strips both before it parses
-/// the file.
+/// Editors on Windows write a byte-order mark, and scripts start with a shebang line. syn strips
+/// both before it parses the file.
 #[test]
 fn changes_are_applied_correctly_after_a_byte_order_mark_or_shebang() {
     let code = "/// é\nfn f(a: u64) -> bool { if a > 1 { g(); } a < 2 }\n";
@@ -164,11 +180,15 @@ fn changes_are_applied_correctly_after_a_byte_order_mark_or_shebang() {
     };
     let plain = mutate(code);
     assert!(plain.contains(&code.replace("a < 2", "a <= 2")), "{plain:#?}");
-    for prefix in
-        ["\u{feff}", "#!/usr/bin/env -S cargo run é\n", "\u{feff}#!/bin/rust\n", "#![allow(unused)]\n"]
-    {
+    for prefix in [
+        "\u{feff}",
+        "#!/usr/bin/env -S cargo run é\n",
+        "\u{feff}#!/bin/rust\n",
+        "#![allow(unused)]\n",
+    ] {
         let text = format!("{prefix}{code}");
-        let expected: Vec<String> = plain.iter().map(|mutated| format!("{prefix}{mutated}")).collect();
+        let expected: Vec<String> =
+            plain.iter().map(|mutated| format!("{prefix}{mutated}")).collect();
         assert_eq!(mutate(&text), expected, "after {prefix:?}");
         let body = &bodies(&text).expect("the text is valid Rust")[0];
         assert_eq!(&text[body.bytes.clone()], "{ if a > 1 { g(); } a < 2 }");
@@ -184,8 +204,9 @@ fn descriptions_omit_comments() {
         mutants.iter().map(|mutant| mutant.describe(text)).collect::<Vec<_>>()
     };
     let plain = describe("fn f(&mut self) {\n self.open(\"a://b\");\n self.close();\n}");
-    let commented =
-        describe("fn f(&mut self) {\n self.open(\"a://b\"); // first\n // \"why\n self.close();\n}");
+    let commented = describe(
+        "fn f(&mut self) {\n self.open(\"a://b\"); // first\n // \"why\n self.close();\n}",
+    );
     assert_eq!(commented, plain);
     assert!(plain.contains(&"without `self.open(\"a://b\");`".to_owned()), "{plain:#?}");
 }

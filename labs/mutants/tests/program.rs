@@ -1,8 +1,10 @@
-//! Tests a program with many mutants: it runs the selected mutant, records which blocks it enters, and stops infinite
-//! loops.
+//! Tests a program with many mutants: it runs the selected mutant, records which blocks it enters,
+//! and stops infinite loops.
 
 use mutants::bodies;
-use mutants::program::{COVERAGE_VAR, MUTANT_VAR, PROBE, Version, block_name, blocks, with_versions};
+use mutants::program::{
+    COVERAGE_VAR, MUTANT_VAR, PROBE, Version, block_name, blocks, with_versions,
+};
 use std::process::{Command, Output};
 
 const ORIGINAL: &str = "\
@@ -39,7 +41,8 @@ impl TestProgram {
         let program = with_versions(ORIGINAL, &versions, path).expect("the text is valid Rust");
         for (mutant, range) in &program.ranges {
             assert!(
-                *mutant == PROBE || program.mutant_at(&(range.start + 1..range.start + 2)) == Some(*mutant)
+                *mutant == PROBE
+                    || program.mutant_at(&(range.start + 1..range.start + 2)) == Some(*mutant)
             );
         }
         std::fs::write(dir.path().join("main.rs"), program.text).expect("the file can be written");
@@ -53,7 +56,10 @@ impl TestProgram {
     fn run(&self, mutant: Option<usize>) -> Output {
         let mut command = Command::new(self.dir.path().join("program"));
         command.env_remove(MUTANT_VAR).envs(mutant.map(|mutant| (MUTANT_VAR, mutant.to_string())));
-        command.env(COVERAGE_VAR, self.dir.path().join("reached")).output().expect("the program starts")
+        command
+            .env(COVERAGE_VAR, self.dir.path().join("reached"))
+            .output()
+            .expect("the program starts")
     }
 
     fn stdout(&self, mutant: Option<usize>) -> String {
@@ -65,8 +71,15 @@ impl TestProgram {
 fn the_program_runs_the_selected_mutant() {
     let program = TestProgram::build(None);
     let outputs = [program.stdout(None), program.stdout(Some(0))];
-    assert_eq!(outputs, ["6 6\n", "6 6\n"], "without a mutant, the program should behave like the original");
-    assert_eq!([1, 2, 3].map(|mutant| program.stdout(Some(mutant))), ["50 6\n", "other\n", "1 6\n"]);
+    assert_eq!(
+        outputs,
+        ["6 6\n", "6 6\n"],
+        "without a mutant, the program should behave like the original"
+    );
+    assert_eq!(
+        [1, 2, 3].map(|mutant| program.stdout(Some(mutant))),
+        ["50 6\n", "other\n", "1 6\n"]
+    );
 }
 
 #[test]
@@ -80,7 +93,9 @@ fn the_program_records_blocks_and_stops_endless_loops() {
         let offset = ORIGINAL.find(text).expect("the original contains this text");
         reached
             .lines()
-            .filter(|line| **line == block_name("src/main.rs", &blocks, &(offset..offset + text.len())))
+            .filter(|line| {
+                **line == block_name("src/main.rs", &blocks, &(offset..offset + text.len()))
+            })
             .count()
     };
     assert_eq!(
@@ -90,14 +105,20 @@ fn the_program_records_blocks_and_stops_endless_loops() {
     );
 
     let loop_output = program.run(Some(4));
-    assert!(String::from_utf8_lossy(&loop_output.stderr).contains("a loop never ends"), "{loop_output:?}");
+    assert!(
+        String::from_utf8_lossy(&loop_output.stderr).contains("a loop never ends"),
+        "{loop_output:?}"
+    );
 }
 
 #[test]
 fn nested_and_const_functions_are_skipped() {
-    let text =
-        "fn one() { fn inner() { 1 } 2 }\nconst fn two() {}\ntrait T { fn none(); fn three() { '}' } }\n";
-    let bodies: Vec<&str> =
-        bodies(text).expect("the text is valid Rust").into_iter().map(|body| &text[body.bytes]).collect();
+    let text = "fn one() { fn inner() { 1 } 2 }\nconst fn two() {}\ntrait T { fn none(); fn \
+                three() { '}' } }\n";
+    let bodies: Vec<&str> = bodies(text)
+        .expect("the text is valid Rust")
+        .into_iter()
+        .map(|body| &text[body.bytes])
+        .collect();
     assert_eq!(bodies, ["{ fn inner() { 1 } 2 }", "{ '}' }"]);
 }

@@ -1,5 +1,5 @@
-//! Tests that a copy of the course reuses the original's build artifacts, and that neither ever picks up the other's
-//! modified packages.
+//! Tests that a copy of the course reuses the original's build artifacts, and that neither ever
+//! picks up the other's modified packages.
 
 use labs::files::{self, Files};
 use mutants::sharing::{ModifiedPackages, copy_directory, differing_files};
@@ -8,8 +8,9 @@ use std::process::Command;
 
 /// Returns a course made up of a kit and a student package that depends on it.
 fn course() -> Files {
-    let make_manifest =
-        |name: &str, rest: &str| format!("[package]\nname = \"{name}\"\nedition = \"2024\"\n{rest}");
+    let make_manifest = |name: &str, rest: &str| {
+        format!("[package]\nname = \"{name}\"\nedition = \"2024\"\n{rest}")
+    };
     let files = [
         ("Cargo.toml", "[workspace]\nresolver = \"3\"\nmembers = [\"kit\", \"own\"]\n".to_owned()),
         ("kit/Cargo.toml", make_manifest("kit", "")),
@@ -20,7 +21,8 @@ fn course() -> Files {
     files.into_iter().map(|(path, text)| (path.to_owned(), text.into_bytes())).collect()
 }
 
-/// Runs the student's program in this workspace. Returns its output, and whether the kit had to be compiled.
+/// Runs the student's program in this workspace. Returns its output, and whether the kit had to be
+/// compiled.
 fn run(root: &Path, target: &Path, arguments: &[String]) -> (String, bool) {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["run", "--offline", "--package", "own"]).args(arguments).current_dir(root);
@@ -42,12 +44,17 @@ fn a_copy_shares_the_kit_and_nothing_else() {
     // Build the copy first, so that the course has to reuse the kit that was compiled there.
     let copy = copy_directory(root, "copy").expect("the directory can be written");
     let mut changed_files = course.clone();
-    changed_files
-        .insert("own/src/main.rs".to_owned(), b"fn main() { println!(\"{} copy\", kit::word()) }\n".to_vec());
+    changed_files.insert(
+        "own/src/main.rs".to_owned(),
+        b"fn main() { println!(\"{} copy\", kit::word()) }\n".to_vec(),
+    );
     files::write(&changed_files, &copy).expect("the files can be written");
-    let modified =
-        ModifiedPackages::containing(&changed_files, differing_files(&changed_files, &course), "false")
-            .expect("the manifests are valid");
+    let modified = ModifiedPackages::containing(
+        &changed_files,
+        differing_files(&changed_files, &course),
+        "false",
+    )
+    .expect("the manifests are valid");
     assert!(
         modified.contains(&changed_files, "own/src/main.rs")
             && !modified.contains(&changed_files, "kit/src/lib.rs")

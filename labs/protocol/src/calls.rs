@@ -30,7 +30,8 @@ pub trait Network {
     fn serve(&self, service: &'static str, handler: Rc<dyn Handler>);
 }
 
-/// The caller's end of a connection. After an error, the server may or may not have handled the request.
+/// The caller's end of a connection. After an error, the server may or may not have handled the
+/// request.
 pub struct Stub<Request, Response> {
     recorder: Recorder,
     network: Rc<dyn Network>,
@@ -62,7 +63,12 @@ where
         let recorder = &self.recorder;
         let to = Node::from(self.to);
         let method = method_name(&request);
-        let event = Event::RpcSend { to, method: method.clone(), is_reply: false, text: summarize(&request) };
+        let event = Event::RpcSend {
+            to,
+            method: method.clone(),
+            is_reply: false,
+            text: summarize(&request),
+        };
         let sent = recorder.record(event, None, None);
         let mut failure = FailureGuard {
             recorder,
@@ -76,8 +82,9 @@ where
             let body = encode(&(&request, events::current_span()));
             let wire = self.network.wire(self.to, std::any::type_name::<Request>(), &method);
             let call = wire.call(Packet { from: recorder.node(), stamp: Some(sent), body });
-            let reply =
-                tokio::time::timeout(CALL_TIMEOUT, call).await.or(Err(RpcError::DeadlineExceeded))??;
+            let reply = tokio::time::timeout(CALL_TIMEOUT, call)
+                .await
+                .or(Err(RpcError::DeadlineExceeded))??;
             let response: Response = decode(&reply.body).map_err(invalid_data_error)?;
             let text = summarize(&response);
             let event = Event::RpcRecv { from: to, method: method.clone(), is_reply: true, text };
@@ -134,12 +141,19 @@ where
                 decode(&packet.body).map_err(invalid_data_error)?;
             let from = packet.from;
             let method = method_name(&request);
-            let event =
-                Event::RpcRecv { from, method: method.clone(), is_reply: false, text: summarize(&request) };
+            let event = Event::RpcRecv {
+                from,
+                method: method.clone(),
+                is_reply: false,
+                text: summarize(&request),
+            };
             recorder.record(event, None, packet.stamp);
-            let response =
-                service.serve(labrpc::context(), request).instrument(events::continue_span(span)).await?;
-            let event = Event::RpcSend { to: from, method, is_reply: true, text: summarize(&response) };
+            let response = service
+                .serve(labrpc::context(), request)
+                .instrument(events::continue_span(span))
+                .await?;
+            let event =
+                Event::RpcSend { to: from, method, is_reply: true, text: summarize(&response) };
             let stamp = Some(recorder.record(event, None, None));
             Ok(Packet { from: recorder.node(), stamp, body: encode(&response) })
         })
@@ -155,13 +169,15 @@ fn method_name(request: &impl RequestName) -> String {
     request.name().rsplit('.').next().unwrap_or_default().to_owned()
 }
 
-/// Returns the arguments or the result: `txn: 7` for `Vote { txn: 7 }`, and `true` for `Vote(true)`.
+/// Returns the arguments or the result: `txn: 7` for `Vote { txn: 7 }`, and `true` for
+/// `Vote(true)`.
 fn summarize(message: &dyn Debug) -> String {
     // Formatting stops at the limit, so a large message costs no more than a small one.
     let mut writer = LimitedWriter(String::new());
     let is_complete = write!(writer, "{message:?}").is_ok();
     let text = writer.0.trim_start_matches(|character| !matches!(character, '(' | '{'));
-    let text = text.get(1..text.len().saturating_sub(usize::from(is_complete))).unwrap_or_default().trim();
+    let text =
+        text.get(1..text.len().saturating_sub(usize::from(is_complete))).unwrap_or_default().trim();
     if is_complete && text.chars().count() <= MAX_MESSAGE_CHARS {
         return text.to_owned();
     }
@@ -174,7 +190,8 @@ impl Write for LimitedWriter {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         self.0.extend(text.chars().take(2 * MAX_MESSAGE_CHARS));
         // Room for characters of four bytes, and for the method's name.
-        if self.0.len() > 5 * MAX_MESSAGE_CHARS || text.chars().nth(2 * MAX_MESSAGE_CHARS).is_some() {
+        if self.0.len() > 5 * MAX_MESSAGE_CHARS || text.chars().nth(2 * MAX_MESSAGE_CHARS).is_some()
+        {
             return Err(fmt::Error);
         }
         Ok(())

@@ -45,14 +45,19 @@ thread_local! {
     static STATE: RefCell<State> = RefCell::default();
 }
 
-/// Makes `tracing` events available for recording. Call it once, before anything else sets a subscriber.
+/// Makes `tracing` events available for recording. Call it once, before anything else sets a
+/// subscriber.
 pub fn install_subscriber() {
     // If the program has a subscriber of its own, that one receives the events.
     let _ = tracing::subscriber::set_global_default(RecordingSubscriber);
 }
 
-/// Runs `action`, and writes this thread's events to the recorder that `source` returns at that moment.
-pub fn record_with<T>(source: impl Fn() -> Option<Recorder> + 'static, action: impl FnOnce() -> T) -> T {
+/// Runs `action`, and writes this thread's events to the recorder that `source` returns at that
+/// moment.
+pub fn record_with<T>(
+    source: impl Fn() -> Option<Recorder> + 'static,
+    action: impl FnOnce() -> T,
+) -> T {
     STATE.with_borrow_mut(|state| state.source = Some(Rc::new(source)));
     let result = action();
     drop(STATE.take());
@@ -78,7 +83,8 @@ fn recorder() -> Option<Recorder> {
     STATE.with_borrow(|state| state.source.clone())?()
 }
 
-/// Returns the innermost span of this node. If a guard is held across an `await`, other nodes' spans are entered too.
+/// Returns the innermost span of this node. If a guard is held across an `await`, other nodes'
+/// spans are entered too.
 fn innermost_span(node: Node) -> Option<Id> {
     STATE.with_borrow(|state| {
         let belongs_to_node = |id: &&u64| {
@@ -115,8 +121,11 @@ impl Subscriber for RecordingSubscriber {
 
     fn event(&self, event: &tracing::Event<'_>) {
         let Some(recorder) = recorder() else { return };
-        let parent =
-            if event.is_contextual() { innermost_span(recorder.node()) } else { event.parent().cloned() };
+        let parent = if event.is_contextual() {
+            innermost_span(recorder.node())
+        } else {
+            event.parent().cloned()
+        };
         let parent = parent.and_then(|id| with_span(&id, |span| (span.start, span.fields.clone())));
         let (span, parent_fields) = parent.unwrap_or_default();
         let is_state = event.metadata().target() == STATE_TARGET;
@@ -135,20 +144,31 @@ impl Subscriber for RecordingSubscriber {
         let metadata = attributes.metadata();
         let recorder = recorder();
         let contextual_parent = || innermost_span(recorder.as_ref()?.node());
-        let parent =
-            if attributes.is_contextual() { contextual_parent() } else { attributes.parent().cloned() };
+        let parent = if attributes.is_contextual() {
+            contextual_parent()
+        } else {
+            attributes.parent().cloned()
+        };
         let parent = parent.and_then(|id| with_span(&id, |span| (span.start, span.fields.clone())));
         let (parent, mut fields) = parent.unwrap_or_default();
         let mut new_fields = Fields::new();
         attributes.record(&mut FieldCollector(&mut new_fields));
         fields.extend(new_fields.clone());
-        let start = recorder.as_ref().filter(|_| metadata.target() != module_path!()).map(|recorder| {
-            let event = Event::SpanStart { name: metadata.name().to_owned(), fields: new_fields, parent };
-            recorder.record(event, None, None)
-        });
+        let start =
+            recorder.as_ref().filter(|_| metadata.target() != module_path!()).map(|recorder| {
+                let event = Event::SpanStart {
+                    name: metadata.name().to_owned(),
+                    fields: new_fields,
+                    parent,
+                };
+                recorder.record(event, None, None)
+            });
         STATE.with_borrow_mut(|state| {
             state.last_id += 1;
-            state.spans.insert(state.last_id, OpenSpan { metadata, recorder, start, fields, ref_count: 1 });
+            state.spans.insert(
+                state.last_id,
+                OpenSpan { metadata, recorder, start, fields, ref_count: 1 },
+            );
             Id::from_u64(state.last_id)
         })
     }
@@ -168,13 +188,17 @@ impl Subscriber for RecordingSubscriber {
     fn exit(&self, id: &Id) {
         let _ = STATE.try_with(|state| {
             let entered = &mut state.borrow_mut().entered_spans;
-            entered.iter().rposition(|other| *other == id.into_u64()).map(|index| entered.remove(index))
+            entered
+                .iter()
+                .rposition(|other| *other == id.into_u64())
+                .map(|index| entered.remove(index))
         });
     }
 
     fn current_span(&self) -> Current {
         let id = recorder().and_then(|recorder| innermost_span(recorder.node()));
-        let current = id.and_then(|id| with_span(&id, |span| Current::new(id.clone(), span.metadata)));
+        let current =
+            id.and_then(|id| with_span(&id, |span| Current::new(id.clone(), span.metadata)));
         current.unwrap_or_else(Current::none)
     }
 

@@ -1,10 +1,11 @@
-//! Runs any protocol: a [`Node`] serves and calls `#[tarpc::service]`s, and has a disk. The same code runs in the
-//! simulation (`protocol-sim`) and over TCP ([`main`]).
+//! Runs any protocol: a [`Node`] serves and calls `#[tarpc::service]`s, and has a disk. The same
+//! code runs in the simulation (`protocol-sim`) and over TCP ([`main`]).
 //!
-//! Every call is recorded in the trace, and so is every `tracing` event and span. A request carries the caller's span, so
-//! the events of one operation stay together across nodes.
+//! Every call is recorded in the trace, and so is every `tracing` event and span. A request carries
+//! the caller's span, so the events of one operation stay together across nodes.
 //!
-//! This crate does not depend on the simulation, and contains nothing specific to Raft or the key/value service.
+//! This crate does not depend on the simulation, and contains nothing specific to Raft or the
+//! key/value service.
 
 mod calls;
 mod events;
@@ -21,8 +22,8 @@ pub use tcp::main;
 #[doc(hidden)]
 pub use {events::STATE_TARGET, tracing};
 
-/// Publishes the node's state, which reports and the viewer show until the next call. Takes fields like `tracing::info!`:
-/// `publish!(balance, pending = queue.len())`.
+/// Publishes the node's state, which reports and the viewer show until the next call. Takes fields
+/// like `tracing::info!`: `publish!(balance, pending = queue.len())`.
 #[macro_export]
 macro_rules! publish {
     ($($fields:tt)+) => { $crate::tracing::info!(target: $crate::STATE_TARGET, $($fields)+) };

@@ -22,7 +22,12 @@ pub struct Node {
 
 impl Node {
     /// Starts a node in a cluster of so many servers.
-    pub fn start(host: Rc<dyn Host>, disk: Rc<dyn Disk>, network: Rc<dyn Network>, servers: u8) -> Node {
+    pub fn start(
+        host: Rc<dyn Host>,
+        disk: Rc<dyn Disk>,
+        network: Rc<dyn Network>,
+        servers: u8,
+    ) -> Node {
         host.recorder().record(Event::NodeStart {}, None, None);
         Node { host, disk, network, servers }
     }
@@ -42,7 +47,8 @@ impl Node {
         self.host.draw(range)
     }
 
-    /// Answers the requests for a service: `node.serve(MyServer::new().serve())`. A server can have several services.
+    /// Answers the requests for a service: `node.serve(MyServer::new().serve())`. A server can have
+    /// several services.
     pub fn serve<S>(&self, service: S)
     where
         S: Serve<Req: DeserializeOwned + Debug, Resp: Serialize + Debug> + Clone + 'static,
@@ -51,12 +57,14 @@ impl Node {
         self.network.serve(type_name::<S::Req>(), Rc::new(Service { service, recorder }));
     }
 
-    /// Returns a stub for the client type that tarpc generates: `MyServiceClient::from(node.connect(server))`.
+    /// Returns a stub for the client type that tarpc generates:
+    /// `MyServiceClient::from(node.connect(server))`.
     pub fn connect<Request, Response>(&self, to: Server) -> Stub<Request, Response> {
         Stub::new(self.host.recorder().clone(), self.network.clone(), to)
     }
 
-    /// Appends a record to the disk, and returns once it is durable. After an earlier crash, it may or may not be there.
+    /// Appends a record to the disk, and returns once it is durable. After an earlier crash, it may
+    /// or may not be there.
     ///
     /// # Panics
     /// Panics if the disk fails, because the node could no longer keep its promises.
@@ -70,9 +78,11 @@ impl Node {
     /// # Panics
     /// Panics if the disk cannot be read, or has records of another type.
     pub fn load<T: DeserializeOwned>(&self) -> Vec<T> {
-        let records = self.disk.read().unwrap_or_else(|error| panic!("cannot read the disk: {error}"));
-        let decode =
-            |bytes| labrpc::decode(bytes).unwrap_or_else(|error| panic!("cannot read the disk: {error}"));
+        let records =
+            self.disk.read().unwrap_or_else(|error| panic!("cannot read the disk: {error}"));
+        let decode = |bytes| {
+            labrpc::decode(bytes).unwrap_or_else(|error| panic!("cannot read the disk: {error}"))
+        };
         records.iter().map(|(_, bytes)| decode(bytes)).collect()
     }
 

@@ -20,8 +20,8 @@ use tarpc::client::RpcError;
 use tarpc::context::Context;
 use tarpc::{RequestName, ServerError};
 
-const USAGE: &str = "Pass the node, a directory for data and traces, and the addresses of all servers, for example: \
-    s1 data localhost:7001 localhost:7002 localhost:7003";
+const USAGE: &str = "Pass the node, a directory for data and traces, and the addresses of all \
+                     servers, for example: s1 data localhost:7001 localhost:7002 localhost:7003";
 
 #[derive(Debug, thiserror::Error)]
 enum Error {
@@ -30,7 +30,8 @@ enum Error {
     #[error("{0}. {USAGE}")]
     Node(#[from] ParseNodeError),
     #[error(
-        "cannot start {0}: it is neither a client nor one of the {1} servers that have an address. {USAGE}"
+        "cannot start {0}: it is neither a client nor one of the {1} servers that have an address. \
+         {USAGE}"
     )]
     NoAddress(schema::Node, u8),
     #[error("cannot listen on {0}: {1}. Choose another address")]
@@ -43,22 +44,33 @@ enum Error {
     Start(#[from] io::Error),
 }
 
-/// The `main` of a program that runs one node: `PROGRAM NODE DIRECTORY ADDRESS…`, with the addresses of s1, s2 and so on.
+/// The `main` of a program that runs one node: `PROGRAM NODE DIRECTORY ADDRESS…`, with the
+/// addresses of s1, s2 and so on.
 ///
-/// A server such as `s1` runs until it is killed, and a client such as `c1` until `client` returns. Each start writes a
-/// trace file to the directory. Connections are neither encrypted nor authenticated.
+/// A server such as `s1` runs until it is killed, and a client such as `c1` until `client` returns.
+/// Each start writes a trace file to the directory. Connections are neither encrypted nor
+/// authenticated.
 pub fn main(server: fn(Node), client: impl AsyncFnOnce(Node)) -> ExitCode {
     install_subscriber();
     let arguments: Vec<String> =
         std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
     let Err(error) = run(&arguments, server, client) else { return ExitCode::SUCCESS };
     eprintln!("error: {error}");
-    ExitCode::from(if matches!(error, Error::Usage | Error::Node(_) | Error::NoAddress(..)) { 2 } else { 1 })
+    ExitCode::from(if matches!(error, Error::Usage | Error::Node(_) | Error::NoAddress(..)) {
+        2
+    } else {
+        1
+    })
 }
 
-fn run(arguments: &[String], server: fn(Node), client: impl AsyncFnOnce(Node)) -> Result<(), Error> {
+fn run(
+    arguments: &[String],
+    server: fn(Node),
+    client: impl AsyncFnOnce(Node),
+) -> Result<(), Error> {
     let [id, directory, addresses @ ..] = arguments else { return Err(Error::Usage) };
-    let servers = u8::try_from(addresses.len()).ok().filter(|count| *count > 0).ok_or(Error::Usage)?;
+    let servers =
+        u8::try_from(addresses.len()).ok().filter(|count| *count > 0).ok_or(Error::Usage)?;
     let id: schema::Node = id.to_lowercase().parse()?;
     let address = match id {
         schema::Node::Server(Server(number)) if number <= servers => {
@@ -90,7 +102,8 @@ fn run(arguments: &[String], server: fn(Node), client: impl AsyncFnOnce(Node)) -
         let listener =
             Listener::bind(address).await.map_err(|error| Error::Listen(address.clone(), error))?;
         server(node);
-        let _server = labrpc::tcp::serve(listener, ServiceHandler::new(id, Rc::new(|| None), services));
+        let _server =
+            labrpc::tcp::serve(listener, ServiceHandler::new(id, Rc::new(|| None), services));
         std::future::pending().await
     };
     record_with(move || Some(recorder.clone()), || labrpc::real::run(run_node))?
@@ -108,7 +121,8 @@ impl Sink for TraceFile {
 
     fn take(&self, record: Record) {
         self.lines.write(&record);
-        // A trace with a gap could not be judged, whereas a crash is something that the protocol expects.
+        // A trace with a gap could not be judged, whereas a crash is something that the protocol
+        // expects.
         if let Err(error) = self.lines.finish() {
             eprintln!("error: {}", Error::Trace(self.path.clone(), error));
             std::process::exit(1);
@@ -142,7 +156,10 @@ struct TcpNetwork {
 
 impl Network for TcpNetwork {
     fn wire(&self, to: Server, service: &'static str, _: &str) -> Rc<dyn Wire> {
-        Rc::new(TcpWire { link: self.connections.get(usize::from(to.0).wrapping_sub(1)).cloned(), service })
+        Rc::new(TcpWire {
+            link: self.connections.get(usize::from(to.0).wrapping_sub(1)).cloned(),
+            service,
+        })
     }
 
     fn serve(&self, service: &'static str, handler: Rc<dyn Handler>) {
@@ -156,7 +173,10 @@ struct TcpWire {
 }
 
 impl Wire for TcpWire {
-    fn call(&self, packet: Packet<Vec<u8>>) -> LocalBoxFuture<'static, Result<Packet<Vec<u8>>, RpcError>> {
+    fn call(
+        &self,
+        packet: Packet<Vec<u8>>,
+    ) -> LocalBoxFuture<'static, Result<Packet<Vec<u8>>, RpcError>> {
         let link = self.link.clone();
         let service = self.service.to_owned();
         Box::pin(async move {
@@ -182,7 +202,10 @@ impl tarpc::server::Serve for Services {
         Envelope { service, packet }: Envelope,
     ) -> Result<Self::Resp, ServerError> {
         let handler = self.0.borrow().get(&*service).cloned();
-        handler.ok_or_else(|| not_found(format!("the server does not serve {service}")))?.handle(packet).await
+        handler
+            .ok_or_else(|| not_found(format!("the server does not serve {service}")))?
+            .handle(packet)
+            .await
     }
 }
 

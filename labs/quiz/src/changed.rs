@@ -41,8 +41,8 @@ struct CachedBuild {
 }
 
 impl MutatedProgram {
-    /// Builds the program for a part, or reuses the cached build if the code has not changed. `max_changes` limits the
-    /// number of changes, because each one adds to the build time.
+    /// Builds the program for a part, or reuses the cached build if the code has not changed.
+    /// `max_changes` limits the number of changes, because each one adds to the build time.
     ///
     /// # Errors
     /// Returns an error if the part is unknown or the code does not compile.
@@ -55,9 +55,12 @@ impl MutatedProgram {
         let sources = Sources::read(&workspace.root, &files)?;
         let student_files = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
         let position_of = |lab: &str| student_files.parts.iter().position(|part| part.lab == lab);
-        let candidates = sources.generate(|change| position_of(&change.lab) <= position_of(part))?;
+        let candidates =
+            sources.generate(|change| position_of(&change.lab) <= position_of(part))?;
         let candidates = select_changes(candidates, part, max_changes.unwrap_or(usize::MAX));
-        let Some(first) = candidates.first() else { return Err(unknown_part_error(&student_files, part)) };
+        let Some(first) = candidates.first() else {
+            return Err(unknown_part_error(&student_files, part));
+        };
         let directory = sharing::copy_directory(&workspace.root, "mutants")?;
         let cache_file = directory.join(format!("{part}.json"));
         let code = fingerprint::code(&files)?;
@@ -75,12 +78,17 @@ impl MutatedProgram {
             compile::build(&mut tree, &sources, &first.package.clone(), &name, candidates.clone())?;
         drop(tree);
         let is_kept = |change: &GeneratedMutant| {
-            changes.iter().any(|other| (&other.path, &other.mutant) == (&change.path, &change.mutant))
+            changes
+                .iter()
+                .any(|other| (&other.path, &other.mutant) == (&change.path, &change.mutant))
         };
-        let kept_indexes = (0..candidates.len()).filter(|index| is_kept(&candidates[*index])).collect();
-        let programs =
-            suites.iter().map(|suite| (suite.binary.path().to_owned(), suite.binary.directory().to_owned()));
-        let cache = CachedBuild { code: code.clone(), kept: kept_indexes, programs: programs.collect() };
+        let kept_indexes =
+            (0..candidates.len()).filter(|index| is_kept(&candidates[*index])).collect();
+        let programs = suites
+            .iter()
+            .map(|suite| (suite.binary.path().to_owned(), suite.binary.directory().to_owned()));
+        let cache =
+            CachedBuild { code: code.clone(), kept: kept_indexes, programs: programs.collect() };
         // If the cache entry cannot be written, the next run builds the program again.
         let _ = std::fs::write(&cache_file, serde_json::to_vec(&cache).unwrap_or_default());
         Ok(MutatedProgram { root, sources, changes, suites, fingerprint: code })
@@ -99,8 +107,9 @@ impl MutatedProgram {
 
 /// Deletes the binaries from the previous build.
 fn remove_programs(cache_file: &Path) {
-    let cache =
-        std::fs::read(cache_file).ok().and_then(|text| serde_json::from_slice::<CachedBuild>(&text).ok());
+    let cache = std::fs::read(cache_file)
+        .ok()
+        .and_then(|text| serde_json::from_slice::<CachedBuild>(&text).ok());
     for (path, _) in cache.into_iter().flat_map(|cache| cache.programs) {
         // The file may have been deleted already.
         let _ = std::fs::remove_file(path);
@@ -123,12 +132,12 @@ fn load_cached_build(
     Some((changes?, list_suites(programs.collect()).ok()?))
 }
 
-/// Selects the changes for a part. If the part has too few, changes from earlier parts are added, because students also
-/// wrote those functions and this part's tests depend on them.
+/// Selects the changes for a part. If the part has too few, changes from earlier parts are added,
+/// because students also wrote those functions and this part's tests depend on them.
 ///
-/// Decision: a function is selected with all of its changes or not at all, because the questions compare them.
-/// Functions that students write come before provided ones. Within each group the order is random, so that the
-/// questions are not always about the first functions in a file.
+/// Decision: a function is selected with all of its changes or not at all, because the questions
+/// compare them. Functions that students write come before provided ones. Within each group the
+/// order is random, so that the questions are not always about the first functions in a file.
 pub fn select_changes(
     candidates: Vec<GeneratedMutant>,
     part: &str,
@@ -154,12 +163,20 @@ pub fn select_changes(
             selected.extend(changes);
         }
     }
-    selected.sort_by_key(|change| (change.path.clone(), change.mutant.at.start, change.mutant.at.end));
+    selected
+        .sort_by_key(|change| (change.path.clone(), change.mutant.at.start, change.mutant.at.end));
     selected
 }
 
 fn unknown_part_error(student_files: &StudentFiles, part: &str) -> CliError {
-    let names: Vec<&str> =
-        student_files.parts.iter().map(|part| part.lab.as_str()).filter(|lab| *lab != "lab4b").collect();
-    CliError::usage(format!("no questions for part `{part}`; available parts: {}", names.join(", ")))
+    let names: Vec<&str> = student_files
+        .parts
+        .iter()
+        .map(|part| part.lab.as_str())
+        .filter(|lab| *lab != "lab4b")
+        .collect();
+    CliError::usage(format!(
+        "no questions for part `{part}`; available parts: {}",
+        names.join(", ")
+    ))
 }

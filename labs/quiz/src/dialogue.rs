@@ -38,22 +38,22 @@ pub fn main(arguments: &Arguments) -> Result<ExitCode, CliError> {
     let seed = arguments.seed();
     let part = arguments.part.as_str();
     let count = arguments.count.get();
-    let mut next_question: Box<dyn FnMut(usize) -> Result<Option<Question>, CliError>> = if RAFT_PARTS
-        .contains(&part)
-        && !arguments.page
-        && !arguments.runs
-    {
-        let mut quiz = StepQuiz::open(&workspace, part, seed, arguments.reference.as_deref())?;
-        Box::new(move |number| quiz.question(number))
-    } else {
-        let mut maker =
-            QuestionGenerator::new(MutatedProgram::open(&workspace, part, arguments.changes)?, part, seed)?;
-        if arguments.page {
-            return run_in_browser(maker, arguments);
-        }
-        maker.set_expected_count(count);
-        Box::new(move |number| maker.question(number))
-    };
+    let mut next_question: Box<dyn FnMut(usize) -> Result<Option<Question>, CliError>> =
+        if RAFT_PARTS.contains(&part) && !arguments.page && !arguments.runs {
+            let mut quiz = StepQuiz::open(&workspace, part, seed, arguments.reference.as_deref())?;
+            Box::new(move |number| quiz.question(number))
+        } else {
+            let mut maker = QuestionGenerator::new(
+                MutatedProgram::open(&workspace, part, arguments.changes)?,
+                part,
+                seed,
+            )?;
+            if arguments.page {
+                return run_in_browser(maker, arguments);
+            }
+            maker.set_expected_count(count);
+            Box::new(move |number| maker.question(number))
+        };
     let mut score = Score::default();
     for number in 1..=count {
         let Some(question) = next_question(number - 1 + arguments.first)? else {
@@ -66,7 +66,9 @@ pub fn main(arguments: &Arguments) -> Result<ExitCode, CliError> {
         }
         println!("\nQuestion {number} of {count}\n");
         print!("{}", format_question(&question));
-        let Some(answer) = read_answer(question.choices.len()).context("cannot read your answer")? else {
+        let Some(answer) =
+            read_answer(question.choices.len()).context("cannot read your answer")?
+        else {
             break;
         };
         print!("\n{}", format_explanation(&question, answer));
@@ -86,7 +88,10 @@ pub fn main(arguments: &Arguments) -> Result<ExitCode, CliError> {
 }
 
 /// Asks the questions in the browser, using the `cargo labs step` page.
-fn run_in_browser(mut generator: QuestionGenerator, arguments: &Arguments) -> Result<ExitCode, CliError> {
+fn run_in_browser(
+    mut generator: QuestionGenerator,
+    arguments: &Arguments,
+) -> Result<ExitCode, CliError> {
     generator.with_scripts = true;
     let mut questions = Vec::new();
     while questions.len() < arguments.count.get() {
@@ -96,7 +101,8 @@ fn run_in_browser(mut generator: QuestionGenerator, arguments: &Arguments) -> Re
     let program = generator.code().suites.first().map(|suite| suite.binary.path().to_owned());
     if questions.is_empty() {
         return Err(CliError::usage(format!(
-            "--page is not available for {}; run the command without --page to answer questions in the terminal",
+            "--page is not available for {}; run the command without --page to answer questions in \
+             the terminal",
             arguments.part
         )));
     }
@@ -154,7 +160,10 @@ pub fn format_explanation(question: &Question, answer: usize) -> String {
             out.push_str(&wrap(&format!("  {} {}", number + 1, choice.why), "    "));
         }
     }
-    out.push_str(&wrap(&format!("  Lines that determine the answer: {}", question.lines.join(", ")), "    "));
+    out.push_str(&wrap(
+        &format!("  Lines that determine the answer: {}", question.lines.join(", ")),
+        "    ",
+    ));
     let Question { source, test, seed, .. } = question;
     if !source.is_empty() {
         out.push_str(&wrap(&format!("  Further reading: {source}"), "    "));

@@ -38,18 +38,20 @@ pub struct Fork {
 }
 
 impl Fork {
-    /// Returns the step in which two runs diverge. `records` is the original run, and `other` the changed run from
-    /// position `index` on. Returns `None` if the difference does not belong to one step, for example if only the time
-    /// differs.
+    /// Returns the step in which two runs diverge. `records` is the original run, and `other` the
+    /// changed run from position `index` on. Returns `None` if the difference does not belong to
+    /// one step, for example if only the time differs.
     pub fn at(records: &[Record], index: usize, other: &[Record]) -> Option<Fork> {
         let original = records.get(index)?;
         let other = other.first()?;
         let last = index.checked_sub(1).map(|last| Step::from_record(&records[last]));
         // One run is still in this step, but the other may already have moved on.
-        let continued_step =
-            last.filter(|last| *last == Step::from_record(original) || *last == Step::from_record(other));
-        let step = continued_step
-            .or_else(|| Some(Step::from_record(original)).filter(|step| *step == Step::from_record(other)))?;
+        let continued_step = last.filter(|last| {
+            *last == Step::from_record(original) || *last == Step::from_record(other)
+        });
+        let step = continued_step.or_else(|| {
+            Some(Step::from_record(original)).filter(|step| *step == Step::from_record(other))
+        })?;
         Some(Fork { step, position: index })
     }
 
@@ -65,8 +67,10 @@ impl Fork {
     pub fn end(self, records: &[Record]) -> usize {
         let same_time_records =
             records[self.position..].iter().take_while(|record| record.t_ns == self.step.t_ns);
-        let last =
-            same_time_records.enumerate().filter(|(_, record)| record.at.node == self.step.node).last();
+        let last = same_time_records
+            .enumerate()
+            .filter(|(_, record)| record.at.node == self.step.node)
+            .last();
         self.position + last.map_or(0, |(index, _)| index)
     }
 
@@ -75,7 +79,8 @@ impl Fork {
         let step: Vec<&Record> = self.step.remaining_records(rest).collect();
         let mut phrases = Outcome::new();
         for (index, record) in step.iter().enumerate() {
-            let is_superseded = step[index + 1..].iter().any(|next| supersedes(&next.event, &record.event));
+            let is_superseded =
+                step[index + 1..].iter().any(|next| supersedes(&next.event, &record.event));
             let phrase = phrase(record);
             if is_action(&record.event) && !is_superseded && !phrases.contains(&phrase) {
                 phrases.push(phrase);
@@ -85,8 +90,8 @@ impl Fork {
     }
 }
 
-/// Whether an event represents a server action. All other events are low-level details, such as a message being sent or
-/// received, or a write becoming durable.
+/// Whether an event represents a server action. All other events are low-level details, such as a
+/// message being sent or received, or a write becoming durable.
 pub fn is_action(event: &Event) -> bool {
     !matches!(
         event,
@@ -110,7 +115,10 @@ pub fn is_action(event: &Event) -> bool {
 /// Whether the later event makes the earlier one redundant.
 fn supersedes(later: &Event, earlier: &Event) -> bool {
     let is_progress = |event: &Event| {
-        matches!(event, Event::CoordCommit { .. } | Event::ServerCommit { .. } | Event::Apply { .. })
+        matches!(
+            event,
+            Event::CoordCommit { .. } | Event::ServerCommit { .. } | Event::Apply { .. }
+        )
     };
     is_progress(earlier) && later.action() == earlier.action()
 }
@@ -125,12 +133,15 @@ pub fn describe_state(state: &State) -> String {
         (Role::Follower, Some(leader)) => format!("follows {leader} in term {term}"),
         (Role::Follower, None) => format!("is a follower in term {term} without a known leader"),
     };
-    let vote =
-        voted_for.map_or_else(|| "has not voted".to_owned(), |server| format!("has voted for {server}"));
+    let vote = voted_for
+        .map_or_else(|| "has not voted".to_owned(), |server| format!("has voted for {server}"));
     let log = match last_index {
         0 => "its log is empty".to_owned(),
         last => {
-            format!("its last entry is {last} (term {last_term}), and its commit index is {commit_index}")
+            format!(
+                "its last entry is {last} (term {last_term}), and its commit index is \
+                 {commit_index}"
+            )
         }
     };
     format!("{role} and {vote}; {log}")

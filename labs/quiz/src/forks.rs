@@ -16,9 +16,11 @@ impl QuestionGenerator {
         let numbers = self.reachable_changes(&run)?;
         let effects = self.measure_effects(&run, &records, &numbers)?;
         let mut forks: BTreeMap<usize, (Fork, Outcomes)> = BTreeMap::new();
-        let with_fork = |(number, effects): (&usize, &ChangeEffect)| Some((*number, effects.fork.clone()?));
+        let with_fork =
+            |(number, effects): (&usize, &ChangeEffect)| Some((*number, effects.fork.clone()?));
         for (number, (fork, outcome)) in effects.iter().filter_map(with_fork) {
-            let (_, outcomes) = forks.entry(fork.position).or_insert_with(|| (fork, Outcomes::new()));
+            let (_, outcomes) =
+                forks.entry(fork.position).or_insert_with(|| (fork, Outcomes::new()));
             outcomes.entry(outcome).or_default().push(number);
         }
         let mut forks: Vec<(Fork, Outcomes)> = forks.into_values().collect();
@@ -28,13 +30,18 @@ impl QuestionGenerator {
         Ok(ReplayedRun { run, records, forks, effects })
     }
 
-    /// Returns this run's forks that no question has used yet. Forks in functions that have not been asked about come
-    /// first.
-    pub(crate) fn unused_forks<'a>(&mut self, replayed: &'a ReplayedRun) -> Vec<&'a (Fork, Outcomes)> {
+    /// Returns this run's forks that no question has used yet. Forks in functions that have not
+    /// been asked about come first.
+    pub(crate) fn unused_forks<'a>(
+        &mut self,
+        replayed: &'a ReplayedRun,
+    ) -> Vec<&'a (Fork, Outcomes)> {
         let mut forks: Vec<_> = replayed.forks.iter().collect();
         forks.retain(|(fork, _)| !self.used_moments.contains(&replayed.moment(*fork)));
         self.rng.shuffle(&mut forks);
-        forks.sort_by_key(|(_, outcomes)| self.used_functions.contains(&self.function_name(outcomes)));
+        forks.sort_by_key(|(_, outcomes)| {
+            self.used_functions.contains(&self.function_name(outcomes))
+        });
         forks
     }
 
@@ -53,9 +60,13 @@ impl QuestionGenerator {
         })
     }
 
-    /// Whether the original code and these changes behave the same when rerun. If a program depends on the clock or on
-    /// hash map order, questions about it have no single correct answer.
-    pub(crate) fn is_repeatable(&self, replayed: &ReplayedRun, changes: &[usize]) -> Result<bool, CliError> {
+    /// Whether the original code and these changes behave the same when rerun. If a program depends
+    /// on the clock or on hash map order, questions about it have no single correct answer.
+    pub(crate) fn is_repeatable(
+        &self,
+        replayed: &ReplayedRun,
+        changes: &[usize],
+    ) -> Result<bool, CliError> {
         let baseline = self.replay_each(&replayed.run, &[0], |replay| {
             replay.is_same_as(&replayed.run.trace).then_some(())
         })?;

@@ -1,8 +1,9 @@
 //! `cargo labs hunt`: plants a small bug in a copy of the student's code.
 //!
-//! A suitable bug is neither too easy nor too hard to find: some of the part's tests fail, but no more than half. It
-//! violates a rule or a test expectation rather than causing a panic, the debugger shows the failure within a limited
-//! number of steps, and the compiler emits no new warnings.
+//! A suitable bug is neither too easy nor too hard to find: some of the part's tests fail, but no
+//! more than half. It violates a rule or a test expectation rather than causing a panic, the
+//! debugger shows the failure within a limited number of steps, and the compiler emits no new
+//! warnings.
 
 use crate::changed::MutatedProgram;
 use crate::cli::HuntArguments;
@@ -39,7 +40,8 @@ pub struct PlantedBug {
     pub test_count: usize,
     /// The rules and test expectations that it breaks.
     pub broken_checks: BTreeSet<String>,
-    /// The number of debugger steps in the shortest failing run. `None` if the debugger cannot show any of these runs.
+    /// The number of debugger steps in the shortest failing run. `None` if the debugger cannot show
+    /// any of these runs.
     pub step_count: Option<usize>,
 }
 
@@ -50,7 +52,8 @@ pub struct PlantedBug {
 pub fn main(arguments: &HuntArguments) -> Result<ExitCode, CliError> {
     let workspace = Workspace::current()?;
     let part = &arguments.part;
-    let solution_file = sharing::copy_directory(&workspace.root, "mutants")?.join(format!("hunt-{part}.txt"));
+    let solution_file =
+        sharing::copy_directory(&workspace.root, "mutants")?.join(format!("hunt-{part}.txt"));
     if arguments.reveal {
         let text = std::fs::read_to_string(&solution_file).map_err(|_| {
             CliError::usage(format!(
@@ -60,7 +63,8 @@ pub fn main(arguments: &HuntArguments) -> Result<ExitCode, CliError> {
         print!("{text}");
         return Ok(ExitCode::SUCCESS);
     }
-    let default_dir = workspace.root.parent().unwrap_or(&workspace.root).join(format!("hunt-{part}"));
+    let default_dir =
+        workspace.root.parent().unwrap_or(&workspace.root).join(format!("hunt-{part}"));
     let folder = arguments.folder.clone().unwrap_or(default_dir);
     if arguments.measure.is_none() && folder.exists() {
         return Err(CliError::usage(format!(
@@ -84,10 +88,11 @@ pub fn main(arguments: &HuntArguments) -> Result<ExitCode, CliError> {
         .with_context(|| format!("cannot write {}", solution_file.display()))?;
     plant(&workspace, &planted_bug.change, maker.code(), &folder)?;
     println!(
-        "{} contains a copy of your code with one small bug in {part}. {} of the part's {} tests fail because of \
-         it.\n\n  cd {}\n  cargo test -p {} {part}\n\nFind the bug, fix it, and explain in one sentence what was \
-         wrong. Any fix that makes all tests pass is accepted. The first build takes a few minutes.\nTo see the \
-         bug: cargo labs hunt {part} --reveal\nTo plant the same bug again: cargo labs hunt {part} --seed {seed}",
+        "{} contains a copy of your code with one small bug in {part}. {} of the part's {} tests \
+         fail because of it.\n\n  cd {}\n  cargo test -p {} {part}\n\nFind the bug, fix it, and \
+         explain in one sentence what was wrong. Any fix that makes all tests pass is accepted. \
+         The first build takes a few minutes.\nTo see the bug: cargo labs hunt {part} --reveal\nTo \
+         plant the same bug again: cargo labs hunt {part} --seed {seed}",
         folder.display(),
         planted_bug.failing_tests.len(),
         planted_bug.test_count,
@@ -123,8 +128,8 @@ fn measure(generator: &mut QuestionGenerator, count: usize) -> Result<ExitCode, 
     Ok(ExitCode::SUCCESS)
 }
 
-/// Writes a copy of the workspace, with this change applied, to a new directory. Git history, build artifacts and
-/// results of earlier runs are left out.
+/// Writes a copy of the workspace, with this change applied, to a new directory. Git history, build
+/// artifacts and results of earlier runs are left out.
 fn plant(
     workspace: &Workspace,
     change: &GeneratedMutant,
@@ -132,7 +137,10 @@ fn plant(
     dir: &Path,
 ) -> Result<(), CliError> {
     let mut files = labs::kit_files::read(&workspace.root)?;
-    files.insert(change.path.clone(), change.mutant.apply(program.sources.text(&change.path)).into_bytes());
+    files.insert(
+        change.path.clone(),
+        change.mutant.apply(program.sources.text(&change.path)).into_bytes(),
+    );
     Ok(files::write(&files, dir)?)
 }
 
@@ -140,7 +148,8 @@ impl QuestionGenerator {
     /// Selects a suitable bug.
     ///
     /// # Errors
-    /// Returns an error if the unchanged code fails a test, a program cannot be started, or no change is suitable.
+    /// Returns an error if the unchanged code fails a test, a program cannot be started, or no
+    /// change is suitable.
     pub fn find_bug(&mut self, workspace: &Workspace) -> Result<PlantedBug, CliError> {
         for number in self.candidates()?.into_iter().take(MAX_CHANGES) {
             let Some(planted_bug) = self.evaluate(number)? else { continue };
@@ -157,13 +166,15 @@ impl QuestionGenerator {
         let baseline = self.run_all_tests(0, |_| false)?;
         if let Some(failed_run) = baseline.iter().find(|line| line.verdict != RunVerdict::Pass) {
             return Err(CliError::usage(format!(
-                "your code fails {} with seed {}; a bug can be planted only in code that passes all tests \
-                 of the part",
+                "your code fails {} with seed {}; a bug can be planted only in code that passes \
+                 all tests of the part",
                 failed_run.scenario, failed_run.seed
             )));
         }
         if let Some(name) = self.unfinished_test(&baseline) {
-            return Err(CliError::usage(format!("your code times out in test {name}; fix that first")));
+            return Err(CliError::usage(format!(
+                "your code times out in test {name}; fix that first"
+            )));
         }
         let mut numbers: Vec<usize> = (1..=self.program.changes.len()).collect();
         self.rng.shuffle(&mut numbers);
@@ -207,12 +218,14 @@ impl QuestionGenerator {
     fn count_steps(&self, number: usize, line: &RunLine) -> Option<usize> {
         let suite = self.program.suites.first().filter(|_| self.program.has_scripts())?;
         let program = self.program.program(&suite.binary, number);
-        let (script, _) = convert_run(&program, &line.scenario, line.seed, &self.program.root).ok()?;
+        let (script, _) =
+            convert_run(&program, &line.scenario, line.seed, &self.program.root).ok()?;
         Some(script.steps.len())
     }
 }
 
-/// Returns the rule or test expectation that this run breaks. Returns `None` if the code panicked or did not finish.
+/// Returns the rule or test expectation that this run breaks. Returns `None` if the code panicked
+/// or did not finish.
 fn broken_check(line: &RunLine) -> Option<String> {
     let cause = line.cause.as_ref()?;
     match cause.kind {
@@ -232,8 +245,11 @@ fn compiles_without_warnings(
     let mut tree = Tree::open(&workspace.root, &files)?;
     let packages = BTreeSet::from([program.sources.package(&change.path)]);
     let original = program.sources.text(&change.path).to_owned();
-    let before = tree.warnings(&BTreeMap::from([(change.path.clone(), original.clone())]), &packages)?;
-    let after =
-        tree.warnings(&BTreeMap::from([(change.path.clone(), change.mutant.apply(&original))]), &packages)?;
+    let before =
+        tree.warnings(&BTreeMap::from([(change.path.clone(), original.clone())]), &packages)?;
+    let after = tree.warnings(
+        &BTreeMap::from([(change.path.clone(), change.mutant.apply(&original))]),
+        &packages,
+    )?;
     Ok(after.len() <= before.len())
 }

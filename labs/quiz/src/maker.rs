@@ -19,9 +19,11 @@ use std::path::Path;
 use std::sync::Mutex;
 use tempfile::TempDir;
 
-/// The maximum number of changes to replay per run: enough to yield a few points with several possible answers.
+/// The maximum number of changes to replay per run: enough to yield a few points with several
+/// possible answers.
 const MAX_CHANGES: usize = 80;
-/// The minimum number of questions per run. In a long quiz, each run supplies up to 1/`TARGET_RUNS` of the questions.
+/// The minimum number of questions per run. In a long quiz, each run supplies up to 1/`TARGET_RUNS`
+/// of the questions.
 const MIN_QUESTIONS_PER_RUN: usize = 3;
 const TARGET_RUNS: usize = 8;
 /// The number of runs to examine before giving up.
@@ -68,7 +70,11 @@ impl QuestionGenerator {
     ///
     /// # Errors
     /// Returns an error if no temporary directory can be created.
-    pub fn new(program: MutatedProgram, part: &str, seed: u64) -> Result<QuestionGenerator, CliError> {
+    pub fn new(
+        program: MutatedProgram,
+        part: &str,
+        seed: u64,
+    ) -> Result<QuestionGenerator, CliError> {
         let temp_dir =
             TempDir::with_prefix("raftlab-quiz-").context("cannot create a temporary directory")?;
 
@@ -127,9 +133,9 @@ impl QuestionGenerator {
         change.is_student_code && change.lab == self.part
     }
 
-    /// Calls `ask` on each run in turn, and returns its first result. `ask` also receives the number of runs examined
-    /// so far. Replaying a run with every change is slow, so runs that were already replayed are tried first, until
-    /// their question quota is used up.
+    /// Calls `ask` on each run in turn, and returns its first result. `ask` also receives the
+    /// number of runs examined so far. Replaying a run with every change is slow, so runs that were
+    /// already replayed are tried first, until their question quota is used up.
     pub(crate) fn find_in_runs<T>(
         &mut self,
         mut ask: impl FnMut(&mut Self, &ReplayedRun, usize) -> Result<Option<T>, CliError>,
@@ -167,7 +173,8 @@ impl QuestionGenerator {
                 self.long_tests.insert(test.name);
                 continue;
             }
-            let replayed = self.replay_with_changes(Run { binary, test, seed, script: None, trace })?;
+            let replayed =
+                self.replay_with_changes(Run { binary, test, seed, script: None, trace })?;
             let question = ask(self, &replayed, number)?;
             let remaining = self.questions_per_run - usize::from(question.is_some());
             self.replayed_runs.push((replayed, remaining));
@@ -179,8 +186,8 @@ impl QuestionGenerator {
             return Ok(None);
         }
         Err(CliError::usage(format!(
-            "your code failed every {} test that was tried, but the quiz needs working code. Run `cargo labs \
-             progress` to see what to do next",
+            "your code failed every {} test that was tried, but the quiz needs working code. Run \
+             `cargo labs progress` to see what to do next",
             self.part
         )))
     }
@@ -204,8 +211,8 @@ impl QuestionGenerator {
         Trace::from_test(&self.program.program(binary, number), test, seed)
     }
 
-    /// Converts the run to a script, which the debugger can show step by step. Returns the run itself if it cannot be
-    /// converted.
+    /// Converts the run to a script, which the debugger can show step by step. Returns the run
+    /// itself if it cannot be converted.
     pub(crate) fn as_script(&self, run: &Run) -> Result<Run, CliError> {
         let program = self.program.program(&run.binary, 0);
         let converted_script = if self.program.has_scripts() {
@@ -241,7 +248,8 @@ impl QuestionGenerator {
         Ok(numbers)
     }
 
-    /// Replays the run with each of these changes, and returns the results of `inspect`, keyed by change number.
+    /// Replays the run with each of these changes, and returns the results of `inspect`, keyed by
+    /// change number.
     pub(crate) fn replay_each<T: Send>(
         &self,
         run: &Run,
@@ -256,8 +264,10 @@ impl QuestionGenerator {
                 let Some(&number) = queue.lock().expect("a worker thread panicked").next() else {
                     return Ok(());
                 };
-                let program =
-                    self.program.program(&run.binary, number).with_variable(TIME_LIMIT_VAR, &time_limit);
+                let program = self
+                    .program
+                    .program(&run.binary, number)
+                    .with_variable(TIME_LIMIT_VAR, &time_limit);
                 let trace = match &run.script {
                     None => Trace::from_test(&program, &run.test.name, run.seed)?,
                     Some((_, script)) => Trace::from_script(&program, script).ok(),
@@ -268,13 +278,16 @@ impl QuestionGenerator {
         };
         std::thread::scope(|scope| {
             let workers: Vec<_> = (0..default_jobs()).map(|_| scope.spawn(work)).collect();
-            workers.into_iter().try_for_each(|worker| worker.join().expect("a worker thread panicked"))
+            workers
+                .into_iter()
+                .try_for_each(|worker| worker.join().expect("a worker thread panicked"))
         })?;
         Ok(results.into_inner().expect("a worker thread panicked"))
     }
 
-    /// Runs all of the part's tests with this change, stopping each at its first failing seed. Tests that time out have
-    /// no result, and the remaining tests are skipped once `should_stop` returns true.
+    /// Runs all of the part's tests with this change, stopping each at its first failing seed.
+    /// Tests that time out have no result, and the remaining tests are skipped once `should_stop`
+    /// returns true.
     pub(crate) fn run_all_tests(
         &self,
         number: usize,
@@ -298,8 +311,13 @@ impl QuestionGenerator {
         Ok(lines)
     }
 
-    /// Returns what the test reports with this change, for each of several seeds. A run that does not finish has no report.
-    pub(crate) fn reports(&self, run: &Run, number: usize) -> Result<Vec<Option<String>>, CliError> {
+    /// Returns what the test reports with this change, for each of several seeds. A run that does
+    /// not finish has no report.
+    pub(crate) fn reports(
+        &self,
+        run: &Run,
+        number: usize,
+    ) -> Result<Vec<Option<String>>, CliError> {
         let seeds = if run.test.seeded { CHECKED_SEEDS } else { 1 };
         let names = vec![run.test.name.clone()];
         let request = request(names, Seeds::UpTo(seeds));
@@ -312,21 +330,31 @@ impl QuestionGenerator {
         Ok(reports)
     }
 
-    /// Whether the test reports this with the change, whatever the seed. Questions do not show the seed.
-    pub(crate) fn always_reports(&self, run: &Run, number: usize, report: &str) -> Result<bool, CliError> {
+    /// Whether the test reports this with the change, whatever the seed. Questions do not show the
+    /// seed.
+    pub(crate) fn always_reports(
+        &self,
+        run: &Run,
+        number: usize,
+        report: &str,
+    ) -> Result<bool, CliError> {
         let report = Some(without_details(report));
         Ok(self.reports(run, number)?.iter().all(|actual| *actual == report))
     }
 
-    /// Returns these changes in random order, without those on lines that were already asked about. Changes to this part, and to
-    /// functions that have not been asked about, come first.
+    /// Returns these changes in random order, without those on lines that were already asked about.
+    /// Changes to this part, and to functions that have not been asked about, come first.
     pub(crate) fn unused_changes(&mut self, numbers: impl Iterator<Item = usize>) -> Vec<usize> {
         let location_of = |number: &usize| change_location(self.change(*number));
         let used: BTreeSet<String> = self.used_changes.iter().map(location_of).collect();
-        let mut numbers: Vec<usize> = numbers.filter(|number| !used.contains(&location_of(number))).collect();
+        let mut numbers: Vec<usize> =
+            numbers.filter(|number| !used.contains(&location_of(number))).collect();
         self.rng.shuffle(&mut numbers);
         numbers.sort_by_key(|number| {
-            (!self.belongs_to_part(*number), self.used_functions.contains(&self.change(*number).function))
+            (
+                !self.belongs_to_part(*number),
+                self.used_functions.contains(&self.change(*number).function),
+            )
         });
         numbers.truncate(MAX_CHECKED_CHANGES);
         numbers

@@ -22,14 +22,16 @@ pub(crate) struct Run {
 
 /// The possible outcomes at one point, each with the changes that lead to it.
 pub(crate) type Outcomes = BTreeMap<Outcome, Vec<usize>>;
-/// Identifies a point in a run: the test, the seed, and the position of the first record that differs.
+/// Identifies a point in a run: the test, the seed, and the position of the first record that
+/// differs.
 pub(crate) type Moment = (String, u64, usize);
 
 /// A run that was also replayed with each of its changes.
 pub(crate) struct ReplayedRun {
     pub(crate) run: Run,
     pub(crate) records: Vec<Record>,
-    /// The forks at which some change makes a server behave differently, with the outcomes of these changes.
+    /// The forks at which some change makes a server behave differently, with the outcomes of these
+    /// changes.
     pub(crate) forks: Vec<(Fork, Outcomes)>,
     /// The changes whose runs finished, with their effects.
     pub(crate) effects: BTreeMap<usize, ChangeEffect>,
@@ -38,16 +40,20 @@ pub(crate) struct ReplayedRun {
 /// The effect of a change on a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ChangeEffect {
-    /// The step in which a server behaves differently, and what it does there, if the difference belongs to one step.
+    /// The step in which a server behaves differently, and what it does there, if the difference
+    /// belongs to one step.
     pub(crate) fork: Option<(Fork, Outcome)>,
-    /// A one-sentence description of the first rule violation. `None` if the run fails for another reason.
+    /// A one-sentence description of the first rule violation. `None` if the run fails for another
+    /// reason.
     pub(crate) rule: Option<String>,
-    /// A one-sentence description of the first failure, including failed test-specific expectations.
+    /// A one-sentence description of the first failure, including failed test-specific
+    /// expectations.
     pub(crate) consequence: Option<String>,
 }
 
 impl ReplayedRun {
-    /// Returns the consequence of each change. With `only_rules`, failures of test-specific expectations are omitted.
+    /// Returns the consequence of each change. With `only_rules`, failures of test-specific
+    /// expectations are omitted.
     pub(crate) fn consequences(&self, only_rules: bool) -> BTreeMap<usize, &str> {
         let reports = self.effects.iter().filter_map(|(number, effect)| {
             let report = if only_rules { &effect.rule } else { &effect.consequence };
@@ -57,7 +63,10 @@ impl ReplayedRun {
     }
 
     pub(crate) fn passes(&self, change: usize) -> bool {
-        self.effects.get(&change).and_then(|effect| effect.consequence.as_deref()).is_some_and(is_pass)
+        self.effects
+            .get(&change)
+            .and_then(|effect| effect.consequence.as_deref())
+            .is_some_and(is_pass)
     }
 
     /// Returns the test, its seed and the position in the trace.
@@ -74,7 +83,8 @@ pub(crate) fn is_pass(consequence: &str) -> bool {
     consequence == PASS
 }
 
-/// Returns a report without the numbers that depend on the seed. Reports of rule violations contain none.
+/// Returns a report without the numbers that depend on the seed. Reports of rule violations contain
+/// none.
 pub(crate) fn without_details(report: &str) -> String {
     if report.contains(" is broken: ") {
         return report.to_owned();
@@ -82,7 +92,8 @@ pub(crate) fn without_details(report: &str) -> String {
     report.replace(|character: char| character.is_ascii_digit(), "")
 }
 
-/// Describes the result of a run in one sentence. Returns `None` if the result says little about the code.
+/// Describes the result of a run in one sentence. Returns `None` if the result says little about
+/// the code.
 pub(crate) fn consequence(line: &RunLine, only_rules: bool) -> Option<String> {
     if line.verdict == RunVerdict::Pass {
         return Some(PASS.to_owned());

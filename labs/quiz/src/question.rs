@@ -26,8 +26,8 @@ pub struct Question {
     pub right: usize,
     /// What is shown after the answer: what the server did.
     pub after: String,
-    /// Whether the answer differs between correct programs, and therefore depends on this code rather than on Raft
-    /// alone.
+    /// Whether the answer differs between correct programs, and therefore depends on this code
+    /// rather than on Raft alone.
     pub is_about_own_code: bool,
     /// The lines of code that determine the answer.
     pub lines: Vec<String>,
@@ -60,8 +60,11 @@ impl Question {
     /// Returns the data that the debugger page needs to ask the question.
     pub fn to_page_json(&self) -> Option<serde_json::Value> {
         let Moment { script, t_ns } = self.moment.as_ref()?;
-        let choices: Vec<_> =
-            self.choices.iter().map(|choice| json!({ "text": choice.text, "why": choice.why })).collect();
+        let choices: Vec<_> = self
+            .choices
+            .iter()
+            .map(|choice| json!({ "text": choice.text, "why": choice.why }))
+            .collect();
         Some(json!({
             "head": script.head, "steps": script.steps, "t_ns": t_ns, "text": self.text, "choices": choices,
             "right": self.right, "lines": self.lines, "source": self.source,
@@ -74,7 +77,8 @@ impl Question {
 pub struct Choice {
     /// The text of the answer.
     pub text: String,
-    /// Why the answer is wrong, as the rest of a sentence that starts with "Choice N". Empty for the correct answer.
+    /// Why the answer is wrong, as the rest of a sentence that starts with "Choice N". Empty for
+    /// the correct answer.
     pub why: String,
 }
 
@@ -83,8 +87,8 @@ pub fn change_location(change: &GeneratedMutant) -> String {
     format!("{}:{}", change.path.rsplit('/').next().unwrap_or_default(), change.mutant.line)
 }
 
-/// Returns the positions of the changes that delete a statement which its line alone identifies: it is the first thing
-/// on that line, and no other statement starts there.
+/// Returns the positions of the changes that delete a statement which its line alone identifies: it
+/// is the first thing on that line, and no other statement starts there.
 pub fn deletions(changes: &[GeneratedMutant], sources: &Sources) -> Vec<usize> {
     let is_deletion = |change: &GeneratedMutant| {
         let text = sources.text(&change.path);
@@ -100,8 +104,9 @@ pub fn deletions(changes: &[GeneratedMutant], sources: &Sources) -> Vec<usize> {
     (0..changes.len()).filter(|index| is_deletion(&changes[*index])).collect()
 }
 
-/// Selects wrong lines for a question with this many choices: the first `candidates` that leave the `correct` line at
-/// `position` in the source. Without this, the correct choice would too often be the last one.
+/// Selects wrong lines for a question with this many choices: the first `candidates` that leave the
+/// `correct` line at `position` in the source. Without this, the correct choice would too often be
+/// the last one.
 pub fn lines_around<'a>(
     correct: usize,
     position: usize,
@@ -115,21 +120,25 @@ pub fn lines_around<'a>(
     Some([before.get(..position)?, after.get(..choice_count - 1 - position)?].concat())
 }
 
-/// Returns choices that name the lines of these deletions, and the index of the correct one. `distractor_effect` says what the
-/// wrong deletions do.
+/// Returns choices that name the lines of these deletions, and the index of the correct one.
+/// `distractor_effect` says what the wrong deletions do.
 ///
-/// Decision: the choices do not show the code. Otherwise readers could pick the right one from its wording.
+/// Decision: the choices do not show the code. Otherwise readers could pick the right one from its
+/// wording.
 pub fn line_choices<'a>(
     correct: &'a GeneratedMutant,
     distractors: impl Iterator<Item = &'a GeneratedMutant>,
     distractor_effect: &str,
 ) -> (Vec<Choice>, usize) {
     let explanation = format!("is wrong: deleting that statement {distractor_effect}.");
-    let mut choices: Vec<_> =
-        distractors.map(|change| (change, explanation.clone())).chain([(correct, String::new())]).collect();
+    let mut choices: Vec<_> = distractors
+        .map(|change| (change, explanation.clone()))
+        .chain([(correct, String::new())])
+        .collect();
     // The position of a choice must reveal nothing.
     choices.sort_by_key(|(change, _)| (&change.path, change.mutant.line));
-    let index = choices.iter().position(|(_, explanation)| explanation.is_empty()).unwrap_or_default();
+    let index =
+        choices.iter().position(|(_, explanation)| explanation.is_empty()).unwrap_or_default();
     (
         choices
             .into_iter()
@@ -151,7 +160,8 @@ pub fn format_diff(change: &GeneratedMutant, sources: &Sources) -> String {
     format!("  {}\n\n{diff}", change_location(change))
 }
 
-/// Returns the diff of a change with a few lines of context. Removed lines start with `-`, and added lines with `+`.
+/// Returns the diff of a change with a few lines of context. Removed lines start with `-`, and
+/// added lines with `+`.
 pub fn diff_with_context(text: &str, change: &Mutant) -> String {
     let new = change.apply(text);
     let old: Vec<&str> = text.lines().collect();
@@ -160,12 +170,15 @@ pub fn diff_with_context(text: &str, change: &Mutant) -> String {
         pairs.take_while(|(left, right)| left == right).count()
     };
     let prefix_len = common_length(&mut old.iter().zip(&new));
-    let suffix_len = common_length(&mut old[prefix_len..].iter().rev().zip(new[prefix_len..].iter().rev()));
+    let suffix_len =
+        common_length(&mut old[prefix_len..].iter().rev().zip(new[prefix_len..].iter().rev()));
     let old_end = old.len() - suffix_len;
     let new_end = new.len() - suffix_len;
     let mut out = String::new();
     let mut push = |marker: char, lines: &[&str]| {
-        lines.iter().for_each(|line| out.push_str(&format!("{}\n", format!("  {marker} {line}").trim_end())));
+        lines.iter().for_each(|line| {
+            out.push_str(&format!("{}\n", format!("  {marker} {line}").trim_end()))
+        });
     };
     push(' ', &old[prefix_len.saturating_sub(CONTEXT_LINES)..prefix_len]);
     push('-', &old[prefix_len..old_end]);

@@ -11,11 +11,11 @@ use tracecheck::schema::{Line, Node, Record, read_line};
 
 /// The file name of the trace in its directory.
 const TRACE_FILE: &str = "trace.jsonl";
-/// The wall-clock timeout for a run. Runs normally stop at a virtual time that depends only on the seed. The timeout is
-/// generous so that the questions are the same on slow machines.
+/// The wall-clock timeout for a run. Runs normally stop at a virtual time that depends only on the
+/// seed. The timeout is generous so that the questions are the same on slow machines.
 pub(crate) const RUN_TIMEOUT: Duration = Duration::from_secs(120);
-/// The maximum number of records to read from a changed run after it diverges from the original. No step is longer than
-/// this.
+/// The maximum number of records to read from a changed run after it diverges from the original. No
+/// step is longer than this.
 const MAX_STEP_RECORDS: usize = 200;
 
 /// A trace, with one record per line.
@@ -35,7 +35,8 @@ impl Trace {
         let (dir, program) = with_temp_dir(program)?;
         let file = dir.path().join(TRACE_FILE);
         let traces = Traces::File(file.clone());
-        let request = Request { names: vec![test.to_owned()], seeds: Seeds::Only(seed), jobs: 1, traces };
+        let request =
+            Request { names: vec![test.to_owned()], seeds: Seeds::Only(seed), jobs: 1, traces };
         let mut line = None;
         program.run_while(&request, Some(RUN_TIMEOUT), |result| {
             line = result;
@@ -60,8 +61,9 @@ impl Trace {
         self.line.verdict == RunVerdict::Pass
     }
 
-    /// Returns the time limit for a mutated run, in seconds of virtual time. Most effects of a change are visible by
-    /// then, and the limit keeps a server that waits forever from blocking the quiz.
+    /// Returns the time limit for a mutated run, in seconds of virtual time. Most effects of a
+    /// change are visible by then, and the limit keeps a server that waits forever from blocking
+    /// the quiz.
     pub(crate) fn time_limit(&self) -> String {
         (self.line.virtual_ns * 2 / 1_000_000_000 + 20).to_string()
     }
@@ -81,25 +83,30 @@ impl Trace {
         self.lines().map_while(parse_record).collect()
     }
 
-    /// Returns the position of the first record at which the other run differs, and that run's records from there on.
+    /// Returns the position of the first record at which the other run differs, and that run's
+    /// records from there on.
     pub fn diverges_from(&self, other: &Trace) -> Option<(usize, Vec<Record>)> {
-        let first_difference = self.lines().zip(other.lines()).position(|(line, other)| line != other);
+        let first_difference =
+            self.lines().zip(other.lines()).position(|(line, other)| line != other);
         let lines = self.lines().count();
         let other_len = other.lines().count();
         // One run may be a prefix of the other.
-        let index = first_difference.or_else(|| (lines != other_len).then_some(lines.min(other_len)))?;
+        let index =
+            first_difference.or_else(|| (lines != other_len).then_some(lines.min(other_len)))?;
         let records = other.lines().skip(index).take(MAX_STEP_RECORDS).map_while(parse_record);
         Some((index, records.collect()))
     }
 }
 
-/// Gives the program its own temporary directory, which is deleted when the returned `TempDir` is dropped. In the
-/// grader's sandbox, a program owns the directory that it writes to, so two programs cannot share one.
+/// Gives the program its own temporary directory, which is deleted when the returned `TempDir` is
+/// dropped. In the grader's sandbox, a program owns the directory that it writes to, so two
+/// programs cannot share one.
 ///
 /// # Errors
 /// Returns an error if the directory cannot be created.
 pub(crate) fn with_temp_dir(program: &Binary) -> Result<(TempDir, Binary), CliError> {
-    let dir = TempDir::with_prefix("raftlab-quiz-").context("cannot create a temporary directory")?;
+    let dir =
+        TempDir::with_prefix("raftlab-quiz-").context("cannot create a temporary directory")?;
     let program = program.with_results(dir.path());
     Ok((dir, program))
 }

@@ -1,5 +1,5 @@
-//! `cargo labs quiz --script`: the student writes a script that makes their code and a changed copy of it behave
-//! differently. Unlike a multiple-choice answer, this cannot be guessed.
+//! `cargo labs quiz --script`: the student writes a script that makes their code and a changed copy
+//! of it behave differently. Unlike a multiple-choice answer, this cannot be guessed.
 
 use crate::changed::MutatedProgram;
 use crate::cli::Arguments;
@@ -68,33 +68,41 @@ pub fn main(arguments: &Arguments, script: Option<&Path>) -> Result<ExitCode, Cl
     }
 }
 
-fn ask(generator: &mut QuestionGenerator, part: &str, question_file: &Path) -> Result<ExitCode, CliError> {
-    let Some((number, moment)) =
-        generator.find_in_runs(|generator, replayed, _| Ok(generator.visible_change_in(replayed)))?
+fn ask(
+    generator: &mut QuestionGenerator,
+    part: &str,
+    question_file: &Path,
+) -> Result<ExitCode, CliError> {
+    let Some((number, moment)) = generator
+        .find_in_runs(|generator, replayed, _| Ok(generator.visible_change_in(replayed)))?
     else {
         return Err(CliError::failed(format!(
             "no small change to this code has a visible effect in a script for {part}"
         )));
     };
     let code = generator.code();
-    let question = ScriptQuestion { code: code.fingerprint.clone(), number, example: moment.script };
+    let question =
+        ScriptQuestion { code: code.fingerprint.clone(), number, example: moment.script };
     std::fs::write(question_file, serde_json::to_vec(&question).unwrap_or_default())
         .with_context(|| format!("cannot write {}", question_file.display()))?;
     println!(
-        "What if your code had this change?\n\n{}\nWrite a script in which this change makes a server behave \
-         differently. You can start like this:\n\n  {}\n  timeout s1\n\nThe script language is described in \
-         raft/tests/labs/script/mod.rs. To check your script: cargo labs quiz {part} --script FILE",
+        "What if your code had this change?\n\n{}\nWrite a script in which this change makes a \
+         server behave differently. You can start like this:\n\n  {}\n  timeout s1\n\nThe script \
+         language is described in raft/tests/labs/script/mod.rs. To check your script: cargo labs \
+         quiz {part} --script FILE",
         format_diff(generator.change(number), &code.sources),
         question.example.head.replace('\n', "\n  ")
     );
     Ok(ExitCode::SUCCESS)
 }
 
-/// Removes all unnecessary steps from the script, and prints the shortest version that still shows the difference.
+/// Removes all unnecessary steps from the script, and prints the shortest version that still shows
+/// the difference.
 fn reveal(generator: &QuestionGenerator, question: &ScriptQuestion) -> Result<ExitCode, CliError> {
     let file = generator.temp_dir().join("short.script");
-    let format_script =
-        |steps: &[String]| Script { head: question.example.head.clone(), steps: steps.to_vec() }.text();
+    let format_script = |steps: &[String]| {
+        Script { head: question.example.head.clone(), steps: steps.to_vec() }.text()
+    };
     let binary = &generator.code().suites[0].binary;
     let find_divergence = |steps: &[String]| {
         std::fs::write(&file, format_script(steps)).ok()?;
@@ -106,10 +114,16 @@ fn reveal(generator: &QuestionGenerator, question: &ScriptQuestion) -> Result<Ex
     Ok(ExitCode::SUCCESS)
 }
 
-fn judge(generator: &QuestionGenerator, number: usize, script: &Path) -> Result<ExitCode, CliError> {
+fn judge(
+    generator: &QuestionGenerator,
+    number: usize,
+    script: &Path,
+) -> Result<ExitCode, CliError> {
     let script = std::path::absolute(script)
         .and_then(|script| std::fs::File::open(&script).map(|_| script))
-        .map_err(|error| CliError::usage(format!("cannot open the script {}: {error}", script.display())))?;
+        .map_err(|error| {
+            CliError::usage(format!("cannot open the script {}: {error}", script.display()))
+        })?;
     let binary = &generator.code().suites[0].binary;
     let original = generator.play_script(binary, 0, &script)?;
     let other = generator.play_script(binary, number, &script)?;
@@ -159,12 +173,14 @@ fn describe_divergence(original: &Trace, other: &Trace) -> Option<String> {
 }
 
 impl QuestionGenerator {
-    /// Selects a change that affects this run, and returns it with the run up to that point as a script.
+    /// Selects a change that affects this run, and returns it with the run up to that point as a
+    /// script.
     fn visible_change_in(&mut self, replayed: &ReplayedRun) -> Option<(usize, Moment)> {
         let (script, _) = replayed.run.script.as_ref()?;
         let mut divergences = Vec::new();
         for (fork, outcomes) in self.unused_forks(replayed) {
-            let changes = outcomes.values().flatten().filter(|number| self.belongs_to_part(**number));
+            let changes =
+                outcomes.values().flatten().filter(|number| self.belongs_to_part(**number));
             divergences.extend(changes.map(|number| (*number, fork.step.t_ns)));
         }
         let (number, t_ns) = self.rng.choice(&divergences).copied()?;
@@ -172,7 +188,12 @@ impl QuestionGenerator {
     }
 
     /// Plays a script with this change. Number 0 is the unchanged code.
-    fn play_script(&self, binary: &Binary, number: usize, script: &Path) -> Result<Trace, CliError> {
+    fn play_script(
+        &self,
+        binary: &Binary,
+        number: usize,
+        script: &Path,
+    ) -> Result<Trace, CliError> {
         Trace::from_script(&self.program.program(binary, number), script)
     }
 }

@@ -1,5 +1,5 @@
-//! "What if your code had this change?": asks for the first failure that the change causes. The answer comes from
-//! running the changed code.
+//! "What if your code had this change?": asks for the first failure that the change causes. The
+//! answer comes from running the changed code.
 
 use crate::maker::QuestionGenerator;
 use crate::played::{ReplayedRun, without_details};
@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 
 /// The maximum number of choices.
 const MAX_CHOICES: usize = 4;
-/// The number of runs in which only rule violations are considered. After that, failed test expectations are also
-/// accepted.
+/// The number of runs in which only rule violations are considered. After that, failed test
+/// expectations are also accepted.
 const RULE_RUNS: usize = 5;
 
 impl QuestionGenerator {
@@ -19,11 +19,13 @@ impl QuestionGenerator {
     /// # Errors
     /// Returns an error if a program cannot be started, or the code passes none of its tests.
     pub fn what_if(&mut self) -> Result<Option<Question>, CliError> {
-        self.find_in_runs(|maker, replayed, number| maker.consequence_question(replayed, number < RULE_RUNS))
+        self.find_in_runs(|maker, replayed, number| {
+            maker.consequence_question(replayed, number < RULE_RUNS)
+        })
     }
 
-    /// Creates a question about this run if different changes cause different failures. With `only_rules`, considers
-    /// only rule violations, not test-specific expectations.
+    /// Creates a question about this run if different changes cause different failures. With
+    /// `only_rules`, considers only rule violations, not test-specific expectations.
     fn consequence_question(
         &mut self,
         replayed: &ReplayedRun,
@@ -32,12 +34,15 @@ impl QuestionGenerator {
         let run = &replayed.run;
         let consequences = replayed.consequences(only_rules);
         // Reports that differ only in their numbers would be the same choice.
-        let examples: BTreeMap<String, usize> =
-            consequences.iter().map(|(number, report)| (without_details(report), *number)).collect();
+        let examples: BTreeMap<String, usize> = consequences
+            .iter()
+            .map(|(number, report)| (without_details(report), *number))
+            .collect();
         if examples.len() < 3 {
             return Ok(None);
         }
-        // Most changes do not affect a given test, so "nothing" must not be the answer more often than the others.
+        // Most changes do not affect a given test, so "nothing" must not be the answer more often
+        // than the others.
         let target = self.rng.choice(examples.keys()).cloned().unwrap_or_default();
         let matching = consequences.iter().filter(|(_, report)| without_details(report) == target);
         let mut selected = None;
@@ -48,16 +53,19 @@ impl QuestionGenerator {
             }
         }
         let Some(number) = selected else { return Ok(None) };
-        let mut options: Vec<usize> =
-            examples.iter().filter(|(report, _)| **report != target).map(|(_, option)| *option).collect();
+        let mut options: Vec<usize> = examples
+            .iter()
+            .filter(|(report, _)| **report != target)
+            .map(|(_, option)| *option)
+            .collect();
         self.rng.shuffle(&mut options);
         options.truncate(MAX_CHOICES - 1);
         let correct_index = self.rng.usize(..=options.len());
         options.insert(correct_index, number);
         let make_choice = |option: &usize| {
             let other = describe_change(self.change(*option), &self.program.sources);
-            let explanation =
-                (*option != number).then(|| format!("is the result of a different change: {other}."));
+            let explanation = (*option != number)
+                .then(|| format!("is the result of a different change: {other}."));
             Choice { text: consequences[option].to_owned(), why: explanation.unwrap_or_default() }
         };
         let choices = options.iter().map(make_choice).collect();
@@ -69,7 +77,8 @@ impl QuestionGenerator {
             seed: run.seed,
             before: format_diff(&change, &self.program.sources),
             text: format!(
-                "Suppose that your code has this change, and you run {}: {} What does the test report, apart from the exact numbers?",
+                "Suppose that your code has this change, and you run {}: {} What does the test \
+                 report, apart from the exact numbers?",
                 run.test.name, run.test.sentence
             ),
             choices,

@@ -1,5 +1,5 @@
-//! "What does s1 do next?": asks about the point at which the code and its changes diverge. These questions are only
-//! asked in the debugger, which shows all servers and messages at that point.
+//! "What does s1 do next?": asks about the point at which the code and its changes diverge. These
+//! questions are only asked in the debugger, which shows all servers and messages at that point.
 
 use crate::fork::{Fork, Outcome, choices, describe_state, is_action};
 use crate::maker::QuestionGenerator;
@@ -12,7 +12,8 @@ use tracecheck::{ColumnOptions, columns, phrase};
 
 /// The maximum number of wrong answers.
 const MAX_WRONG_ANSWERS: usize = 3;
-/// The number of runs to search for a question on which correct programs differ, before falling back to any question.
+/// The number of runs to search for a question on which correct programs differ, before falling
+/// back to any question.
 const MAX_OWN_CODE_RUNS: usize = 6;
 /// The number of changes with the same outcome that are checked against all tests.
 const MAX_CHECKED: usize = 3;
@@ -38,7 +39,8 @@ impl Answer {
 }
 
 impl QuestionGenerator {
-    /// Asks what happens next. With `is_about_own_code`, prefers behaviour that differs between correct programs.
+    /// Asks what happens next. With `is_about_own_code`, prefers behaviour that differs between
+    /// correct programs.
     ///
     /// # Errors
     /// Returns an error if a program cannot be started, or the code passes none of its tests.
@@ -58,13 +60,17 @@ impl QuestionGenerator {
                 continue;
             }
             let distractors = self.wrong_answers(replayed, outcomes, is_about_own_code)?;
-            if is_about_own_code && distractors.iter().all(|answer| answer.accepted_change.is_none()) {
+            if is_about_own_code
+                && distractors.iter().all(|answer| answer.accepted_change.is_none())
+            {
                 continue;
             }
-            let Some((question, numbers)) = self.build_question(replayed, *fork, distractors) else {
+            let Some((question, numbers)) = self.build_question(replayed, *fork, distractors)
+            else {
                 continue;
             };
-            let topic = normalize_choices(question.choices.iter().map(|choice| choice.text.as_str()));
+            let topic =
+                normalize_choices(question.choices.iter().map(|choice| choice.text.as_str()));
             if !self.used_topics.contains(&topic) && self.is_repeatable(replayed, &numbers)? {
                 self.mark_used(replayed, *fork, outcomes);
                 self.used_topics.insert(topic);
@@ -74,8 +80,8 @@ impl QuestionGenerator {
         Ok(None)
     }
 
-    /// Returns the wrong answers, best first. With `is_about_own_code`, answers produced by programs that pass all
-    /// tests come first.
+    /// Returns the wrong answers, best first. With `is_about_own_code`, answers produced by
+    /// programs that pass all tests come first.
     fn wrong_answers(
         &mut self,
         replayed: &ReplayedRun,
@@ -92,7 +98,11 @@ impl QuestionGenerator {
                     break;
                 }
             }
-            distractors.push(Answer { outcome: outcome.clone(), changes: changes.clone(), accepted_change });
+            distractors.push(Answer {
+                outcome: outcome.clone(),
+                changes: changes.clone(),
+                accepted_change,
+            });
         }
         self.rng.shuffle(&mut distractors);
         distractors.sort_by_key(|answer| answer.accepted_change.is_none());
@@ -130,8 +140,11 @@ impl QuestionGenerator {
             .map(|(text, answer)| self.choice(text, answer))
             .collect();
         let numbers: Vec<usize> = answers.iter().filter_map(Answer::change).collect();
-        let mut changes: Vec<_> =
-            answers.iter().flat_map(|answer| &answer.changes).map(|number| self.change(*number)).collect();
+        let mut changes: Vec<_> = answers
+            .iter()
+            .flat_map(|answer| &answer.changes)
+            .map(|number| self.change(*number))
+            .collect();
         changes.sort_by_key(|change| (&change.path, change.mutant.line));
         let mut lines: Vec<String> = changes.into_iter().map(change_location).collect();
         lines.dedup();
@@ -141,7 +154,8 @@ impl QuestionGenerator {
             seed: run.seed,
             before: format_table(before.iter(), true),
             text: format!(
-                "{} What does {} do? Each choice lists everything that it does, except for what all choices share.",
+                "{} What does {} do? Each choice lists everything that it does, except for what \
+                 all choices share.",
                 describe_situation(fork, before, rest)?,
                 fork.step.node
             ),
@@ -159,22 +173,27 @@ impl QuestionGenerator {
     fn choice(&self, text: String, answer: &Answer) -> Choice {
         let explanation = answer.change().map(|number| {
             let change = describe_change(self.change(number), &self.program.sources);
-            let tests =
-                if answer.accepted_change.is_some() { " All tests pass with this change, too." } else { "" };
+            let tests = if answer.accepted_change.is_some() {
+                " All tests pass with this change, too."
+            } else {
+                ""
+            };
             format!("is what your code would do with this change: {change}.{tests}")
         });
         Choice { text, why: explanation.unwrap_or_default() }
     }
 }
 
-/// Describes the state of the server before the step, and the event that starts it. Returns `None` if the trace does not
-/// record that event.
+/// Describes the state of the server before the step, and the event that starts it. Returns `None`
+/// if the trace does not record that event.
 pub fn describe_situation(fork: Fork, before: &[Record], rest: &[Record]) -> Option<String> {
     let node = fork.step.node;
-    let is_earlier = |record: &&Record| record.at.node == node && Step::from_record(record) != fork.step;
+    let is_earlier =
+        |record: &&Record| record.at.node == node && Step::from_record(record) != fork.step;
     // Each record of a step, even the first, carries the state after that step.
     let state = before.iter().rev().filter(is_earlier).find_map(|record| record.state)?;
-    let mut step = before.iter().chain(rest.first()).filter(|record| Step::from_record(record) == fork.step);
+    let mut step =
+        before.iter().chain(rest.first()).filter(|record| Step::from_record(record) == fork.step);
     let trigger = phrase(step.next().filter(|record| is_trigger(&record.event))?);
     // The timers that the server sets would give away part of the answer.
     let trigger = trigger.split(", arms ").next()?;
@@ -186,10 +205,12 @@ fn is_trigger(event: &Event) -> bool {
     matches!(event, Event::Recv { .. } | Event::TimerFired { .. } | Event::CoordFail { .. })
 }
 
-/// Returns the choices without their numbers, to detect a similar question about other servers or entries.
+/// Returns the choices without their numbers, to detect a similar question about other servers or
+/// entries.
 pub fn normalize_choices<'a>(choices: impl Iterator<Item = &'a str>) -> String {
-    let mut choices: Vec<String> =
-        choices.map(|text| text.chars().filter(|character| !character.is_ascii_digit()).collect()).collect();
+    let mut choices: Vec<String> = choices
+        .map(|text| text.chars().filter(|character| !character.is_ascii_digit()).collect())
+        .collect();
     choices.sort();
     choices.join("\n")
 }
@@ -199,7 +220,8 @@ fn choice_texts(answers: &[Answer]) -> Vec<String> {
     choices(&answers.iter().map(|answer| answer.outcome.clone()).collect::<Vec<_>>())
 }
 
-/// Whether all of these texts are distinct. A text that ends with "…" is compared only up to the ellipsis.
+/// Whether all of these texts are distinct. A text that ends with "…" is compared only up to the
+/// ellipsis.
 pub fn are_distinct(texts: &[String]) -> bool {
     let is_similar = |left: &String, right: &String| {
         let prefix_of = |text: &String| text.trim_end_matches("; …").to_owned();
@@ -208,7 +230,8 @@ pub fn are_distinct(texts: &[String]) -> bool {
         let right_prefix = prefix_of(right);
         left == right
             || is_truncated
-                && (left_prefix.starts_with(&right_prefix) || right_prefix.starts_with(&left_prefix))
+                && (left_prefix.starts_with(&right_prefix)
+                    || right_prefix.starts_with(&left_prefix))
     };
     let mut pairs = texts
         .iter()
@@ -217,8 +240,12 @@ pub fn are_distinct(texts: &[String]) -> bool {
     !pairs.any(|(left, right)| is_similar(left, right))
 }
 
-/// Formats the first or last few of these records as a table with one column per node, up to a maximum number of nodes.
-pub(crate) fn format_table<'a>(records: impl Iterator<Item = &'a Record>, from_end: bool) -> String {
+/// Formats the first or last few of these records as a table with one column per node, up to a
+/// maximum number of nodes.
+pub(crate) fn format_table<'a>(
+    records: impl Iterator<Item = &'a Record>,
+    from_end: bool,
+) -> String {
     let mut rows: Vec<&Record> = records.filter(|record| is_action(&record.event)).collect();
     if from_end {
         rows.reverse();
@@ -235,5 +262,9 @@ pub(crate) fn format_table<'a>(records: impl Iterator<Item = &'a Record>, from_e
     if from_end {
         rows.reverse();
     }
-    if rows.is_empty() { "  (nothing)\n".to_owned() } else { columns(&rows, &ColumnOptions::default()) }
+    if rows.is_empty() {
+        "  (nothing)\n".to_owned()
+    } else {
+        columns(&rows, &ColumnOptions::default())
+    }
 }

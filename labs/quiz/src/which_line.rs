@@ -1,4 +1,5 @@
-//! "Deleting which of these statements causes this failure?": the student has to know the code or look it up.
+//! "Deleting which of these statements causes this failure?": the student has to know the code or
+//! look it up.
 
 use crate::maker::QuestionGenerator;
 use crate::played::{ReplayedRun, Run, is_pass, without_details};
@@ -51,11 +52,17 @@ impl QuestionGenerator {
             self.rng.shuffle(&mut others);
             let change = self.change(correct).clone();
             others.sort_by_key(|other| {
-                (self.change(*other).path != change.path, self.change(*other).function != change.function)
+                (
+                    self.change(*other).path != change.path,
+                    self.change(*other).function != change.function,
+                )
             });
-            let selected = lines_around(correct, position, CHOICES, &others, |number| self.change(*number));
+            let selected =
+                lines_around(correct, position, CHOICES, &others, |number| self.change(*number));
             let Some(distractors) = selected else { continue };
-            if !self.always_reports(run, correct, &report)? || self.may_report(run, &distractors, &report)? {
+            if !self.always_reports(run, correct, &report)?
+                || self.may_report(run, &distractors, &report)?
+            {
                 continue;
             }
             self.used_changes.insert(correct);
@@ -66,8 +73,9 @@ impl QuestionGenerator {
                 test: run.test.name.clone(),
                 seed: run.seed,
                 text: format!(
-                    "Consider the test {}: {} Each of these lines starts a statement. Deleting one of them as a whole \
-                     makes the test fail with a report like this: \"{}\" Which one?",
+                    "Consider the test {}: {} Each of these lines starts a statement. Deleting one \
+                     of them as a whole makes the test fail with a report like this: \"{}\" Which \
+                     one?",
                     run.test.name, run.test.sentence, reports[&correct]
                 ),
                 choices,

@@ -10,7 +10,8 @@ use quiz::what_next::{are_distinct, describe_situation};
 use tracecheck::schema::{Event, Kind as MessageKind, Node, Record, Role, Server, Stamp, State};
 
 fn vote(server: u8, seq: u64, t_ns: u64, term: u64) -> Record {
-    let event = Event::VoteConfirm { server_id: Server(server), candidate_server_id: Server(3), term };
+    let event =
+        Event::VoteConfirm { server_id: Server(server), candidate_server_id: Server(3), term };
     let stamp = Stamp { node: Node::Server(Server(server)), inc: 1, seq };
     Record { at: stamp, cause: None, t_ns, event, state: None, clock: None }
 }
@@ -26,7 +27,11 @@ fn runs_diverge_in_a_step_of_one_server() {
     let fork = Fork::at(&original, 1, &[vote(2, 1, 20, 3)]).expect("the runs diverge in one step");
     assert_eq!(fork.outcome(&[vote(2, 1, 20, 3)]), [""; 0]);
     let first = Fork::at(&original, 0, &other).expect("the runs diverge in one step");
-    assert_eq!([first.end(&original), fork.end(&original)], [1, 1], "both records belong to the same step");
+    assert_eq!(
+        [first.end(&original), fork.end(&original)],
+        [1, 1],
+        "both records belong to the same step"
+    );
     // A difference in timing alone does not belong to any step.
     assert_eq!(Fork::at(&original, 2, &[vote(2, 1, 25, 3)]), None);
 }
@@ -37,7 +42,15 @@ fn question_shows_prior_state_and_trigger_event() {
         let role = Role::Follower;
         let voted_for = None;
         let leader_id = None;
-        let state = State { term, role, voted_for, leader_id, commit_index: 0, last_index: 0, last_term: 0 };
+        let state = State {
+            term,
+            role,
+            voted_for,
+            leader_id,
+            commit_index: 0,
+            last_index: 0,
+            last_term: 0,
+        };
         Record { state: Some(state), ..record }
     };
     let kind = MessageKind::VoteRequest;
@@ -45,8 +58,8 @@ fn question_shows_prior_state_and_trigger_event() {
     let request = in_term(2, Record { event, ..vote(1, 2, 20, 2) });
     let records = [in_term(1, vote(1, 1, 10, 1)), request, in_term(2, vote(1, 3, 20, 2))];
     let fork = Fork::at(&records, 2, &[vote(2, 1, 30, 2)]).expect("the runs diverge in one step");
-    let rendered =
-        describe_situation(fork, &records[..2], &records[2..]).expect("the step starts with a message");
+    let rendered = describe_situation(fork, &records[..2], &records[2..])
+        .expect("the step starts with a message");
     assert!(rendered.starts_with("s1 is a follower in term 1 "), "{rendered}");
     assert!(rendered.ends_with("Now: ← s3 VoteRequest t2."), "{rendered}");
     // Proposals and failed calls are not recorded, so nothing would explain why the server acts.
@@ -69,7 +82,8 @@ fn choices_show_only_differences_and_are_distinct() {
 
 #[test]
 fn similar_questions_about_other_servers_are_detected() {
-    let normalize = |choices: [&'static str; 2]| quiz::what_next::normalize_choices(choices.into_iter());
+    let normalize =
+        |choices: [&'static str; 2]| quiz::what_next::normalize_choices(choices.into_iter());
     assert_eq!(
         normalize(["commits 2 (t1)", "sends 2 to s1 t1"]),
         normalize(["sends 3 to s5 t4", "commits 13 (t4)"])
@@ -84,10 +98,18 @@ fn similar_questions_about_other_servers_are_detected() {
 fn a_change_is_shown_as_a_diff() {
     let text = "fn f() {\n    a();\n    b();\n    c();\n}\n";
     let offset = text.find("b();").expect("the text contains it");
-    let mutant =
-        Mutant { kind: Kind::Removed, body: 0, line: 3, at: offset..offset + 4, new: "d();".to_owned() };
+    let mutant = Mutant {
+        kind: Kind::Removed,
+        body: 0,
+        line: 3,
+        at: offset..offset + 4,
+        new: "d();".to_owned(),
+    };
     let rendered = quiz::question::diff_with_context(text, &mutant);
-    assert_eq!(rendered, "    fn f() {\n        a();\n  -     b();\n  +     d();\n        c();\n    }\n");
+    assert_eq!(
+        rendered,
+        "    fn f() {\n        a();\n  -     b();\n  +     d();\n        c();\n    }\n"
+    );
     let change = generated_mutant("raft/src/core/election.rs", "lab2a", mutant);
     assert_eq!(quiz::question::change_location(&change), "election.rs:3");
 }
@@ -120,9 +142,11 @@ fn a_small_part_includes_changes_of_earlier_parts() {
             .map(|number| generated_mutant(&format!("{lab}.rs"), lab, make_mutant(number)))
             .collect::<Vec<_>>()
     };
-    let changes = [make_changes("lab2b", 30), make_changes("lab2c", 4), make_changes("lab3a", 9)].concat();
-    let count_in =
-        |changes: &[GeneratedMutant], lab: &str| changes.iter().filter(|change| change.lab == lab).count();
+    let changes =
+        [make_changes("lab2b", 30), make_changes("lab2c", 4), make_changes("lab3a", 9)].concat();
+    let count_in = |changes: &[GeneratedMutant], lab: &str| {
+        changes.iter().filter(|change| change.lab == lab).count()
+    };
     let small_selection = select_changes(changes.clone(), "lab2c", usize::MAX);
     let expected = (40, 110, 0);
     assert_eq!(
@@ -133,14 +157,14 @@ fn a_small_part_includes_changes_of_earlier_parts() {
         ),
         expected
     );
-    // A large part has enough changes of its own. A short quiz needs only some of its functions, each with all of its
-    // changes.
+    // A large part has enough changes of its own. A short quiz needs only some of its functions,
+    // each with all of its changes.
     assert_eq!(select_changes(changes.clone(), "lab2b", usize::MAX).len(), 300);
     let limited_selection = select_changes(changes, "lab2b", 45);
     assert_eq!(limited_selection.len(), 50);
     assert!(
-        limited_selection
-            .chunks(10)
-            .all(|changes| changes.iter().all(|change| change.mutant.body == changes[0].mutant.body))
+        limited_selection.chunks(10).all(|changes| changes
+            .iter()
+            .all(|change| change.mutant.body == changes[0].mutant.body))
     );
 }

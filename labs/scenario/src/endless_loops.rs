@@ -1,8 +1,8 @@
 //! Tracks the functions in which this process has detected an infinite loop.
 //!
-//! Detecting the first such function costs seconds of CPU time. After that, every run has a much lower limit. A run
-//! that exceeds it in a known function counts as an infinite loop; any other run that exceeds it is inconclusive and is
-//! repeated with the full limit.
+//! Detecting the first such function costs seconds of CPU time. After that, every run has a much
+//! lower limit. A run that exceeds it in a known function counts as an infinite loop; any other run
+//! that exceeds it is inconclusive and is repeated with the full limit.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -18,9 +18,10 @@ pub(crate) fn is_any_known() -> bool {
     !looping_functions().is_empty()
 }
 
-/// Returns whether code that was stopped in these functions counts as an infinite loop. It does if the run had the full
-/// CPU limit (`had_full_limits`), if no looping function is known yet, or if one of these functions is already known to
-/// loop. If so, all of these functions are recorded as looping.
+/// Returns whether code that was stopped in these functions counts as an infinite loop. It does if
+/// the run had the full CPU limit (`had_full_limits`), if no looping function is known yet, or if
+/// one of these functions is already known to loop. If so, all of these functions are recorded as
+/// looping.
 pub(crate) fn is_endless(functions: Vec<String>, had_full_limits: bool) -> bool {
     let mut known_functions = looping_functions();
     let is_endless = had_full_limits

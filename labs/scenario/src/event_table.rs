@@ -1,4 +1,5 @@
-//! Selects the few events that a report shows, and renders them as a table with a column for each node.
+//! Selects the few events that a report shows, and renders them as a table with a column for each
+//! node.
 
 use crate::judge::{Failure, Focus};
 use crate::scenario::Run;
@@ -25,8 +26,8 @@ const MAX_COLUMNS: usize = 4;
 const MAX_UNANSWERED: usize = 3;
 /// Number of rows from the same server to show before each witness in [`Focus::LastChanges`].
 const ROWS_BEFORE: usize = 3;
-/// Maximum age of a change that [`Focus::LastChanges`] shows, in virtual nanoseconds. This spans many election
-/// timeouts.
+/// Maximum age of a change that [`Focus::LastChanges`] shows, in virtual nanoseconds. This spans
+/// many election timeouts.
 const MAX_AGE_NS: u64 = 4_000_000_000;
 
 /// Number of events in the story of a shard.
@@ -48,14 +49,18 @@ pub(crate) fn render_shard_history(run: &Run, failure: &Failure, width: usize) -
     Some(story.render(width, SHARD_HISTORY_EVENTS))
 }
 
-/// Renders the table, at most `width` characters wide. Returns an empty string if there is nothing to show.
+/// Renders the table, at most `width` characters wide. Returns an empty string if there is nothing
+/// to show.
 pub(crate) fn render(run: &Run, focus: &Focus, width: usize) -> String {
     let (mut selected, witnesses) = match focus {
         Focus::Nothing => return String::new(),
-        Focus::Witnesses(witnesses) => (with_context(&run.records, witnesses), Cow::Borrowed(&witnesses[..])),
+        Focus::Witnesses(witnesses) => {
+            (with_context(&run.records, witnesses), Cow::Borrowed(&witnesses[..]))
+        }
         Focus::LastChanges(witnesses) => {
-            let (mut selected, remaining) = last_changes(run, witnesses)
-                .unwrap_or_else(|| (with_context(&run.records, witnesses), Cow::Borrowed(&witnesses[..])));
+            let (mut selected, remaining) = last_changes(run, witnesses).unwrap_or_else(|| {
+                (with_context(&run.records, witnesses), Cow::Borrowed(&witnesses[..]))
+            });
             if witnesses.is_empty() {
                 selected.extend(unanswered(&run.records));
             }
@@ -66,7 +71,8 @@ pub(crate) fn render(run: &Run, focus: &Focus, width: usize) -> String {
     selected.extend(print_positions(&run.records).rev().take(MAX_PRINTS));
     let mut text = draw(run, &selected, &witnesses, width);
     // If the table is too long, drop the earliest rows that are not witnesses.
-    let is_witness = |index: &usize| witnesses.iter().any(|witness| witness.at == run.records[*index].at);
+    let is_witness =
+        |index: &usize| witnesses.iter().any(|witness| witness.at == run.records[*index].at);
     while text.lines().count() > MAX_LINES
         && let Some(first) = selected.iter().copied().find(|index| !is_witness(index))
     {
@@ -106,10 +112,12 @@ fn with_context(records: &[Record], witnesses: &[Witness]) -> BTreeSet<usize> {
     selected
 }
 
-/// Returns the first restart after each witness in a user's protocol, with its crash. Many bugs need one.
+/// Returns the first restart after each witness in a user's protocol, with its crash. Many bugs
+/// need one.
 fn restarts(records: &[Record], witnesses: &BTreeMap<Stamp, usize>) -> Vec<usize> {
     let find_restart = |(at, index): (&Stamp, &usize)| {
-        let is_start = |record: &Record| record.at.node == at.node && record.event == Event::NodeStart {};
+        let is_start =
+            |record: &Record| record.at.node == at.node && record.event == Event::NodeStart {};
         let start = index + records[*index..].iter().position(is_start)?;
         let is_crash = |record: &Record| matches!(record.event, Event::Crash { server_id } if at.node == server_id.into());
         Some([records[..start].iter().rposition(is_crash)?, start])
@@ -117,18 +125,22 @@ fn restarts(records: &[Record], witnesses: &BTreeMap<Stamp, usize>) -> Vec<usize
     witnesses.iter().filter_map(find_restart).flatten().collect()
 }
 
-/// Returns the last role changes, log changes and client requests on the witnesses' servers, or on all servers if there
-/// are no witnesses, together with the witnesses that are still worth showing. Returns `None` if there are no such
-/// changes.
+/// Returns the last role changes, log changes and client requests on the witnesses' servers, or on
+/// all servers if there are no witnesses, together with the witnesses that are still worth showing.
+/// Returns `None` if there are no such changes.
 ///
-/// These changes explain an unmet expectation. Rejected: the last events, which are heartbeats. For the same reason, a
-/// witness that is merely its server's last record is omitted.
-fn last_changes<'a>(run: &Run, witnesses: &'a [Witness]) -> Option<(BTreeSet<usize>, Cow<'a, [Witness]>)> {
+/// These changes explain an unmet expectation. Rejected: the last events, which are heartbeats. For
+/// the same reason, a witness that is merely its server's last record is omitted.
+fn last_changes<'a>(
+    run: &Run,
+    witnesses: &'a [Witness],
+) -> Option<(BTreeSet<usize>, Cow<'a, [Witness]>)> {
     let records = &run.records;
     let witness_indexes = positions(records, witnesses.iter().map(|witness| witness.at));
     let nodes: BTreeSet<Node> = witness_indexes.keys().map(|at| at.node).collect();
     let since_ns = run.virtual_ns.saturating_sub(MAX_AGE_NS);
-    let recent_indexes = (0..records.len()).rev().take_while(|index| records[*index].t_ns >= since_ns);
+    let recent_indexes =
+        (0..records.len()).rev().take_while(|index| records[*index].t_ns >= since_ns);
     // In runs with clients, their requests matter more than the log.
     let has_clients = records.iter().any(|record| matches!(record.event, Event::Invoke { .. }));
     let mut columns: BTreeSet<Node> = BTreeSet::new();
@@ -151,12 +163,17 @@ fn last_changes<'a>(run: &Run, witnesses: &'a [Witness]) -> Option<(BTreeSet<usi
         return None;
     }
     let is_last = |at: Stamp| {
-        !records.iter().rev().take_while(|record| record.at != at).any(|other| other.at.node == at.node)
+        !records
+            .iter()
+            .rev()
+            .take_while(|record| record.at != at)
+            .any(|other| other.at.node == at.node)
     };
     let is_relevant = |witness: &&Witness| !run.header.scripted.is_empty() || !is_last(witness.at);
     let relevant_witnesses: Vec<Witness> = witnesses.iter().filter(is_relevant).cloned().collect();
     for index in relevant_witnesses.iter().filter_map(|witness| witness_indexes.get(&witness.at)) {
-        let before = (0..=*index).rev().filter(|other| records[*other].at.node == records[*index].at.node);
+        let before =
+            (0..=*index).rev().filter(|other| records[*other].at.node == records[*index].at.node);
         selected.extend(before.take(ROWS_BEFORE + 1));
     }
     Some((selected, Cow::Owned(relevant_witnesses)))
@@ -176,8 +193,8 @@ fn unanswered(records: &[Record]) -> impl Iterator<Item = usize> {
     pending.into_iter().take(MAX_UNANSWERED)
 }
 
-/// Returns whether this record shows an actual or attempted role change, or a log change. If the run `has_clients`
-/// clients, request progress counts instead of log changes.
+/// Returns whether this record shows an actual or attempted role change, or a log change. If the
+/// run `has_clients` clients, request progress counts instead of log changes.
 fn is_change(records: &[Record], index: usize, has_clients: bool) -> bool {
     let record = &records[index];
     let mut step = records[index + 1..].iter().take_while(|next| next.t_ns == record.t_ns);
@@ -185,17 +202,20 @@ fn is_change(records: &[Record], index: usize, has_clients: bool) -> bool {
         !step.any(|next| next.at.node == record.at.node && predicate(&next.event))
     };
     match &record.event {
-        // A candidacy implies the preceding timeout, and the last commit of a step implies the earlier ones.
-        Event::CoordFail { .. } => {
-            is_last_of_step(|next| matches!(next, Event::PreVoteRequest { .. } | Event::Proposal { .. }))
-        }
+        // A candidacy implies the preceding timeout, and the last commit of a step implies the
+        // earlier ones.
+        Event::CoordFail { .. } => is_last_of_step(|next| {
+            matches!(next, Event::PreVoteRequest { .. } | Event::Proposal { .. })
+        }),
         Event::CoordCommit { .. } | Event::ServerCommit { .. } => {
             !has_clients
                 && is_last_of_step(|next| {
                     matches!(next, Event::CoordCommit { .. } | Event::ServerCommit { .. })
                 })
         }
-        Event::VoteConfirm { server_id, candidate_server_id, .. } => server_id != candidate_server_id,
+        Event::VoteConfirm { server_id, candidate_server_id, .. } => {
+            server_id != candidate_server_id
+        }
         Event::AppendEntry { entries, .. } => !has_clients && !entries.is_empty(),
         Event::LogWrite { from, .. } => !has_clients && *from > 0,
         Event::AppendReject { .. } => !has_clients,

@@ -3,8 +3,8 @@
 use crate::judge::Failure;
 use crate::line::CauseKind;
 
-/// Returns the key for a failure: the rule's ID (with a suffix unless the rule was violated), the location of a panic,
-/// or the failure's sentence as masked by [`from_message`].
+/// Returns the key for a failure: the rule's ID (with a suffix unless the rule was violated), the
+/// location of a panic, or the failure's sentence as masked by [`from_message`].
 pub(crate) fn from_failure(failure: &Failure) -> String {
     match (failure.kind, failure.rule, failure.location()) {
         (CauseKind::Rule, Some(rule), _) => rule.to_owned(),
@@ -17,7 +17,8 @@ pub(crate) fn from_failure(failure: &Failure) -> String {
     }
 }
 
-/// Returns the sentence with `#` in place of every number, and with a single server in place of a list of servers.
+/// Returns the sentence with `#` in place of every number, and with a single server in place of a
+/// list of servers.
 pub(crate) fn from_message(message: &str) -> String {
     let masked = mask_numbers(message);
     let mut out: Vec<&str> = Vec::new();

@@ -1,5 +1,6 @@
-//! Determines which sources of nondeterminism are controlled for runs in this process, and describes any gaps. This is
-//! probed at run time, because it depends on the platform and the build.
+//! Determines which sources of nondeterminism are controlled for runs in this process, and
+//! describes any gaps. This is probed at run time, because it depends on the platform and the
+//! build.
 
 use crate::line::GuaranteeLine;
 use crate::{guard, text};
@@ -11,8 +12,8 @@ pub(crate) fn line() -> &'static GuaranteeLine {
     LINE.get_or_init(|| match guard::is_protection_enabled() {
         true => to_line(Guarantee::test()),
         false => GuaranteeLine {
-            sentence: "RAFTLAB_UNPROTECTED is set: runs use real clocks and real randomness, and may not be \
-                 reproducible."
+            sentence: "RAFTLAB_UNPROTECTED is set: runs use real clocks and real randomness, and \
+                       may not be reproducible."
                 .to_owned(),
             ..to_line(Guarantee::default())
         },
@@ -38,10 +39,17 @@ fn to_line(guarantee: Guarantee) -> GuaranteeLine {
         "The same seed always produces the same run, regardless of what the code calls.".to_owned()
     } else {
         format!(
-            "On this machine, runs are not protected from {}. Code that only uses the kit's clock and \
-             randomness, tokio and BTreeMap is still reproducible; other code may not be.",
+            "On this machine, runs are not protected from {}. Code that only uses the kit's clock \
+             and randomness, tokio and BTreeMap is still reproducible; other code may not be.",
             text::list(&missing)
         )
     };
-    GuaranteeLine { protected: guarantee.is_complete(), clock, randomness, hash_order, threads, sentence }
+    GuaranteeLine {
+        protected: guarantee.is_complete(),
+        clock,
+        randomness,
+        hash_order,
+        threads,
+        sentence,
+    }
 }

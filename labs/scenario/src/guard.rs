@@ -1,9 +1,9 @@
-//! Runs code on a dedicated thread, isolated from all sources of nondeterminism, and abandons the thread if it gets
-//! stuck.
+//! Runs code on a dedicated thread, isolated from all sources of nondeterminism, and abandons the
+//! thread if it gets stuck.
 //!
-//! Invariants: every run gets a new thread, so no state can leak in from an earlier run. Infinite loops are detected by
-//! CPU time, never by real time. Waiting for a lock counts as a deadlock only if there are no concurrent runs that
-//! could be holding it.
+//! Invariants: every run gets a new thread, so no state can leak in from an earlier run. Infinite
+//! loops are detected by CPU time, never by real time. Waiting for a lock counts as a deadlock only
+//! if there are no concurrent runs that could be holding it.
 //!
 //! This module never kills a thread and never joins a stuck one.
 
@@ -21,7 +21,8 @@ use std::sync::{Arc, OnceLock};
 
 /// Memory limit per run in bytes. The kit's own scenarios need only a few percent of it.
 pub(crate) const MAX_MEMORY: usize = 1 << 30;
-/// No new runs are started once stuck runs hold this many bytes, because their memory is never freed.
+/// No new runs are started once stuck runs hold this many bytes, because their memory is never
+/// freed.
 const MAX_STUCK_MEMORY: usize = 2 << 30;
 /// Minimum number of bytes charged to a stuck run, because its stack is never freed.
 const MIN_STUCK_MEMORY: usize = 8 << 20;
@@ -38,8 +39,8 @@ pub(crate) enum GuardError {
     Stuck(StuckThread),
     /// The run was not started because stuck runs hold too much memory.
     NotStarted,
-    /// The run neither used CPU time nor advanced: the machine was too busy, or the code is waiting for something
-    /// outside the simulation. A retry may succeed.
+    /// The run neither used CPU time nor advanced: the machine was too busy, or the code is waiting
+    /// for something outside the simulation. A retry may succeed.
     NoProgress(String),
 }
 
@@ -54,8 +55,8 @@ thread_local! {
     static GIVE_UP_REASON: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
-/// Sets the function that saves the records of this thread's run if the thread gets stuck. Call [`clear_rescue`] before
-/// the run ends.
+/// Sets the function that saves the records of this thread's run if the thread gets stuck. Call
+/// [`clear_rescue`] before the run ends.
 pub(crate) fn set_rescue(rescue: impl FnOnce() -> Option<Run> + 'static) {
     RESCUE.set(Some(Box::new(rescue)));
 }
@@ -64,7 +65,8 @@ pub(crate) fn clear_rescue() {
     RESCUE.set(None);
 }
 
-/// Returns whether this thread's run has the full timeouts. See [`watchdog::WatchedRun::full_limits`].
+/// Returns whether this thread's run has the full timeouts. See
+/// [`watchdog::WatchedRun::full_limits`].
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub(crate) fn has_full_limits() -> bool {
     FULL_LIMITS.get()
@@ -76,11 +78,13 @@ pub(crate) fn give_up(reason: String) {
     GIVE_UP_REASON.set(Some(reason));
 }
 
-/// Returns whether runs are protected from nondeterminism. `RAFTLAB_UNPROTECTED` disables the protection, to
-/// demonstrate what happens without it.
+/// Returns whether runs are protected from nondeterminism. `RAFTLAB_UNPROTECTED` disables the
+/// protection, to demonstrate what happens without it.
 pub(crate) fn is_protection_enabled() -> bool {
     static ENABLED: OnceLock<bool> = OnceLock::new();
-    *ENABLED.get_or_init(|| std::env::var_os("RAFTLAB_UNPROTECTED").is_none_or(|value| value.is_empty()))
+    *ENABLED.get_or_init(|| {
+        std::env::var_os("RAFTLAB_UNPROTECTED").is_none_or(|value| value.is_empty())
+    })
 }
 
 /// The settings for a guarded thread.
@@ -113,8 +117,8 @@ pub(crate) fn guard_run(
     guard(GuardOptions { name, seed: Some(seed), memory: MAX_MEMORY, full_limits }, run, |run| run)
 }
 
-/// Calls `action` on a dedicated thread. If the thread gets stuck and its run was saved, `from_saved` converts that run
-/// into the result.
+/// Calls `action` on a dedicated thread. If the thread gets stuck and its run was saved,
+/// `from_saved` converts that run into the result.
 pub(crate) fn guard<T: Send + 'static>(
     options: GuardOptions,
     action: impl FnOnce() -> T + Send + 'static,
@@ -127,16 +131,19 @@ pub(crate) fn guard<T: Send + 'static>(
         .map_err(|error| GuardError::KitPanic(format!("cannot start a thread: {error}")))?;
     let give_up = move |reason| {
         // If the receiver is gone, the result arrived at the same moment.
-        let _ =
-            sender.send(ThreadResult { result: Err(GuardError::NoProgress(reason)), thread_is_stuck: true });
+        let _ = sender.send(ThreadResult {
+            result: Err(GuardError::NoProgress(reason)),
+            thread_is_stuck: true,
+        });
     };
     let give_up = Box::new(give_up);
     let watch_guard =
         watchdog::watch(watchdog::WatchedRun { name, seed, full_limits, turns, monitor, give_up });
-    let ThreadResult { result, thread_is_stuck } = receiver.recv().unwrap_or_else(|_| ThreadResult {
-        result: Err(GuardError::KitPanic("the run's thread ended without a result".to_owned())),
-        thread_is_stuck: false,
-    });
+    let ThreadResult { result, thread_is_stuck } =
+        receiver.recv().unwrap_or_else(|_| ThreadResult {
+            result: Err(GuardError::KitPanic("the run's thread ended without a result".to_owned())),
+            thread_is_stuck: false,
+        });
     drop(watch_guard);
     if !thread_is_stuck {
         // The run's destructors must finish before the next run starts.
@@ -165,13 +172,16 @@ fn start<T: Send + 'static>(
         FULL_LIMITS.set(full_limits);
         let stuck_sender = sender.clone();
         STUCK_REPORTER.set(Some(Box::new(move |saved| {
-            let _ = stuck_sender.send(ThreadResult { result: saved.map(from_saved), thread_is_stuck: true });
+            let _ = stuck_sender
+                .send(ThreadResult { result: saved.map(from_saved), thread_is_stuck: true });
         })));
-        let protection = is_protection_enabled().then(|| labrpc_interpose::protect(seed, limits, on_stuck));
+        let protection =
+            is_protection_enabled().then(|| labrpc_interpose::protect(seed, limits, on_stuck));
         // The first use of the budget generates hash map keys.
         labrpc_interpose::hide_first_hash(|| labrpc_sim::with_budget(|| ()));
         let result = panics::catch(action).map_err(|Panic(message)| GuardError::KitPanic(message));
-        let result = GIVE_UP_REASON.take().map_or(result, |reason| Err(GuardError::NoProgress(reason)));
+        let result =
+            GIVE_UP_REASON.take().map_or(result, |reason| Err(GuardError::NoProgress(reason)));
         drop(protection);
         labrpc_sim::count_turns(None);
         clear_rescue();
@@ -194,7 +204,8 @@ fn on_stuck(reason: Stuck, backtrace: Backtrace) {
     }
     let location = labrpc_sim::find_location(&backtrace);
     let stuck = StuckThread { reason, turn: labrpc_sim::current_turn(), location };
-    // The thread may be stuck inside the kit's own code, in which case any data borrowed there cannot be saved.
+    // The thread may be stuck inside the kit's own code, in which case any data borrowed there
+    // cannot be saved.
     let rescued_run = panics::catch(|| RESCUE.take().and_then(|rescue| rescue())).ok().flatten();
     let result = match rescued_run {
         Some(run) => Ok(Run { ending: Ending::Stuck(stuck), ..run }),

@@ -1,8 +1,11 @@
-//! Finds the `HashMap`s in a student's code, on systems where the seed does not determine their order.
+//! Finds the `HashMap`s in a student's code, on systems where the seed does not determine their
+//! order.
 //!
 //! - Choice: the report of a run that is not reproducible names the lines, found by a text search.
-//! - Reason: the standard library has no way to seed `RandomState`, except through the C library's hooks.
-//! - Rejected: forbidding `HashMap`, which is correct Rust and works on Linux, where submissions are graded.
+//! - Reason: the standard library has no way to seed `RandomState`, except through the C library's
+//!   hooks.
+//! - Rejected: forbidding `HashMap`, which is correct Rust and works on Linux, where submissions
+//!   are graded.
 
 use crate::guarantee;
 use std::fs;
@@ -15,9 +18,11 @@ const MAX_LINES: usize = 8;
 const REPLACEMENTS: [(&str, &str); 2] = [("HashMap", "BTreeMap"), ("HashSet", "BTreeSet")];
 
 /// Explains the lines that [`replacements`] returns.
-pub(crate) const ADVICE: &str = "On this system, a HashMap or HashSet is iterated in a different order in every \
-    run. Using them is allowed, and on Linux, where your work is graded, the seed determines their order. To run the tests here, replace these \
-    types with their ordered counterparts from std::collections:";
+pub(crate) const ADVICE: &str = "On this system, a HashMap or HashSet is iterated in a different \
+                                 order in every run. Using them is allowed, and on Linux, where \
+                                 your work is graded, the seed determines their order. To run the \
+                                 tests here, replace these types with their ordered counterparts \
+                                 from std::collections:";
 
 /// Returns a line of advice for each use of a type whose order the seed does not determine here.
 pub(crate) fn replacements() -> Vec<String> {
@@ -25,7 +30,8 @@ pub(crate) fn replacements() -> Vec<String> {
         return Vec::new();
     }
     let current_dir = std::env::current_dir().unwrap_or_default();
-    let Some(root) = current_dir.ancestors().find(|folder| folder.join(STUDENT_FILES).is_file()) else {
+    let Some(root) = current_dir.ancestors().find(|folder| folder.join(STUDENT_FILES).is_file())
+    else {
         return Vec::new();
     };
     let manifest = fs::read_to_string(root.join(STUDENT_FILES)).unwrap_or_default();

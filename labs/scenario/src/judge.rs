@@ -28,7 +28,8 @@ pub(crate) enum Focus {
     Nothing,
     /// The witnesses and the events that led to them.
     Witnesses(Vec<Witness>),
-    /// The last role changes, log changes and client requests. The witnesses show only the final state.
+    /// The last role changes, log changes and client requests. The witnesses show only the final
+    /// state.
     LastChanges(Vec<Witness>),
     /// The last events of one node, or of all nodes.
     LastEvents(Option<Node>),
@@ -54,14 +55,18 @@ impl Failure {
 
     /// Returns the source location if this failure is a panic.
     pub(crate) fn location(&self) -> Option<&str> {
-        self.lines.iter().find(|(label, _)| *label == "location").map(|(_, location)| location.as_str())
+        self.lines
+            .iter()
+            .find(|(label, _)| *label == "location")
+            .map(|(_, location)| location.as_str())
     }
 
-    /// Returns the failure for a run that passed but behaved differently when it was repeated with the same seed.
+    /// Returns the failure for a run that passed but behaved differently when it was repeated with
+    /// the same seed.
     pub(crate) fn not_reproducible() -> Failure {
         let message = "The run passed, but a second run with the same seed behaved differently.";
-        let expected = "The same seed should always give the same run. Otherwise a failure cannot be \
-            replayed.";
+        let expected = "The same seed should always give the same run. Otherwise a failure cannot \
+                        be replayed.";
         let lines = vec![("happened", message.to_owned()), ("should", expected.to_owned())];
         Failure::new(CauseKind::NotReproducible, lines, Focus::Nothing)
     }
@@ -77,7 +82,11 @@ pub(crate) fn failure(scenario: &Scenario, run: &Run) -> Option<Failure> {
         Ending::Aborted(abort) => from_abort(abort),
         Ending::Stuck(stuck) => {
             let lines = vec![("happened", stuck.message()), ("instead", stuck.remedy().to_owned())];
-            Failure::new(CauseKind::Stuck, lines, Focus::LastEvents(stuck.turn.map(|(node, _)| node)))
+            Failure::new(
+                CauseKind::Stuck,
+                lines,
+                Focus::LastEvents(stuck.turn.map(|(node, _)| node)),
+            )
         }
         Ending::ProcessLost { turn, how: description } => from_lost_process(*turn, description),
     })
@@ -85,34 +94,49 @@ pub(crate) fn failure(scenario: &Scenario, run: &Run) -> Option<Failure> {
 
 fn from_expectation(expectation: &Expectation) -> Failure {
     let expected = &expectation.expected;
-    // Some expectations say what should have happened; others state a fact that makes the outcome wrong.
-    let is_requirement =
-        ["should ", "must ", "had to ", "At most ", "At least "].iter().any(|word| expected.contains(word));
+    // Some expectations say what should have happened; others state a fact that makes the outcome
+    // wrong.
+    let is_requirement = ["should ", "must ", "had to ", "At most ", "At least "]
+        .iter()
+        .any(|word| expected.contains(word));
     let mut lines = vec![
         ("happened", expectation.sentence.clone()),
-        (if is_requirement { "should" } else { "but" }, with_citation(expected, &expectation.source)),
+        (
+            if is_requirement { "should" } else { "but" },
+            with_citation(expected, &expectation.source),
+        ),
     ];
     lines.extend(expectation.line.as_ref().map(|line| ("script", line.to_string())));
-    let failure =
-        Failure::new(CauseKind::Expectation, lines, Focus::LastChanges(expectation.witnesses.clone()));
+    let failure = Failure::new(
+        CauseKind::Expectation,
+        lines,
+        Focus::LastChanges(expectation.witnesses.clone()),
+    );
     Failure { loses_data: expectation.loses_data, ..failure }
 }
 
 fn from_abort(abort: &Abort) -> Failure {
     let failure = |kind, label, message: &str, expected: &str, focus| {
-        Failure::new(kind, vec![(label, message.to_owned()), ("should", expected.to_owned())], focus)
+        Failure::new(
+            kind,
+            vec![(label, message.to_owned()), ("should", expected.to_owned())],
+            focus,
+        )
     };
     match abort {
         Abort::NotImplemented(stub) => {
             let lines = vec![("missing", format!("{} ({})", stub.what, stub.place))];
             Failure::new(CauseKind::NotImplemented, lines, Focus::Nothing)
         }
-        Abort::Panic { node, t_ns, message, place: location } => from_panic(*node, *t_ns, message, location),
+        Abort::Panic { node, t_ns, message, place: location } => {
+            from_panic(*node, *t_ns, message, location)
+        }
         Abort::Misused { node, t_ns, what, place: location } => {
             from_misuse(*node, *t_ns, *what, location.as_deref())
         }
         Abort::Deadlock(message) => {
-            let expected = "At least one server should always have a running timer or a message in flight.";
+            let expected =
+                "At least one server should always have a running timer or a message in flight.";
             failure(CauseKind::Deadlock, "deadlock", message, expected, Focus::LastEvents(None))
         }
         Abort::Livelock(message) => {
@@ -120,10 +144,16 @@ fn from_abort(abort: &Abort) -> Failure {
             failure(CauseKind::Livelock, "endless", message, expected, Focus::LastEvents(None))
         }
         Abort::TimeUp(message) => {
-            let expected = "Every request should either get a response or time out. The events show which request did \
-                neither.";
+            let expected = "Every request should either get a response or time out. The events \
+                            show which request did neither.";
             // The last events would only be heartbeats.
-            failure(CauseKind::TimeUp, "timed out", message, expected, Focus::LastChanges(Vec::new()))
+            failure(
+                CauseKind::TimeUp,
+                "timed out",
+                message,
+                expected,
+                Focus::LastChanges(Vec::new()),
+            )
         }
     }
 }
@@ -132,10 +162,11 @@ fn from_panic(node: Node, t_ns: u64, message: &str, location: &str) -> Failure {
     let time = seconds(t_ns);
     // A script drives its cores directly, outside of any node.
     let culprit = Some(node).filter(|node| *node != Node::Run);
-    // The driver panics with this message if it cannot carry out a core's effects. Omit the location, which would point
-    // into the kit.
-    let invalid_output =
-        message.strip_prefix("the core of ").and_then(|rest| rest.split_once(" returned invalid output: "));
+    // The driver panics with this message if it cannot carry out a core's effects. Omit the
+    // location, which would point into the kit.
+    let invalid_output = message
+        .strip_prefix("the core of ")
+        .and_then(|rest| rest.split_once(" returned invalid output: "));
     let lines = match invalid_output {
         Some((_, problem)) => vec![(
             "invalid",
@@ -147,7 +178,8 @@ fn from_panic(node: Node, t_ns: u64, message: &str, location: &str) -> Failure {
                 None => (format!("at {time}"), String::new()),
             };
             let caption = format!(
-                "The step that panicked recorded no events. These are the last events{on_server} before that step."
+                "The step that panicked recorded no events. These are the last events{on_server} \
+                 before that step."
             );
             vec![
                 ("panicked", format!("{context}: {message}")),
@@ -162,8 +194,9 @@ fn from_panic(node: Node, t_ns: u64, message: &str, location: &str) -> Failure {
 fn from_lost_process(turn: Option<Turn>, description: &str) -> Failure {
     let (node, t_ns) = turn.unwrap_or((Node::Run, 0));
     let message = format!("At {}, {node}'s process {description}.", seconds(t_ns));
-    let expected = "In this mode, each server runs in a separate process and should always respond. Infinite loops \
-        are stopped and reported, so only code that bypasses the kit can prevent a response.";
+    let expected = "In this mode, each server runs in a separate process and should always \
+                    respond. Infinite loops are stopped and reported, so only code that bypasses \
+                    the kit can prevent a response.";
     let lines = vec![("happened", message), ("should", expected.to_owned())];
     Failure::new(CauseKind::Stuck, lines, Focus::LastEvents(Some(node)))
 }
@@ -180,13 +213,16 @@ fn from_violation(violation: &Violation) -> Failure {
     let rule = violation.rule;
     let mut lines = vec![("happened", violation.sentence.clone())];
     lines.extend(violation.expected.clone().map(|expected| ("should", expected)));
-    let source = if rule.source.is_empty() { String::new() } else { format!(" ({})", section(rule.source)) };
+    let source =
+        if rule.source.is_empty() { String::new() } else { format!(" ({})", section(rule.source)) };
     lines.push(("rule", format!("{}{source}: {}", rule.id, rule.sentence)));
-    let failure = Failure::new(CauseKind::Rule, lines, Focus::Witnesses(violation.witnesses.clone()));
+    let failure =
+        Failure::new(CauseKind::Rule, lines, Focus::Witnesses(violation.witnesses.clone()));
     Failure { rule: Some(rule.id), loses_data: violation.loses_data, ..failure }
 }
 
-/// Returns the failure of a completed run in which a rule failed at the end, stayed undecided, or was not exercised.
+/// Returns the failure of a completed run in which a rule failed at the end, stayed undecided, or
+/// was not exercised.
 fn from_verdicts(scenario: &Scenario, run: &Run) -> Option<Failure> {
     let mut undecided = None;
     for (rule, verdict) in run.verdicts.iter() {
@@ -199,20 +235,27 @@ fn from_verdicts(scenario: &Scenario, run: &Run) -> Option<Failure> {
     if let Some((id, reason)) = undecided {
         let expected = "A run passes only if every rule could be checked.";
         let lines = vec![("undecided", format!("{id}: {reason}")), ("should", expected.to_owned())];
-        return Some(Failure { rule: Some(id), ..Failure::new(CauseKind::Undecided, lines, Focus::Nothing) });
+        return Some(Failure {
+            rule: Some(id),
+            ..Failure::new(CauseKind::Undecided, lines, Focus::Nothing)
+        });
     }
     for id in scenario.rules {
         let message = match run.verdicts.get(id) {
             _ if is_exercised(run, id) => continue,
             Some(_) => describe_unexercised(id, run),
             None => format!(
-                "This scenario must exercise {id}, but there is no such rule. This is a bug in the kit."
+                "This scenario must exercise {id}, but there is no such rule. This is a bug in the \
+                 kit."
             ),
         };
-        let reason = "A run that never triggers a rule does not show that your code obeys it. Does your code \
-            reach this step at all?";
+        let reason = "A run that never triggers a rule does not show that your code obeys it. Does \
+                      your code reach this step at all?";
         let lines = vec![("missed", message), ("why", reason.to_owned())];
-        return Some(Failure { rule: Some(id), ..Failure::new(CauseKind::Missed, lines, Focus::Nothing) });
+        return Some(Failure {
+            rule: Some(id),
+            ..Failure::new(CauseKind::Missed, lines, Focus::Nothing)
+        });
     }
     None
 }
@@ -222,17 +265,22 @@ pub(crate) fn is_exercised(run: &Run, id: &str) -> bool {
     matches!(run.verdicts.get(id), Some(Verdict::Pass(obligations)) if *obligations > 0)
 }
 
-/// Describes a rule that was never triggered. Lists the events that the rule checks but that are missing from the run,
-/// to show which step was never reached.
+/// Describes a rule that was never triggered. Lists the events that the rule checks but that are
+/// missing from the run, to show which step was never reached.
 fn describe_unexercised(id: &str, run: &Run) -> String {
     let seen: BTreeSet<Action> = run.records.iter().map(|record| record.event.action()).collect();
     let events = tracecheck::rule(id).map_or(&[][..], RuleInfo::events);
-    let missing_events: Vec<String> =
-        events.iter().filter(|event| !seen.contains(event)).map(|event| format!("{event:?}")).collect();
+    let missing_events: Vec<String> = events
+        .iter()
+        .filter(|event| !seen.contains(event))
+        .map(|event| format!("{event:?}"))
+        .collect();
     let detail = match missing_events.as_slice() {
         [] => {
-            let custom_rule =
-                run.verdicts.iter().find(|(rule, _)| rule.id == id && tracecheck::rule(id).is_none());
+            let custom_rule = run
+                .verdicts
+                .iter()
+                .find(|(rule, _)| rule.id == id && tracecheck::rule(id).is_none());
             custom_rule.map_or_else(String::new, |(rule, _)| format!(" {}", rule.explanation))
         }
         [event] => format!(" The run contains no {event} event."),

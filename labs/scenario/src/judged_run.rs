@@ -23,8 +23,8 @@ pub(crate) struct JudgedRun {
     pub(crate) cause: Option<Cause>,
     /// See [`RunLine::key`].
     pub(crate) key: Option<String>,
-    /// The report for students. For a passing run, it describes the violation that the student was asked to cause, if
-    /// any.
+    /// The report for students. For a passing run, it describes the violation that the student was
+    /// asked to cause, if any.
     pub(crate) report: String,
     /// The trace file, if it was written.
     pub(crate) trace: Option<PathBuf>,
@@ -58,20 +58,24 @@ impl JudgedRun {
         key: String,
         report: String,
     ) -> JudgedRun {
-        let verdict = if kind == CauseKind::NotJudged { RunVerdict::NotJudged } else { RunVerdict::Fail };
+        let verdict =
+            if kind == CauseKind::NotJudged { RunVerdict::NotJudged } else { RunVerdict::Fail };
         let cause = Cause { kind, rule: None, sentence: message, loses_data: false };
         JudgedRun { verdict, run, cause: Some(cause), key: Some(key), report, trace: None }
     }
 
-    /// Converts the run into a machine-readable output line. Hashing the trace accounts for over a third of the run
-    /// time.
+    /// Converts the run into a machine-readable output line. Hashing the trace accounts for over a
+    /// third of the run time.
     pub(crate) fn into_line(self, scenario: &Scenario, seed: u64, with_hash: bool) -> RunLine {
         let JudgedRun { verdict, run, cause, key, report, trace } = self;
-        let rules =
-            run.iter().flat_map(|run| run.verdicts.iter()).filter_map(|(rule, verdict)| match verdict {
-                Verdict::Pass(obligations) if *obligations > 0 => Some((rule.id.to_owned(), *obligations)),
+        let rules = run.iter().flat_map(|run| run.verdicts.iter()).filter_map(|(rule, verdict)| {
+            match verdict {
+                Verdict::Pass(obligations) if *obligations > 0 => {
+                    Some((rule.id.to_owned(), *obligations))
+                }
                 _ => None,
-            });
+            }
+        });
         RunLine {
             scenario: scenario.name.to_owned(),
             seed,
@@ -81,7 +85,10 @@ impl JudgedRun {
             bytes: run.as_ref().map_or(0, |run| run.bytes),
             events: run.as_ref().map_or(0, |run| run.records.len() as u64),
             rules: rules.collect(),
-            hash: run.as_ref().filter(|_| with_hash).map(|run| format!("{:032x}", trace_file::hash(run))),
+            hash: run
+                .as_ref()
+                .filter(|_| with_hash)
+                .map(|run| format!("{:032x}", trace_file::hash(run))),
             cause,
             key,
             report: (!report.is_empty()).then_some(report),
@@ -104,7 +111,8 @@ pub(crate) fn run_and_judge(
     };
     // An unimplemented function needs only a one-line report, with no second run and no trace.
     if let Ending::Aborted(Abort::NotImplemented(stub)) = &run.ending {
-        let report = format!("not implemented: {} ({})", stub.what.trim_end_matches('.'), stub.place);
+        let report =
+            format!("not implemented: {} ({})", stub.what.trim_end_matches('.'), stub.place);
         let message = stub.what.clone();
         let kind = CauseKind::NotImplemented;
         return JudgedRun::without_trace(Some(run), kind, message.clone(), message, report);
@@ -112,7 +120,9 @@ pub(crate) fn run_and_judge(
     let is_missed_by_chance = |failure: &Failure| {
         failure.kind == CauseKind::Missed && other_seeds_exercise_rules(scenario, seed, &run)
     };
-    if let Some(failure) = judge::failure(scenario, &run).filter(|failure| !is_missed_by_chance(failure)) {
+    if let Some(failure) =
+        judge::failure(scenario, &run).filter(|failure| !is_missed_by_chance(failure))
+    {
         // Stuck code would get stuck again, and every stuck run costs a thread.
         let is_stuck = failure.kind == CauseKind::Stuck;
         let difference = if is_stuck { None } else { rerun::find_difference(scenario, seed, &run) };
@@ -121,16 +131,24 @@ pub(crate) fn run_and_judge(
     if repeat == RepeatPolicy::All
         && let Some(difference) = rerun::find_difference(scenario, seed, &run)
     {
-        return failed_run(scenario, seed, traces, run, &Failure::not_reproducible(), Some(difference));
+        return failed_run(
+            scenario,
+            seed,
+            traces,
+            run,
+            &Failure::not_reproducible(),
+            Some(difference),
+        );
     }
     passed_run(scenario, seed, run, traces)
 }
 
-/// Whether the runs with the next seeds exercise every rule that this one missed. Even correct code can skip a situation
-/// by chance, so the scenario as a whole must exercise its rules, not each run.
+/// Whether the runs with the next seeds exercise every rule that this one missed. Even correct code
+/// can skip a situation by chance, so the scenario as a whole must exercise its rules, not each
+/// run.
 ///
-/// Decision: the other seeds follow from this one. Rejected: the seeds that the user selected, because the verdict on a
-/// seed would then depend on the command.
+/// Decision: the other seeds follow from this one. Rejected: the seeds that the user selected,
+/// because the verdict on a seed would then depend on the command.
 fn other_seeds_exercise_rules(scenario: &Scenario, seed: u64, first_run: &Run) -> bool {
     // A shrunk run omits faults that only its own seed has.
     if !scenario.seeded || !thread_plan::current().is_default() {
@@ -179,7 +197,13 @@ fn passed_run(scenario: &Scenario, seed: u64, run: Run, traces: &TracePolicy) ->
         Some(Err(error)) => {
             // The run passed, but its trace was requested and is missing.
             let key = "its trace could not be written".to_owned();
-            JudgedRun::without_trace(Some(run), CauseKind::Trace, error.to_string(), key, error.to_string())
+            JudgedRun::without_trace(
+                Some(run),
+                CauseKind::Trace,
+                error.to_string(),
+                key,
+                error.to_string(),
+            )
         }
         written => make_result(run, written.and_then(Result::ok)),
     }
@@ -214,7 +238,8 @@ fn failed_run(
     let difference = difference.as_deref();
     let command = thread_plan::command();
     let command = command.as_deref();
-    let failed = FailedRun { scenario, seed, run: &run, difference, command, trace: write_result.as_ref() };
+    let failed =
+        FailedRun { scenario, seed, run: &run, difference, command, trace: write_result.as_ref() };
     let report = report::render(&failed, failure);
     let rule = failure.rule.map(str::to_owned);
     let Failure { kind, loses_data, .. } = *failure;
@@ -224,8 +249,8 @@ fn failed_run(
     JudgedRun { verdict, cause, key, report, trace, run: Some(run) }
 }
 
-/// Returns the path of the run's trace in this directory. The trace of a shrunk run does not overwrite the original
-/// one.
+/// Returns the path of the run's trace in this directory. The trace of a shrunk run does not
+/// overwrite the original one.
 fn trace_path(directory: &Path, scenario: &Scenario, seed: u64) -> PathBuf {
     let suffix = if thread_plan::current().is_default() { "" } else { "-shrunk" };
     directory.join(format!("{}-{seed}{suffix}.jsonl", scenario.name))
@@ -240,7 +265,8 @@ fn write_trace(
     failure: Option<&Failure>,
 ) -> Option<anyhow::Result<PathBuf>> {
     if run.records.is_empty() && failure.is_none() {
-        // A scenario without servers, such as one that measures memory, produces no records to judge.
+        // A scenario without servers, such as one that measures memory, produces no records to
+        // judge.
         return None;
     }
     let path = match traces {
@@ -252,8 +278,8 @@ fn write_trace(
     };
     if let Err(error) = trace_file::write(&path, run, failure) {
         return Some(Err(anyhow!(
-            "Cannot write the trace to {}: {error}. Choose another directory with RAFTLAB_TRACE_DIR or \
-             --trace-dir.",
+            "Cannot write the trace to {}: {error}. Choose another directory with \
+             RAFTLAB_TRACE_DIR or --trace-dir.",
             path.display()
         )));
     }

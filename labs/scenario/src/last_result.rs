@@ -1,10 +1,11 @@
 //! The result of each scenario's last run, for `cargo labs progress`, `hint` and `watch`.
 //!
-//! Each scenario has its own small file, so that `cargo test` and `cargo labs` show the same results, and concurrent
-//! tests need no lock. Rejected: a single file for all results; parsing the output of the tests.
+//! Each scenario has its own small file, so that `cargo test` and `cargo labs` show the same
+//! results, and concurrent tests need no lock. Rejected: a single file for all results; parsing the
+//! output of the tests.
 //!
-//! A scenario counts as passed only if it passed with all of its default seeds, and as failed if it failed with any
-//! seed.
+//! A scenario counts as passed only if it passed with all of its default seeds, and as failed if it
+//! failed with any seed.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -25,13 +26,13 @@ pub struct LastResult {
     pub scenario: String,
     /// The first seed that failed. `None` if all passed.
     pub failed: Option<u64>,
-    /// When the test program was built, in milliseconds since the Unix epoch. Later changes to the code were not
-    /// tested.
+    /// When the test program was built, in milliseconds since the Unix epoch. Later changes to the
+    /// code were not tested.
     pub built_ms: u64,
 }
 
-/// Returns when this program was built, in milliseconds since the Unix epoch, or 0 if the file's modification time is
-/// unknown.
+/// Returns when this program was built, in milliseconds since the Unix epoch, or 0 if the file's
+/// modification time is unknown.
 pub fn built_ms(program: &Path) -> u64 {
     let modified = program.metadata().and_then(|file| file.modified());
     let age = modified.ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
@@ -61,6 +62,9 @@ impl LastResult {
         let mut results: Vec<LastResult> = results.collect();
         // There can be an older one under the scenario's former name.
         results.sort_by_key(|result| result.built_ms);
-        results.into_iter().map(|result| (crate::current_name(&result.scenario).to_owned(), result)).collect()
+        results
+            .into_iter()
+            .map(|result| (crate::current_name(&result.scenario).to_owned(), result))
+            .collect()
     }
 }

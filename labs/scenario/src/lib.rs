@@ -1,22 +1,25 @@
 //! The test harness for the labs: turns a table of scenarios into a test binary.
 //!
-//! It runs scenarios with seeds, decides whether they pass, and writes the report that students read after a failure. A
-//! scenario describes a single run and belongs to the crate that it tests.
+//! It runs scenarios with seeds, decides whether they pass, and writes the report that students
+//! read after a failure. A scenario describes a single run and belongs to the crate that it tests.
 //!
-//! From the bottom up: `scenario` defines the types; `guard` and `watchdog` run code on a dedicated thread and abandon
-//! it if it gets stuck; `run` runs a scenario once, usually in a simulated `world`; `judge` decides why it failed;
-//! `report` describes the failure with an `event_table` and the `server_states`; `judged_run` combines these steps.
-//! `process` runs the code under test in separate processes. `trials` serves `cargo test`. `machine` serves `cargo
-//! labs` and the grader, which read its output as [`mod@line`]s.
+//! From the bottom up: `scenario` defines the types; `guard` and `watchdog` run code on a dedicated
+//! thread and abandon it if it gets stuck; `run` runs a scenario once, usually in a simulated
+//! `world`; `judge` decides why it failed; `report` describes the failure with an `event_table` and
+//! the `server_states`; `judged_run` combines these steps. `process` runs the code under test in
+//! separate processes. `trials` serves `cargo test`. `machine` serves `cargo labs` and the grader,
+//! which read its output as [`mod@line`]s.
 //!
-//! Test binaries have their own `main`, based on libtest-mimic, so that a failure prints a full report and `cargo labs`
-//! can drive the same binary. Rejected: libtest, which can only report a panic message, and whose output other programs
-//! would have to scrape.
+//! Test binaries have their own `main`, based on libtest-mimic, so that a failure prints a full
+//! report and `cargo labs` can drive the same binary. Rejected: libtest, which can only report a
+//! panic message, and whose output other programs would have to scrape.
 //!
-//! Invariants: a run passes only if it completed, no rule failed or stayed undecided, and every rule that the scenario
-//! must exercise was exercised. The output depends only on the scenario and the seed.
+//! Invariants: a run passes only if it completed, no rule failed or stayed undecided, and every
+//! rule that the scenario must exercise was exercised. The output depends only on the scenario and
+//! the seed.
 //!
-//! This crate contains nothing specific to Raft or the key/value service, and no verdict depends on a real clock.
+//! This crate contains nothing specific to Raft or the key/value service, and no verdict depends on
+//! a real clock.
 
 mod endless_loops;
 mod event_table;
@@ -79,25 +82,26 @@ pub use world::{ScenarioFuture, ScenarioResult, Setting, judged, running};
 
 /// The `main` of a test target with `harness = false`.
 ///
-/// By default it behaves like any Rust test binary and supports filters, `--exact`, `--list` and `--test-threads`. Each
-/// scenario runs with seeds 0 to 9. The first seed runs twice and must produce the same trace both times. Environment
-/// variables change this:
+/// By default it behaves like any Rust test binary and supports filters, `--exact`, `--list` and
+/// `--test-threads`. Each scenario runs with seeds 0 to 9. The first seed runs twice and must
+/// produce the same trace both times. Environment variables change this:
 ///
 /// - `RAFTLAB_SEEDS=n` runs seeds 0 to n−1; `RAFTLAB_SEED=s` runs only seed s.
-/// - `RAFTLAB_PATIENCE=n` prints a notice to standard error when a run takes longer than n seconds of real time
-///   (default 20).
+/// - `RAFTLAB_PATIENCE=n` prints a notice to standard error when a run takes longer than n seconds
+///   of real time (default 20).
 /// - `RAFTLAB_LONGEST=n` limits every run to n seconds of virtual time.
-/// - `RAFTLAB_STILL=n` abandons a run that has used no CPU time for n seconds of real time (default 60), and retries it
-///   once with no other runs in parallel.
-/// - `RAFTLAB_TURN=n` limits each turn of a server's code to n ms of CPU time (default 3,000). Between turns, for
-///   example during an exploration, the limit is 40 times as high.
-/// - `RAFTLAB_HASHES=FILE` appends a line for each run to FILE: scenario, seed, number of events and hash of the trace.
-/// - `RAFTLAB_ONE_PROCESS=1` runs the tests in this process, as debuggers require. By default they run in a supervised
-///   child process.
+/// - `RAFTLAB_STILL=n` abandons a run that has used no CPU time for n seconds of real time (default
+///   60), and retries it once with no other runs in parallel.
+/// - `RAFTLAB_TURN=n` limits each turn of a server's code to n ms of CPU time (default 3,000).
+///   Between turns, for example during an exploration, the limit is 40 times as high.
+/// - `RAFTLAB_HASHES=FILE` appends a line for each run to FILE: scenario, seed, number of events
+///   and hash of the trace.
+/// - `RAFTLAB_ONE_PROCESS=1` runs the tests in this process, as debuggers require. By default they
+///   run in a supervised child process.
 /// - `RAFTLAB_UNPROTECTED=1` gives runs access to real clocks and real randomness.
 ///
-/// With `--raftlab` as the first argument, the program serves `cargo labs` and the grader, and prints one JSON object
-/// per line.
+/// With `--raftlab` as the first argument, the program serves `cargo labs` and the grader, and
+/// prints one JSON object per line.
 pub fn main(scenarios: &[Scenario], extra_tests: Vec<ExtraTest>) -> ExitCode {
     main_with(scenarios, extra_tests, None)
 }
@@ -106,12 +110,20 @@ pub fn main(scenarios: &[Scenario], extra_tests: Vec<ExtraTest>) -> ExitCode {
 const STUDENT_FILES: &str = include_str!("../../student-files.toml");
 
 /// Like [`main`], for a test target that also offers `tools` to `cargo labs`.
-pub fn main_with(scenarios: &[Scenario], extra_tests: Vec<ExtraTest>, tools: Option<&Tools>) -> ExitCode {
+pub fn main_with(
+    scenarios: &[Scenario],
+    extra_tests: Vec<ExtraTest>,
+    tools: Option<&Tools>,
+) -> ExitCode {
     initialize_and_run(|| run_command_line(scenarios, extra_tests, tools))
 }
 
 /// Like [`main`], for a test target that can play scripts but has no other [`Tools`].
-pub fn main_with_scripts(scenarios: &[Scenario], extra_tests: Vec<ExtraTest>, play: Play) -> ExitCode {
+pub fn main_with_scripts(
+    scenarios: &[Scenario],
+    extra_tests: Vec<ExtraTest>,
+    play: Play,
+) -> ExitCode {
     tool_commands::PLAY.get_or_init(|| play);
     main(scenarios, extra_tests)
 }
@@ -131,8 +143,8 @@ pub fn serve_cores(new_handler: fn() -> RequestHandler) -> ExitCode {
     })
 }
 
-/// Performs the initialization that all programs with this harness share, then calls `action`, which returns the exit
-/// code.
+/// Performs the initialization that all programs with this harness share, then calls `action`,
+/// which returns the exit code.
 fn initialize_and_run(action: impl FnOnce() -> u8) -> ExitCode {
     panics::install_hook();
     student_log::install();
@@ -145,7 +157,11 @@ fn initialize_and_run(action: impl FnOnce() -> u8) -> ExitCode {
 }
 
 /// Executes the command line and returns the exit code.
-fn run_command_line(scenarios: &[Scenario], extra_tests: Vec<ExtraTest>, tools: Option<&Tools>) -> u8 {
+fn run_command_line(
+    scenarios: &[Scenario],
+    extra_tests: Vec<ExtraTest>,
+    tools: Option<&Tools>,
+) -> u8 {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     report::SUPPORTS_STEP.store(tools.is_some(), Ordering::Relaxed);
     if let Some(rest) = arguments.strip_prefix(&["--raftlab".to_owned()]) {

@@ -1,9 +1,9 @@
 //! The machine-mode output line types, shared by the programs that write and read them.
 //!
-//! `--raftlab list` prints one [`Listed`] per line. `--raftlab run` prints [`Line::Run`]s and a final [`Line::End`]; if
-//! that is missing, the test program died. `--raftlab plant` prints one [`Line::Planted`], and `--raftlab guarantee`
-//! one [`Line::Guarantee`]. `--raftlab shrink` prints [`Line::Shrinking`]s and then one [`Line::Shrunk`] or
-//! [`Line::Refused`].
+//! `--raftlab list` prints one [`Listed`] per line. `--raftlab run` prints [`Line::Run`]s and a
+//! final [`Line::End`]; if that is missing, the test program died. `--raftlab plant` prints one
+//! [`Line::Planted`], and `--raftlab guarantee` one [`Line::Guarantee`]. `--raftlab shrink` prints
+//! [`Line::Shrinking`]s and then one [`Line::Shrunk`] or [`Line::Refused`].
 
 use crate::scenario::Scenario;
 use labrpc_sim::{Fault, Plan};
@@ -118,23 +118,26 @@ pub struct RunLine {
     pub events: u64,
     /// How often each rule was exercised and held. Rules that were never triggered are omitted.
     pub rules: BTreeMap<String, u64>,
-    /// The hash of the trace (xxh3-128, hexadecimal). Identical runs have identical hashes. Absent if there is no
-    /// trace, or with `--no-hash`.
+    /// The hash of the trace (xxh3-128, hexadecimal). Identical runs have identical hashes. Absent
+    /// if there is no trace, or with `--no-hash`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hash: Option<String>,
     /// Why the run did not pass, in machine-readable form. Absent if it passed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<Cause>,
-    /// A key shared by all failures with this cause, regardless of the seed. Absent if the run passed.
+    /// A key shared by all failures with this cause, regardless of the seed. Absent if the run
+    /// passed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
-    /// The report for students. Absent if the run passed, unless the student was asked to cause a violation.
+    /// The report for students. Absent if the run passed, unless the student was asked to cause a
+    /// violation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub report: Option<String>,
     /// The trace file, if it was written.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trace: Option<String>,
-    /// Wall-clock time in microseconds. Present only with `--timings`, because it varies from run to run.
+    /// Wall-clock time in microseconds. Present only with `--timings`, because it varies from run
+    /// to run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wall_us: Option<u64>,
 }
@@ -185,7 +188,8 @@ pub struct ExploredLine {
     pub reached: ExplorationProgress,
     /// Whether all states within the bounds were visited, and none of them violates a property.
     pub covered: bool,
-    /// Why the exploration stopped before visiting all states. If set, a violation may have gone undetected.
+    /// Why the exploration stopped before visiting all states. If set, a violation may have gone
+    /// undetected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unfinished: Option<String>,
     /// The violated property, its source, and what happened.
@@ -267,8 +271,8 @@ pub enum CauseKind {
     Kit,
 }
 
-/// Which sources of nondeterminism are controlled on this machine. If all of them are, a run depends only on its seed,
-/// regardless of what its code calls.
+/// Which sources of nondeterminism are controlled on this machine. If all of them are, a run
+/// depends only on its seed, regardless of what its code calls.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GuaranteeLine {
     /// Whether all four fields below are true.

@@ -1,7 +1,9 @@
-//! Machine mode (`--raftlab`), used by `cargo labs` and the grader. It prints one JSON object per line.
+//! Machine mode (`--raftlab`), used by `cargo labs` and the grader. It prints one JSON object per
+//! line.
 //!
-//! Invariants: lines are ordered by scenario and seed, regardless of the number of threads. Without `--timings`, they
-//! depend only on the scenario and the seed. A panic in the kit is reported as an ordinary result.
+//! Invariants: lines are ordered by scenario and seed, regardless of the number of threads. Without
+//! `--timings`, they depend only on the scenario and the seed. A panic in the kit is reported as an
+//! ordinary result.
 
 use crate::judged_run::{TracePolicy, run_and_judge};
 use crate::line::{Line, Listed, RunLine, RunVerdict};
@@ -54,8 +56,12 @@ pub(crate) fn main(
 ) -> anyhow::Result<()> {
     let arguments = arguments.split_first().map(|(command, rest)| (command.as_str(), rest));
     match arguments {
-        Some(("list", [])) => scenarios.iter().try_for_each(|scenario| print(&Listed::from(scenario))),
-        Some(("plant", rest)) => print(&Line::Planted(plant_and_judge(&parse_options(scenarios, rest)?.0)?)),
+        Some(("list", [])) => {
+            scenarios.iter().try_for_each(|scenario| print(&Listed::from(scenario)))
+        }
+        Some(("plant", rest)) => {
+            print(&Line::Planted(plant_and_judge(&parse_options(scenarios, rest)?.0)?))
+        }
         Some(("run", rest)) => {
             let (selected, options) = parse_options(scenarios, rest)?;
             run_all(&selected, &options).context("cannot write the results")
@@ -73,8 +79,8 @@ pub(crate) fn main(
         Some(("bounds", [])) => tool_commands::bounds(tools),
         Some(("explore", rest)) => tool_commands::explore(tools, rest).or_else(print_error),
         _ => bail!(
-            "missing or unknown command after --raftlab; known commands: list, guarantee, plant, run, \
-             shrink, play, retell, bounds, explore, cores SOCKET"
+            "missing or unknown command after --raftlab; known commands: list, guarantee, plant, \
+             run, shrink, play, retell, bounds, explore, cores SOCKET"
         ),
     }
 }
@@ -96,7 +102,10 @@ pub(crate) fn exit_code(result: anyhow::Result<()>) -> u8 {
 }
 
 /// Parses the options for `run` and looks up the scenarios.
-fn parse_options(scenarios: &[Scenario], arguments: &[String]) -> anyhow::Result<(Vec<Scenario>, Options)> {
+fn parse_options(
+    scenarios: &[Scenario],
+    arguments: &[String],
+) -> anyhow::Result<(Vec<Scenario>, Options)> {
     let traces = TracePolicy::Failing(trace_file::directory());
     let mut options = Options {
         names: Vec::new(),
@@ -116,11 +125,13 @@ fn parse_options(scenarios: &[Scenario], arguments: &[String]) -> anyhow::Result
             continue;
         }
         let value = rest.next().with_context(|| format!("{option} needs a value"))?;
-        let parse_error = |_| anyhow!("invalid value for {option}: `{value}`; expected a whole number");
+        let parse_error =
+            |_| anyhow!("invalid value for {option}: `{value}`; expected a whole number");
         let parse_number = || value.parse::<u64>().map_err(parse_error);
         let parse_positive = || {
-            parse_number()
-                .and_then(|value| if value == 0 { bail!("{option} must be at least 1") } else { Ok(value) })
+            parse_number().and_then(|value| {
+                if value == 0 { bail!("{option} must be at least 1") } else { Ok(value) }
+            })
         };
         match option.as_str() {
             "--names" => options.names.extend(value.split(',').map(str::to_owned)),
@@ -129,7 +140,9 @@ fn parse_options(scenarios: &[Scenario], arguments: &[String]) -> anyhow::Result
             "--seed-range" => options.seeds = parse_seed_range(value)?,
             "--jobs" => options.jobs = usize::try_from(parse_positive()?).unwrap_or(usize::MAX),
             "--trace-dir" => options.traces = TracePolicy::All(PathBuf::from(value)),
-            "--plan" => options.plan = serde_json::from_str(value).context("invalid plan for --plan")?,
+            "--plan" => {
+                options.plan = serde_json::from_str(value).context("invalid plan for --plan")?
+            }
             "--cores" => process::use_cores(value)?,
             "--again" => options.replay_command = Some(value.clone()),
             "--budget" => options.budget = parse_positive()?,
@@ -145,7 +158,8 @@ fn parse_options(scenarios: &[Scenario], arguments: &[String]) -> anyhow::Result
     if options.names.is_empty() {
         selected = scenarios.to_vec();
     }
-    let is_single_run = matches!((&selected[..], options.seeds), ([_], Seeds::Only(_) | Seeds::UpTo(1)));
+    let is_single_run =
+        matches!((&selected[..], options.seeds), ([_], Seeds::Only(_) | Seeds::UpTo(1)));
     if matches!(options.traces, TracePolicy::File(_)) && !is_single_run {
         bail!("--trace-file requires a single run: specify one scenario and one seed");
     }
@@ -167,7 +181,10 @@ fn set_flag(option: &str, options: &mut Options) -> bool {
 /// Shrinks the selected run.
 fn shrink_one(scenarios: &[Scenario], options: &Options) -> anyhow::Result<()> {
     let ([scenario], Seeds::Only(seed)) = (scenarios, options.seeds) else {
-        bail!("shrink requires a single run: specify one scenario with --names and one seed with --seed");
+        bail!(
+            "shrink requires a single run: specify one scenario with --names and one seed with \
+             --seed"
+        );
     };
     let mut report_progress = |runs: u64, left| {
         if runs.is_multiple_of(PROGRESS_INTERVAL) {
@@ -183,26 +200,34 @@ fn shrink_one(scenarios: &[Scenario], options: &Options) -> anyhow::Result<()> {
 
 /// Parses a half-open range of seeds, such as `20..30`.
 fn parse_seed_range(text: &str) -> anyhow::Result<Seeds> {
-    let parsed = text.split_once("..").and_then(|(from, to)| Some((from.parse().ok()?, to.parse().ok()?)));
+    let parsed =
+        text.split_once("..").and_then(|(from, to)| Some((from.parse().ok()?, to.parse().ok()?)));
     let (from, to) = parsed.filter(|(from, to)| from < to).with_context(|| {
-        format!("invalid value for --seed-range: `{text}`; expected a range of seeds, for example 20..30")
+        format!(
+            "invalid value for --seed-range: `{text}`; expected a range of seeds, for example \
+             20..30"
+        )
     })?;
     Ok(Seeds::Range(from, to))
 }
 
-/// Runs every scenario with every seed on `jobs` threads. Prints each result as soon as all earlier ones are printed.
+/// Runs every scenario with every seed on `jobs` threads. Prints each result as soon as all earlier
+/// ones are printed.
 fn run_all(scenarios: &[Scenario], options: &Options) -> io::Result<()> {
-    let tasks_of = |(index, scenario)| options.seeds.for_scenario(scenario).map(move |seed| (index, seed));
+    let tasks_of =
+        |(index, scenario)| options.seeds.for_scenario(scenario).map(move |seed| (index, seed));
     let tasks: Vec<(usize, u64)> = scenarios.iter().enumerate().flat_map(tasks_of).collect();
     // The first known failing seed of each scenario.
-    let first_failures: Vec<AtomicU64> = scenarios.iter().map(|_| AtomicU64::new(u64::MAX)).collect();
+    let first_failures: Vec<AtomicU64> =
+        scenarios.iter().map(|_| AtomicU64::new(u64::MAX)).collect();
     let is_skipped = |(scenario, seed): (usize, u64)| {
         options.until_failure && seed > first_failures[scenario].load(Ordering::Relaxed)
     };
     let work = |task @ (scenario, seed): (usize, u64)| {
         let run = || run_line(&scenarios[scenario], seed, options);
-        let line = (!is_skipped(task))
-            .then(|| thread_plan::with_plan(&options.plan, options.replay_command.as_deref(), run))?;
+        let line = (!is_skipped(task)).then(|| {
+            thread_plan::with_plan(&options.plan, options.replay_command.as_deref(), run)
+        })?;
         if line.verdict != RunVerdict::Pass {
             first_failures[scenario].fetch_min(seed, Ordering::Relaxed);
         }
@@ -210,14 +235,15 @@ fn run_all(scenarios: &[Scenario], options: &Options) -> io::Result<()> {
     };
     let mut runs = 0;
     let mut print = |task, line: Option<RunLine>| {
-        // All earlier results are known here, so which lines are omitted does not depend on thread timing.
+        // All earlier results are known here, so which lines are omitted does not depend on thread
+        // timing.
         let Some(line) = line.filter(|_| !is_skipped(task)) else { return Ok(()) };
         runs += 1;
         write_line(&Line::Run(line).to_json())
     };
     if options.jobs == 1 {
-        // Print each result before the next run starts, so that if the program crashes, the output shows which run was
-        // in progress.
+        // Print each result before the next run starts, so that if the program crashes, the output
+        // shows which run was in progress.
         tasks.iter().try_for_each(|task| print(*task, work(*task)))
     } else {
         run_in_parallel(&tasks, options.jobs, work, print)
@@ -241,8 +267,8 @@ fn run_in_parallel<T: Copy + Sync, R: Send>(
             let work = &work;
             scope.spawn(move || {
                 while let Some((index, task)) = next_task(next, tasks) {
-                    // The receiver is dropped only if standard output is closed, in which case the remaining results
-                    // are useless.
+                    // The receiver is dropped only if standard output is closed, in which case the
+                    // remaining results are useless.
                     if sender.send((index, work(task))).is_err() {
                         return;
                     }
@@ -271,7 +297,8 @@ fn next_task<T: Copy>(next: &AtomicUsize, tasks: &[T]) -> Option<(usize, T)> {
 fn run_line(scenario: &Scenario, seed: u64, options: &Options) -> RunLine {
     // Used only to find slow scenarios. No verdict depends on it.
     let started = Instant::now();
-    let judged_run = run_and_judge(scenario, seed, options.seeds.repeat(scenario, seed), &options.traces);
+    let judged_run =
+        run_and_judge(scenario, seed, options.seeds.repeat(scenario, seed), &options.traces);
     let elapsed = started.elapsed().as_micros();
     let wall_us = options.timings.then(|| u64::try_from(elapsed).unwrap_or(u64::MAX));
     RunLine { wall_us, ..judged_run.into_line(scenario, seed, options.hashes) }

@@ -1,7 +1,8 @@
-//! Reports the state of a simulated world after each line of a script, for programs that step through it.
+//! Reports the state of a simulated world after each line of a script, for programs that step
+//! through it.
 //!
-//! A step changes little, and a run can have thousands of steps. Values that have not changed since the previous report
-//! are therefore omitted.
+//! A step changes little, and a run can have thousands of steps. Values that have not changed since
+//! the previous report are therefore omitted.
 
 use crate::line::Line;
 use crate::output::print;
@@ -23,8 +24,8 @@ pub(crate) fn report_after(step_count: usize) {
     FIRST_STEP.store(step_count, Ordering::Relaxed);
 }
 
-/// If reporting is enabled, reports the state after `steps` steps. `line` is the script line of the last step, or 0 at
-/// the start.
+/// If reporting is enabled, reports the state after `steps` steps. `line` is the script line of the
+/// last step, or 0 at the start.
 pub fn moment<T: Serialize>(steps: usize, line: usize, state: impl FnOnce() -> T) {
     if steps < FIRST_STEP.load(Ordering::Relaxed) {
         return;

@@ -6,7 +6,8 @@ use std::path::PathBuf;
 /// A filter that selected no test.
 pub(crate) struct NoMatch {
     pub(crate) message: String,
-    /// Whether it is certain that the command runs no test. Without `-p`, cargo also starts the other packages' tests.
+    /// Whether it is certain that the command runs no test. Without `-p`, cargo also starts the
+    /// other packages' tests.
     pub(crate) is_error: bool,
 }
 
@@ -28,7 +29,10 @@ pub(crate) fn explain(filter: &str) -> Option<NoMatch> {
              List the parts: cargo labs progress"
         ),
         None => {
-            format!("no test matches `{filter}`.\nList the tests: cargo test -p {package} {part} -- --list")
+            format!(
+                "no test matches `{filter}`.\nList the tests: cargo test -p {package} {part} -- \
+                 --list"
+            )
         }
     };
     let selected = selected_packages();
@@ -39,8 +43,8 @@ pub(crate) fn explain(filter: &str) -> Option<NoMatch> {
     })
 }
 
-/// Returns the packages that the command line of cargo selects. Cargo does not tell a test program, so this reads the
-/// parent's command line, which only Linux offers as a file.
+/// Returns the packages that the command line of cargo selects. Cargo does not tell a test program,
+/// so this reads the parent's command line, which only Linux offers as a file.
 fn selected_packages() -> Vec<String> {
     #[cfg(unix)]
     let command = std::fs::read(format!("/proc/{}/cmdline", std::os::unix::process::parent_id()));

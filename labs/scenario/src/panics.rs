@@ -23,7 +23,8 @@ pub(crate) fn install_hook() {
         let is_run_thread =
             std::thread::current().name().is_some_and(|name| name.starts_with(RUN_THREAD_PREFIX));
         if is_run_thread {
-            let location = info.location().map(|location| format!(" ({location})")).unwrap_or_default();
+            let location =
+                info.location().map(|location| format!(" ({location})")).unwrap_or_default();
             LAST_PANIC.set(Some(format!("{message}{location}")));
         } else if message.contains("kind: BrokenPipe") {
             // The reader closed the pipe, as in `cargo test | head`. That is not an error.
@@ -42,6 +43,7 @@ pub(crate) struct Panic(pub(crate) String);
 
 /// Runs `action`, and catches its panic.
 pub(crate) fn catch<T>(action: impl FnOnce() -> T) -> Result<T, Panic> {
-    panic::catch_unwind(panic::AssertUnwindSafe(action))
-        .map_err(|payload| Panic(LAST_PANIC.take().unwrap_or_else(|| panic_message(&*payload).to_owned())))
+    panic::catch_unwind(panic::AssertUnwindSafe(action)).map_err(|payload| {
+        Panic(LAST_PANIC.take().unwrap_or_else(|| panic_message(&*payload).to_owned()))
+    })
 }

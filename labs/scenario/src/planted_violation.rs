@@ -1,7 +1,8 @@
-//! Plants a violation in a passing run to prove that the judge would catch it. Every full run ends with this check.
+//! Plants a violation in a passing run to prove that the judge would catch it. Every full run ends
+//! with this check.
 //!
-//! In a copy of the run, a second server becomes coordinator of the same term. The judge reads the copy like any other
-//! run, and must report a violation of Election Safety (E6).
+//! In a copy of the run, a second server becomes coordinator of the same term. The judge reads the
+//! copy like any other run, and must report a violation of Election Safety (E6).
 
 use crate::line::PlantedLine;
 use crate::report::{self, FailedRun};
@@ -19,24 +20,29 @@ const SEED: u64 = 0;
 /// Plants a violation in the run of the first scenario that passes and contains an election.
 pub(crate) fn plant_and_judge(scenarios: &[Scenario]) -> anyhow::Result<PlantedLine> {
     let candidate = scenarios.iter().find_map(|scenario| {
-        let run = run::run(scenario, SEED).ok().filter(|run| judge::failure(scenario, run).is_none())?;
+        let run =
+            run::run(scenario, SEED).ok().filter(|run| judge::failure(scenario, run).is_none())?;
         plant(run).map(|(run, description)| (scenario, run, description))
     });
     let (scenario, run, description) = candidate.with_context(|| {
         format!(
-            "no scenario passes with seed {SEED} and elects a leader, so there is no run in which to plant \
-             a violation"
+            "no scenario passes with seed {SEED} and elects a leader, so there is no run in which \
+             to plant a violation"
         )
     })?;
     let run = Run::from_records(run.header, run.records, Ending::Completed);
     let prefix = format!("a second leader was planted in {}, but the judge", scenario.name);
     match &run.ending {
         Ending::Violation(violation) if violation.rule.id == RULE => {}
-        Ending::Violation(violation) => bail!("{prefix} reported {}, not {RULE}", violation.rule.id),
+        Ending::Violation(violation) => {
+            bail!("{prefix} reported {}, not {RULE}", violation.rule.id)
+        }
         _ => bail!("{prefix} did not report a violation of {RULE}"),
     }
-    let failure = judge::failure(scenario, &run).context("the run passed despite the planted violation")?;
-    let failed = FailedRun { scenario, seed: SEED, run: &run, difference: None, command: None, trace: None };
+    let failure =
+        judge::failure(scenario, &run).context("the run passed despite the planted violation")?;
+    let failed =
+        FailedRun { scenario, seed: SEED, run: &run, difference: None, command: None, trace: None };
     let report = report::render(&failed, &failure);
     Ok(PlantedLine {
         scenario: scenario.name.to_owned(),
@@ -47,7 +53,8 @@ pub(crate) fn plant_and_judge(scenarios: &[Scenario]) -> anyhow::Result<PlantedL
     })
 }
 
-/// Makes a second server the coordinator right after the first is elected. Also returns a description of the change.
+/// Makes a second server the coordinator right after the first is elected. Also returns a
+/// description of the change.
 fn plant(mut run: Run) -> Option<(Run, String)> {
     let as_election = |record: &Record| match record.event {
         Event::CoordElected { server_id, term } => Some((server_id, term)),
@@ -57,18 +64,20 @@ fn plant(mut run: Run) -> Option<(Run, String)> {
     let (first, term) = as_election(&run.records[index])?;
     let before = &run.records[..=index];
     let second = run.header.voters.iter().copied().filter(|server| *server != first);
-    let second = second.filter(|server| last_record_of(before, *server).is_some()).max_by_key(|server| {
-        // A server that is already in this term is more plausible.
-        last_record_of(before, *server)
-            .and_then(|record| record.state)
-            .is_some_and(|state| state.term == term)
-    })?;
+    let second =
+        second.filter(|server| last_record_of(before, *server).is_some()).max_by_key(|server| {
+            // A server that is already in this term is more plausible.
+            last_record_of(before, *server)
+                .and_then(|record| record.state)
+                .is_some_and(|state| state.term == term)
+        })?;
     let record = second_election(before, second, run.records[index].t_ns, term)?;
     let stamp = record.at;
     run.records.insert(index + 1, record);
     renumber(&mut run.records, index + 1, stamp);
-    let message =
-        format!("{second} was also made coordinator of term {term}, right after {first} was elected");
+    let message = format!(
+        "{second} was also made coordinator of term {term}, right after {first} was elected"
+    );
     Some((run, message))
 }
 

@@ -1,9 +1,11 @@
 //! The former names of scenarios, which commands, rubrics and stored grades still accept.
 
-/// Returns the current name of a scenario that has been renamed. `name` may also be the beginning of its former name, if
-/// that is no longer the beginning of the current one. Any other text is returned as it is.
+/// Returns the current name of a scenario that has been renamed. `name` may also be the beginning
+/// of its former name, if that is no longer the beginning of the current one. Any other text is
+/// returned as it is.
 pub fn current_name(name: &str) -> &str {
-    let mut pairs = include_str!("renamed.txt").lines().skip(1).filter_map(|line| line.split_once(' '));
+    let mut pairs =
+        include_str!("renamed.txt").lines().skip(1).filter_map(|line| line.split_once(' '));
     let renamed = pairs.find(|(former_name, current)| {
         *former_name == name || (former_name.starts_with(name) && !current.starts_with(name))
     });

@@ -1,8 +1,9 @@
 //! The report that students read when a run fails: one screen of plain text.
 //!
-//! The order is fixed: the purpose of the scenario, what happened and what should have happened, the violated rule, the
-//! few events that prove it, the state of every server at that time, and the commands to reproduce and inspect the run.
-//! What happened comes before the rule, because students learn about servers and messages before they learn the rules.
+//! The order is fixed: the purpose of the scenario, what happened and what should have happened,
+//! the violated rule, the few events that prove it, the state of every server at that time, and the
+//! commands to reproduce and inspect the run. What happened comes before the rule, because students
+//! learn about servers and messages before they learn the rules.
 
 use crate::guard::GuardError;
 use crate::judge::Failure;
@@ -22,7 +23,8 @@ pub(crate) struct FailedRun<'a> {
     pub(crate) difference: Option<&'a str>,
     /// The command that reproduces the run, if `cargo labs replay` cannot.
     pub(crate) command: Option<&'a str>,
-    /// The path of the trace file, or why it could not be written. `None` if the run is not reproducible.
+    /// The path of the trace file, or why it could not be written. `None` if the run is not
+    /// reproducible.
     pub(crate) trace: Option<&'a anyhow::Result<PathBuf>>,
 }
 
@@ -61,7 +63,8 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
     let print_count = event_table::print_positions(&run.records).count();
     if print_count > event_table::MAX_PRINTS {
         let text = format!(
-            "The code printed {print_count} lines. The last few are shown above; the trace contains all of them."
+            "The code printed {print_count} lines. The last few are shown above; the trace \
+             contains all of them."
         );
         append_row(&mut out, "printed", &text);
     }
@@ -69,15 +72,18 @@ pub(crate) fn render(failed: &FailedRun<'_>, failure: &Failure) -> String {
         append_unwrapped_row(&mut out, if index == 0 { "state" } else { "" }, state);
     }
     if let Some(difference) = difference {
-        let text = format!("A second run with the same seed produced a different trace. {difference}");
+        let text =
+            format!("A second run with the same seed produced a different trace. {difference}");
         append_row(&mut out, "differs", &text);
         append_causes(&mut out);
     }
     if let Some(trace) = trace {
         append_commands(&mut out, failed, failure.rule, trace);
         if let (Ok(path), Some(shard)) = (trace, event_table::shard(run, failure)) {
-            let command =
-                format!("cargo tracecheck shard {} {shard}", shell_word(&trace_file::display(path)));
+            let command = format!(
+                "cargo tracecheck shard {} {shard}",
+                shell_word(&trace_file::display(path))
+            );
             append_unwrapped_row(&mut out, "story", &command);
         }
     }
@@ -94,8 +100,8 @@ fn append_causes(out: &mut String) {
     }
 }
 
-/// Appends the commands that reproduce and inspect the run. Paths and commands are not wrapped, so that they can be
-/// copied.
+/// Appends the commands that reproduce and inspect the run. Paths and commands are not wrapped, so
+/// that they can be copied.
 fn append_commands(
     out: &mut String,
     failed: &FailedRun<'_>,
@@ -107,15 +113,27 @@ fn append_commands(
         Some(command) => append_unwrapped_row(out, "replay", command),
         None => {
             append_unwrapped_row(out, "seed", &seed.to_string());
-            append_unwrapped_row(out, "replay", &format!("cargo labs replay {} {seed}", scenario.name));
+            append_unwrapped_row(
+                out,
+                "replay",
+                &format!("cargo labs replay {} {seed}", scenario.name),
+            );
             if scenario.seeded
                 && SUPPORTS_STEP.load(Ordering::Relaxed)
                 && failed.run.header.scripted.is_empty()
             {
-                append_unwrapped_row(out, "step", &format!("cargo labs step {} {seed}", scenario.name));
+                append_unwrapped_row(
+                    out,
+                    "step",
+                    &format!("cargo labs step {} {seed}", scenario.name),
+                );
             }
             if scenario.seeded && failed.run.records.len() > MIN_EVENTS_TO_SHRINK {
-                append_unwrapped_row(out, "shrink", &format!("cargo labs shrink {} {seed}", scenario.name));
+                append_unwrapped_row(
+                    out,
+                    "shrink",
+                    &format!("cargo labs shrink {} {seed}", scenario.name),
+                );
             }
         }
     }
@@ -140,7 +158,8 @@ pub(crate) fn render_no_run(scenario: &Scenario, seed: u64, error: &GuardError) 
         GuardError::KitPanic(panic) => (
             "could not be run",
             format!("The test kit itself panicked: {panic}"),
-            "This is a bug in the kit, not in your code. Please report it and include the line above.",
+            "This is a bug in the kit, not in your code. Please report it and include the line \
+             above.",
         ),
         GuardError::Stuck(stuck) => {
             let reason = match stuck.turn {
@@ -152,13 +171,18 @@ pub(crate) fn render_no_run(scenario: &Scenario, seed: u64, error: &GuardError) 
         }
         GuardError::NoProgress(reason) => (
             "was not judged",
-            format!("{reason}. The run was attempted twice, the second time with no other runs in parallel."),
-            "Your code is not at fault unless it waits for something outside the simulation, such as a file, a \
-             socket or standard input. If the machine was busy, run this scenario on its own.",
+            format!(
+                "{reason}. The run was attempted twice, the second time with no other runs in \
+                 parallel."
+            ),
+            "Your code is not at fault unless it waits for something outside the simulation, such \
+             as a file, a socket or standard input. If the machine was busy, run this scenario on \
+             its own.",
         ),
         GuardError::NotStarted => (
             "was not judged",
-            "The run was not started because stuck code from earlier runs is still holding too much memory."
+            "The run was not started because stuck code from earlier runs is still holding too \
+             much memory."
                 .to_owned(),
             "Fix the stuck runs first, or run this scenario on its own.",
         ),
@@ -166,7 +190,11 @@ pub(crate) fn render_no_run(scenario: &Scenario, seed: u64, error: &GuardError) 
     let mut out = format!("{}, seed {seed}, {verdict}\n\n", scenario.name);
     append_row(&mut out, "happened", &description);
     append_row(&mut out, "next", advice);
-    append_unwrapped_row(&mut out, "replay", &format!("cargo labs replay {} {seed}", scenario.name));
+    append_unwrapped_row(
+        &mut out,
+        "replay",
+        &format!("cargo labs replay {} {seed}", scenario.name),
+    );
     out
 }
 
@@ -174,7 +202,8 @@ pub(crate) fn render_no_run(scenario: &Scenario, seed: u64, error: &GuardError) 
 fn append_row(out: &mut String, label: &str, text: &str) {
     let first_prefix = format!("  {label:<width$}", width = LABEL_WIDTH - 2);
     let indent = " ".repeat(LABEL_WIDTH);
-    let options = textwrap::Options::new(WIDTH).initial_indent(&first_prefix).subsequent_indent(&indent);
+    let options =
+        textwrap::Options::new(WIDTH).initial_indent(&first_prefix).subsequent_indent(&indent);
     // Words such as `pre-candidate` and `lab2a-7.jsonl` are not split.
     let options = options.word_splitter(textwrap::WordSplitter::NoHyphenation);
     out.push_str(&textwrap::fill(text, options));

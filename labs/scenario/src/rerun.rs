@@ -1,7 +1,8 @@
 //! Runs a scenario again with the same seed and compares the traces.
 //!
-//! Failing runs are always repeated, passing runs only for the first seed. Rejected: repeating every run, which doubles
-//! the time; repeating only failures, which misses code that passes but is not reproducible.
+//! Failing runs are always repeated, passing runs only for the first seed. Rejected: repeating
+//! every run, which doubles the time; repeating only failures, which misses code that passes but is
+//! not reproducible.
 
 use crate::guard::GuardError;
 use crate::output;
@@ -10,14 +11,17 @@ use crate::scenario::{Run, Scenario};
 use crate::text::seconds;
 use tracecheck_schema::{Event, Node, Record};
 
-/// Why the same seed can produce a different run, even though it controls clocks, randomness and hash order.
-pub(crate) const NONDETERMINISM_CAUSES: &str = "Some state outlives a run or is not controlled by the seed. Look \
-    for a static or a lazily initialized global, an address used as a number, a file, an environment variable, or \
-    futures::select! instead of tokio::select!. Keep each server's state inside the server.";
+/// Why the same seed can produce a different run, even though it controls clocks, randomness and
+/// hash order.
+pub(crate) const NONDETERMINISM_CAUSES: &str = "Some state outlives a run or is not controlled by \
+    the seed. Look for a static or a lazily initialized global, an address used as a number, a \
+    file, an environment variable, or futures::select! instead of tokio::select!. Keep each \
+    server's state inside the server.";
 
 /// Reruns the scenario. Returns a description of the first difference between the traces, if any.
 pub(crate) fn find_difference(scenario: &Scenario, seed: u64, first: &Run) -> Option<String> {
-    let describe_unfinished = |message| format!("The second run with this seed did not finish: {message}");
+    let describe_unfinished =
+        |message| format!("The second run with this seed did not finish: {message}");
     output::set_repeating(true);
     let second = run(scenario, seed);
     output::set_repeating(false);
@@ -27,7 +31,9 @@ pub(crate) fn find_difference(scenario: &Scenario, seed: u64, first: &Run) -> Op
             return Some(format!("The kit panicked in the second run with this seed: {panic}."));
         }
         Err(GuardError::Stuck(stuck)) => return Some(describe_unfinished(stuck.message())),
-        Err(GuardError::NoProgress(reason)) => return Some(describe_unfinished(format!("{reason}."))),
+        Err(GuardError::NoProgress(reason)) => {
+            return Some(describe_unfinished(format!("{reason}.")));
+        }
         Err(GuardError::NotStarted) => {
             return Some("There was not enough memory for a second run with this seed.".to_owned());
         }
@@ -35,7 +41,8 @@ pub(crate) fn find_difference(scenario: &Scenario, seed: u64, first: &Run) -> Op
     if first.header != second.header {
         return Some("The headers of the two traces differ.".to_owned());
     }
-    // Identical records produce identical files, and comparing records is much faster than writing both files.
+    // Identical records produce identical files, and comparing records is much faster than writing
+    // both files.
     if first.records == second.records {
         return None;
     }
@@ -55,8 +62,8 @@ pub(crate) fn find_difference(scenario: &Scenario, seed: u64, first: &Run) -> Op
     ))
 }
 
-/// Returns the records as if the code had printed nothing. Printed text can differ harmlessly between runs, for example
-/// if it contains an address.
+/// Returns the records as if the code had printed nothing. Printed text can differ harmlessly
+/// between runs, for example if it contains an address.
 fn without_prints(records: &[Record]) -> Vec<Record> {
     let mut omitted_count = 0;
     let mut filtered = Vec::with_capacity(records.len());

@@ -9,8 +9,8 @@ use std::sync::{PoisonError, RwLock};
 /// Held for reading by normal runs, and for writing by a run that must execute alone.
 static RUN_LOCK: RwLock<()> = RwLock::new(());
 
-/// Runs the scenario once. If the run hits a real-time limit, it is retried alone, since concurrent runs could have
-/// held a lock or kept the machine busy.
+/// Runs the scenario once. If the run hits a real-time limit, it is retried alone, since concurrent
+/// runs could have held a lock or kept the machine busy.
 pub(crate) fn run(scenario: &Scenario, seed: u64) -> Result<Run, GuardError> {
     let read_guard = RUN_LOCK.read().unwrap_or_else(PoisonError::into_inner);
     let first = attempt(scenario, seed, false);

@@ -18,9 +18,11 @@ pub struct Scenario {
     pub source: &'static str,
     /// Points, out of 100 for the lab.
     pub points: u32,
-    /// The rules that the scenario must exercise. A run fails if neither it nor one of the next nine seeds triggers them.
+    /// The rules that the scenario must exercise. A run fails if neither it nor one of the next
+    /// nine seeds triggers them.
     pub rules: &'static [&'static str],
-    /// Whether the run depends on the seed. A script that specifies every step runs only with seed 0.
+    /// Whether the run depends on the seed. A script that specifies every step runs only with
+    /// seed 0.
     pub seeded: bool,
     /// Runs the scenario once in virtual time. Called on a new thread each time.
     pub run: fn(seed: u64) -> Run,
@@ -97,7 +99,14 @@ pub fn unmet(
 ) -> Expectation {
     let sentence = message.into();
     let expected = expected.into();
-    Expectation { sentence, source: source.to_owned(), expected, witnesses, line: None, loses_data: false }
+    Expectation {
+        sentence,
+        source: source.to_owned(),
+        expected,
+        witnesses,
+        line: None,
+        loses_data: false,
+    }
 }
 
 impl Expectation {
@@ -109,12 +118,14 @@ impl Expectation {
 }
 
 impl Run {
-    /// Creates a run from its records. The judge reads them up to the first rule violation, and the rest are dropped.
-    /// If no rule is violated, `ending` is used as the run's ending.
+    /// Creates a run from its records. The judge reads them up to the first rule violation, and the
+    /// rest are dropped. If no rule is violated, `ending` is used as the run's ending.
     pub fn from_records(header: Header, mut records: Vec<Record>, mut ending: Ending) -> Run {
         let mut judge = Judge::new(&header);
-        let first_violation =
-            records.iter().enumerate().find_map(|(index, record)| Some((index, judge.observe(record)?)));
+        let first_violation = records
+            .iter()
+            .enumerate()
+            .find_map(|(index, record)| Some((index, judge.observe(record)?)));
         if let Some((index, violation)) = first_violation {
             records.truncate(index + 1);
             ending = Ending::Violation(violation);

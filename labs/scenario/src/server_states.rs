@@ -8,7 +8,8 @@ use tracecheck_schema::{Event, Record, Role, Server, State, format_fields};
 
 const MAX_PUBLISHED_CHARS: usize = 200;
 
-/// Returns one line per server, or per group in a sharded run. Returns no lines if no server recorded a state.
+/// Returns one line per server, or per group in a sharded run. Returns no lines if no server
+/// recorded a state.
 pub(crate) fn lines(run: &Run, focus: &Focus) -> Vec<String> {
     let records = &run.records[..records_until_failure(run, focus)];
     let groups = tracecheck::story::group_states(records);
@@ -16,15 +17,18 @@ pub(crate) fn lines(run: &Run, focus: &Focus) -> Vec<String> {
         return groups.into_iter().map(|(group, state)| format!("{group}  {state}")).collect();
     }
     if run.records.iter().any(|record| matches!(record.event, Event::Published { .. })) {
-        // Such a run ends where its violation is certain, which for a missing event is long after the witness.
+        // Such a run ends where its violation is certain, which for a missing event is long after
+        // the witness.
         let format_line =
             |server: &Server| Some(format!("{server}  {}", last_published(&run.records, *server)?));
         return run.header.servers.iter().filter_map(format_line).collect();
     }
     let (scripted, real): (Vec<Server>, Vec<Server>) =
         run.header.servers.iter().partition(|server| run.header.scripted.contains(server));
-    let states: Vec<(Server, Option<State>)> =
-        real.into_iter().filter_map(|server| Some((server, last_state(records, server)?))).collect();
+    let states: Vec<(Server, Option<State>)> = real
+        .into_iter()
+        .filter_map(|server| Some((server, last_state(records, server)?)))
+        .collect();
     if states.is_empty() {
         return Vec::new();
     }
@@ -45,8 +49,8 @@ fn records_until_failure(run: &Run, focus: &Focus) -> usize {
     run.records.iter().rposition(is_witness).map_or(run.records.len(), |index| index + 1)
 }
 
-/// Returns the last recorded state of a server, `Some(None)` if the server is down, or `None` if it never recorded a
-/// state.
+/// Returns the last recorded state of a server, `Some(None)` if the server is down, or `None` if it
+/// never recorded a state.
 fn last_state(records: &[Record], server: Server) -> Option<Option<State>> {
     records.iter().rev().find_map(|record| match record.event {
         Event::Crash { server_id } if server_id == server => Some(None),

@@ -1,7 +1,8 @@
-//! Handles `tracing::info!` and similar macros in students' code: each event becomes a printed line.
+//! Handles `tracing::info!` and similar macros in students' code: each event becomes a printed
+//! line.
 //!
-//! Only events from students' own files are recorded. Events from library crates such as tarpc stay disabled and cost
-//! nothing.
+//! Only events from students' own files are recorded. Events from library crates such as tarpc stay
+//! disabled and cost nothing.
 
 use std::fmt::{self, Write};
 use tracing::field::{Field, Visit};
@@ -45,7 +46,8 @@ struct EventText(String);
 
 impl Visit for EventText {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
-        let name = if field.name() == "message" { String::new() } else { format!("{}=", field.name()) };
+        let name =
+            if field.name() == "message" { String::new() } else { format!("{}=", field.name()) };
         // Writing to a string cannot fail.
         let _ = write!(self.0, " {name}{value:?}");
     }

@@ -1,11 +1,14 @@
-//! A parent process that outlives the tests: it relaunches the test program as a child and waits for it.
+//! A parent process that outlives the tests: it relaunches the test program as a child and waits
+//! for it.
 //!
-//! Code that tries to terminate the program from a run's own thread is intercepted and reported like any other failure.
-//! This module handles all other causes: an exit on another thread, an external signal, the machine running out of
-//! memory, or a platform without that protection. A program that exits with code 0 before its last test must not count
-//! as a pass, and only another process can detect that.
+//! Code that tries to terminate the program from a run's own thread is intercepted and reported
+//! like any other failure. This module handles all other causes: an exit on another thread, an
+//! external signal, the machine running out of memory, or a platform without that protection. A
+//! program that exits with code 0 before its last test must not count as a pass, and only another
+//! process can detect that.
 //!
-//! The child's standard input is a pipe through which it reports its progress to the parent, one line per event.
+//! The child's standard input is a pipe through which it reports its progress to the parent, one
+//! line per event.
 //!
 //! Under a debugger there is only one process.
 //!
@@ -26,8 +29,8 @@ const MAX_PRINTED_LINES: usize = 20;
 /// The pipe to the parent process.
 static PARENT_PIPE: OnceLock<File> = OnceLock::new();
 
-/// Calls `run_tests` in a child process and returns its exit code. If the child cannot be started, the tests run in this
-/// process.
+/// Calls `run_tests` in a child process and returns its exit code. If the child cannot be started,
+/// the tests run in this process.
 pub(crate) fn supervise(run_tests: impl FnOnce() -> u8) -> u8 {
     if std::env::var(PARENT_PID_VAR).is_ok_and(|pid| Some(pid) == parent_pid()) {
         connect();
@@ -38,12 +41,13 @@ pub(crate) fn supervise(run_tests: impl FnOnce() -> u8) -> u8 {
     if is_debugged() { run_tests() } else { run_child().unwrap_or_else(run_tests) }
 }
 
-/// Returns whether a debugger is attached to this process, since it would not follow the child. Only Linux can detect
-/// this; on other systems, set `RAFTLAB_ONE_PROCESS` when debugging.
+/// Returns whether a debugger is attached to this process, since it would not follow the child.
+/// Only Linux can detect this; on other systems, set `RAFTLAB_ONE_PROCESS` when debugging.
 fn is_debugged() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let tracer = status.lines().find_map(|line| line.strip_prefix("TracerPid:"));
-    tracer.is_some_and(|tracer| tracer.trim() != "0") || std::env::var_os("RAFTLAB_ONE_PROCESS").is_some()
+    tracer.is_some_and(|tracer| tracer.trim() != "0")
+        || std::env::var_os("RAFTLAB_ONE_PROCESS").is_some()
 }
 
 /// Returns the process ID of the parent, or `None` on platforms that do not report it.
@@ -94,10 +98,11 @@ fn run_child() -> Option<u8> {
         return Some(u8::try_from(code).unwrap_or(FAILURE_EXIT_CODE));
     }
     let running: Vec<String> = running.into_iter().collect();
-    let suffix = if running.is_empty() { String::new() } else { format!(" during {}", running.join(", ")) };
+    let suffix =
+        if running.is_empty() { String::new() } else { format!(" during {}", running.join(", ")) };
     eprintln!(
-        "\nerror: the test program ended early{suffix} ({status}). Tests without a result did not pass. The whole \
-         program was terminated, either by the code under test or externally."
+        "\nerror: the test program ended early{suffix} ({status}). Tests without a result did not \
+         pass. The whole program was terminated, either by the code under test or externally."
     );
     if !printed_lines.is_empty() {
         eprintln!("Last lines printed by the code:");

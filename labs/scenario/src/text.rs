@@ -16,7 +16,8 @@ pub fn list<T: ToString>(items: &[T]) -> String {
 
 /// Quotes a path or name if necessary, so that it can be pasted into a shell.
 pub fn shell_word(text: &str) -> Cow<'_, str> {
-    let is_plain = |character: char| character.is_alphanumeric() || "-_./\\:=,+@%~".contains(character);
+    let is_plain =
+        |character: char| character.is_alphanumeric() || "-_./\\:=,+@%~".contains(character);
     let is_plain = |character: char| is_plain(character) && (cfg!(windows) || character != '\\');
     if !text.is_empty() && text.chars().all(is_plain) {
         Cow::Borrowed(text)

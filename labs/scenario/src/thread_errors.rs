@@ -1,4 +1,5 @@
-//! Describes how code blocked or terminated its whole thread: one sentence for the error, one for the remedy.
+//! Describes how code blocked or terminated its whole thread: one sentence for the error, one for
+//! the remedy.
 
 use crate::text::seconds;
 use labrpc_interpose::{Misuse as ThreadMisuse, Stuck};
@@ -22,12 +23,13 @@ impl StuckThread {
             Some((node, ns)) => format!("At {}, {node}", seconds(ns)),
             None => "The code under test".to_owned(),
         };
-        let location = self.location.as_ref().map_or_else(String::new, |location| format!(" ({location})"));
+        let location =
+            self.location.as_ref().map_or_else(String::new, |location| format!(" ({location})"));
         let misuse = match self.reason {
             Stuck::Loop => "is stuck in an endless loop: it neither returns nor waits at an .await",
             Stuck::Lock => {
-                "blocks its thread forever: it waits for a lock or a message that only other code on the same \
-                 thread could provide"
+                "blocks its thread forever: it waits for a lock or a message that only other code \
+                 on the same thread could provide"
             }
             Stuck::Memory => "uses more than 1 GiB of memory",
             Stuck::Stack => "overflows its stack through infinite recursion",
@@ -43,24 +45,27 @@ impl StuckThread {
     pub(crate) fn remedy(&self) -> &'static str {
         match self.reason {
             Stuck::Loop => {
-                "No other task can run while the loop is spinning. Make sure the loop terminates, or .await a \
-                 message or a timer in every iteration."
+                "No other task can run while the loop is spinning. Make sure the loop terminates, \
+                 or .await a message or a timer in every iteration."
             }
             Stuck::Lock => {
-                "Release locks before you .await, and never let servers share a lock through a static. \
-                 Alternatively, use the async locks and channels in tokio::sync."
+                "Release locks before you .await, and never let servers share a lock through a \
+                 static. Alternatively, use the async locks and channels in tokio::sync."
             }
-            Stuck::Memory => "Look for a collection that only ever grows, or a queue that is never emptied.",
+            Stuck::Memory => {
+                "Look for a collection that only ever grows, or a queue that is never emptied."
+            }
             Stuck::Stack => "Make sure the recursion terminates, or rewrite it as a loop.",
             Stuck::Exit | Stuck::Signal(_) => {
-                "This would skip all remaining tests. If your code cannot continue, panic instead: the report will \
-                 show where and why."
+                "This would skip all remaining tests. If your code cannot continue, panic instead: \
+                 the report will show where and why."
             }
         }
     }
 }
 
-/// Describes why code stopped outside of a simulation, as a phrase that completes the sentence "the code …".
+/// Describes why code stopped outside of a simulation, as a phrase that completes the sentence "the
+/// code …".
 pub fn describe_abort(abort: Abort) -> String {
     match abort {
         Abort::NotImplemented(stub) => format!("panicked: not implemented: {}", stub.what),
@@ -73,7 +78,8 @@ pub fn describe_abort(abort: Abort) -> String {
     }
 }
 
-/// Returns a description of the misuse, phrased to follow the node's name, and advice on what to do instead.
+/// Returns a description of the misuse, phrased to follow the node's name, and advice on what to do
+/// instead.
 pub(crate) fn describe_misuse(misuse: Misuse) -> (String, &'static str) {
     match misuse {
         Misuse::Thread(ThreadMisuse::Sleep(time)) => (
@@ -82,8 +88,9 @@ pub(crate) fn describe_misuse(misuse: Misuse) -> (String, &'static str) {
         ),
         Misuse::Thread(ThreadMisuse::Thread) => (
             "starts an operating system thread".to_owned(),
-            "The seed does not control thread scheduling, and a server crash does not stop the thread. Use \
-             tokio::spawn: a task runs concurrently with the others and stops when its server does.",
+            "The seed does not control thread scheduling, and a server crash does not stop the \
+             thread. Use tokio::spawn: a task runs concurrently with the others and stops when its \
+             server does.",
         ),
         Misuse::Thread(ThreadMisuse::Wait) => (
             "blocks its whole thread until a timeout expires".to_owned(),
@@ -91,8 +98,9 @@ pub(crate) fn describe_misuse(misuse: Misuse) -> (String, &'static str) {
         ),
         Misuse::Tokio(function) => (
             format!("calls {function}, which needs a second thread"),
-            "A server has only one thread, here and in the real cluster. Do the work inline. If it takes a long \
-             time, call tokio::task::yield_now().await periodically so that other tasks can run.",
+            "A server has only one thread, here and in the real cluster. Do the work inline. If it \
+             takes a long time, call tokio::task::yield_now().await periodically so that other \
+             tasks can run.",
         ),
     }
 }

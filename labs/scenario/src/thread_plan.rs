@@ -1,7 +1,9 @@
-//! The thread-local plan. It lets a plan reach the simulated world without the scenario knowing about plans.
+//! The thread-local plan. It lets a plan reach the simulated world without the scenario knowing
+//! about plans.
 //!
-//! The code that judges runs sets the plan of its own thread ([`with_plan`]). Each run's thread receives a copy
-//! ([`set`]), which the simulated world reads. A thread without a plan uses the default one, which changes nothing.
+//! The code that judges runs sets the plan of its own thread ([`with_plan`]). Each run's thread
+//! receives a copy ([`set`]), which the simulated world reads. A thread without a plan uses the
+//! default one, which changes nothing.
 
 use labrpc_sim::Plan;
 use std::cell::RefCell;
@@ -12,8 +14,8 @@ thread_local! {
     static COMMAND: RefCell<Option<String>> = RefCell::default();
 }
 
-/// Calls `action` and applies the plan to every run that it starts. Reports show `command` as the way to reproduce
-/// them.
+/// Calls `action` and applies the plan to every run that it starts. Reports show `command` as the
+/// way to reproduce them.
 pub(crate) fn with_plan<T>(plan: &Plan, command: Option<&str>, action: impl FnOnce() -> T) -> T {
     let before = (PLAN.replace(plan.clone()), COMMAND.replace(command.map(str::to_owned)));
     let result = action();

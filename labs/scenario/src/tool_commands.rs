@@ -1,4 +1,5 @@
-//! The machine-mode commands that use a target's [`Tools`]: `play`, `retell`, `cores`, `bounds` and `explore`.
+//! The machine-mode commands that use a target's [`Tools`]: `play`, `retell`, `cores`, `bounds` and
+//! `explore`.
 
 use crate::guard::{self, GuardError, GuardOptions};
 use crate::judged_run::{TracePolicy, judge_finished_run};
@@ -39,14 +40,17 @@ pub(crate) fn play(tools: Option<&Tools>, arguments: &[String]) -> anyhow::Resul
     })?;
     cores.iter().try_for_each(|socket| process::use_cores(socket))?;
     let file = PathBuf::from(file.context("play needs --script FILE")?);
-    let text = tracecheck::text::read(&file).with_context(|| format!("cannot read {}", file.display()))?;
+    let text =
+        tracecheck::text::read(&file).with_context(|| format!("cannot read {}", file.display()))?;
     let traces = match trace {
         Some(trace) => TracePolicy::File(PathBuf::from(trace)),
         None => TracePolicy::Failing(trace_file::directory()),
     };
     let is_counterexample = text.starts_with(COUNTEREXAMPLE_HEADER);
-    let options = GuardOptions { name: "a script", seed: None, memory: guard::MAX_MEMORY, full_limits: true };
-    let run = guard::guard(options, move || play(&text), Ok).unwrap_or_else(|error| Err(no_run_error(error)));
+    let options =
+        GuardOptions { name: "a script", seed: None, memory: guard::MAX_MEMORY, full_limits: true };
+    let run = guard::guard(options, move || play(&text), Ok)
+        .unwrap_or_else(|error| Err(no_run_error(error)));
     let run = run.with_context(|| file.display().to_string())?;
     if let Some(message) = outdated_message(&run).filter(|_| is_counterexample) {
         bail!("{}: {message}", file.display());
@@ -55,24 +59,34 @@ pub(crate) fn play(tools: Option<&Tools>, arguments: &[String]) -> anyhow::Resul
 }
 
 /// Executes `retell SCENARIO SEED`.
-pub(crate) fn convert_to_script(tools: Option<&Tools>, name: &str, seed: &str) -> anyhow::Result<()> {
+pub(crate) fn convert_to_script(
+    tools: Option<&Tools>,
+    name: &str,
+    seed: &str,
+) -> anyhow::Result<()> {
     let to_script = tools.context("this test target cannot convert runs into scripts")?.to_script;
-    let seed = seed.parse().map_err(|_| anyhow!("invalid seed `{seed}`; expected a whole number"))?;
-    let options =
-        GuardOptions { name: "a run", seed: Some(seed), memory: guard::MAX_MEMORY, full_limits: true };
+    let seed =
+        seed.parse().map_err(|_| anyhow!("invalid seed `{seed}`; expected a whole number"))?;
+    let options = GuardOptions {
+        name: "a run",
+        seed: Some(seed),
+        memory: guard::MAX_MEMORY,
+        full_limits: true,
+    };
     let name = name.to_owned();
     let on_stuck = |_| bail!("the code got stuck, so the run cannot be converted into a script");
-    let script = guard::guard(options, move || to_script(&name, seed), on_stuck).map_err(no_run_error)??;
+    let script =
+        guard::guard(options, move || to_script(&name, seed), on_stuck).map_err(no_run_error)??;
     print(&Line::Retold { script })
 }
 
-/// Returns a message if the next step of a counterexample is not possible. That is not a bug: the code has changed
-/// since the counterexample was found.
+/// Returns a message if the next step of a counterexample is not possible. That is not a bug: the
+/// code has changed since the counterexample was found.
 fn outdated_message(run: &Run) -> Option<String> {
     match &run.ending {
         Ending::Expectation(unmet) if unmet.source == STEP_SOURCE => Some(format!(
-            "this counterexample no longer applies, because the code behaves differently now ({}). Run \
-             `cargo labs explore` to search for another one",
+            "this counterexample no longer applies, because the code behaves differently now ({}). \
+             Run `cargo labs explore` to search for another one",
             unmet.line.as_deref().unwrap_or("a step is not possible")
         )),
         _ => None,
@@ -81,18 +95,24 @@ fn outdated_message(run: &Run) -> Option<String> {
 
 /// Executes `cores SOCKET` until the parent process exits.
 pub(crate) fn cores(tools: Option<&Tools>, socket: &str) -> anyhow::Result<()> {
-    process::serve(socket, tools.context("this test target cannot run servers in separate processes")?.answer)
+    process::serve(
+        socket,
+        tools.context("this test target cannot run servers in separate processes")?.answer,
+    )
 }
 
 /// Executes `bounds`.
 pub(crate) fn bounds(tools: Option<&Tools>) -> anyhow::Result<()> {
-    for Preset { name, sentence, numbers } in tools.map(|tools| (tools.presets)()).unwrap_or_default() {
+    for Preset { name, sentence, numbers } in
+        tools.map(|tools| (tools.presets)()).unwrap_or_default()
+    {
         print(&Line::Preset(PresetLine { name, sentence, bounds: numbers }))?;
     }
     Ok(())
 }
 
-/// Executes `explore --bounds TEXT [--digest yes] [--out DIR]`. Writes counterexamples to the directory.
+/// Executes `explore --bounds TEXT [--digest yes] [--out DIR]`. Writes counterexamples to the
+/// directory.
 pub(crate) fn explore(tools: Option<&Tools>, arguments: &[String]) -> anyhow::Result<()> {
     let explore = tools.context("this test target does not support explorations")?.explore;
     let mut bounds = None;
@@ -105,19 +125,26 @@ pub(crate) fn explore(tools: Option<&Tools>, arguments: &[String]) -> anyhow::Re
         _ => false,
     })?;
     let bounds = bounds.context("explore needs --bounds TEXT")?;
-    let directory = directory.map_or_else(|| trace_file::directory().join("explore"), PathBuf::from);
+    let directory =
+        directory.map_or_else(|| trace_file::directory().join("explore"), PathBuf::from);
     let exploration = match search(explore, bounds.clone(), digest.is_some())? {
         Ok(exploration) => exploration,
-        Err((reached, on_stuck)) => return print(&Line::Explored(stuck_line(&bounds, reached, &on_stuck))),
+        Err((reached, on_stuck)) => {
+            return print(&Line::Explored(stuck_line(&bounds, reached, &on_stuck)));
+        }
     };
     // Counterexamples for different bounds go in different files.
     let format_bounds = || exploration.bounds.replace('=', "").replace(' ', "-");
-    let file =
-        if bounds == exploration.name { bounds } else { format!("{}-{}", exploration.name, format_bounds()) };
+    let file = if bounds == exploration.name {
+        bounds
+    } else {
+        format!("{}-{}", exploration.name, format_bounds())
+    };
     print(&Line::Explored(explored_line(exploration, &directory, &file)?))
 }
 
-/// Runs the exploration and prints its progress. If the code under test gets stuck, returns the progress so far.
+/// Runs the exploration and prints its progress. If the code under test gets stuck, returns the
+/// progress so far.
 fn search(
     explore: Explore,
     bounds: String,
@@ -135,14 +162,16 @@ fn search(
         explore(&bounds, digest, &mut on_progress).map(Ok)
     };
     // Millions of states may need all of the machine's memory.
-    let options = GuardOptions { name: "explore", seed: None, memory: usize::MAX, full_limits: true };
+    let options =
+        GuardOptions { name: "explore", seed: None, memory: usize::MAX, full_limits: true };
     // The code may get stuck while a counterexample is being played.
     let from_saved = |run: Run| match run.ending {
         Ending::Stuck(stuck) => Ok(Err(stuck)),
         _ => bail!("the counterexample script did not finish"),
     };
     // The stuck thread may hold this lock.
-    let with_progress = |stuck| (latest.try_lock().map(|reached| reached.clone()).unwrap_or_default(), stuck);
+    let with_progress =
+        |stuck| (latest.try_lock().map(|reached| reached.clone()).unwrap_or_default(), stuck);
     match guard::guard(options, run_search, from_saved) {
         Ok(exploration) => Ok(exploration?.map_err(with_progress)),
         Err(GuardError::Stuck(stuck)) => Ok(Err(with_progress(stuck))),
@@ -153,12 +182,16 @@ fn search(
 fn no_run_error(error: GuardError) -> anyhow::Error {
     match error {
         GuardError::KitPanic(message) => {
-            anyhow!("the test kit itself panicked: {message}. This is a bug in the kit; please report it")
+            anyhow!(
+                "the test kit itself panicked: {message}. This is a bug in the kit; please report \
+                 it"
+            )
         }
         GuardError::Stuck(on_stuck) => anyhow!(on_stuck.message()),
         GuardError::NoProgress(reason) => anyhow!("{reason}. If the machine was busy, try again"),
         GuardError::NotStarted => anyhow!(
-            "the run was not started because stuck code from earlier runs is still holding too much memory"
+            "the run was not started because stuck code from earlier runs is still holding too \
+             much memory"
         ),
     }
 }
@@ -176,14 +209,20 @@ fn stuck_line(bounds: &str, progress: ExplorationProgress, stuck: &StuckThread) 
 }
 
 /// Returns the result of an exploration. Any counterexample is written to files named after `file`.
-fn explored_line(exploration: Exploration, directory: &Path, file: &str) -> anyhow::Result<ExploredLine> {
+fn explored_line(
+    exploration: Exploration,
+    directory: &Path,
+    file: &str,
+) -> anyhow::Result<ExploredLine> {
     let Exploration { name, bounds, numbers, reached, found: outcome } = exploration;
-    let numbers = numbers.into_iter().map(|(key, number, meaning)| (key, (number, meaning))).collect();
+    let numbers =
+        numbers.into_iter().map(|(key, number, meaning)| (key, (number, meaning))).collect();
     let mut line = ExploredLine { name, bounds, numbers, reached, ..ExploredLine::default() };
     match outcome {
         ExplorationOutcome::NoViolation if line.reached.steps == 0 => {
             line.unfinished = Some(
-                "nothing can happen within these bounds. Increase them, for example timeouts=2".to_owned(),
+                "nothing can happen within these bounds. Increase them, for example timeouts=2"
+                    .to_owned(),
             );
         }
         ExplorationOutcome::NoViolation => line.covered = true,
@@ -192,12 +231,14 @@ fn explored_line(exploration: Exploration, directory: &Path, file: &str) -> anyh
             let trace = directory.join(format!("{file}.jsonl"));
             let file = directory.join(format!("{file}.script"));
             let header = format!(
-                "{COUNTEREXAMPLE_HEADER}{property} ({source}):\n# {sentence}.\n# To play it again: cargo labs play \
-                 FILE\n"
+                "{COUNTEREXAMPLE_HEADER}{property} ({source}):\n# {sentence}.\n# To play it again: \
+                 cargo labs play FILE\n"
             );
-            let write_result =
-                std::fs::create_dir_all(directory).and_then(|()| std::fs::write(&file, header + &script));
-            write_result.with_context(|| format!("cannot write the counterexample to {}", file.display()))?;
+            let write_result = std::fs::create_dir_all(directory)
+                .and_then(|()| std::fs::write(&file, header + &script));
+            write_result.with_context(|| {
+                format!("cannot write the counterexample to {}", file.display())
+            })?;
             let run = judge(&file, *run, &TracePolicy::File(trace));
             line.broken = Some(format!("{property} ({source}): {sentence}"));
             line.script = Some(trace_file::display(&file));
@@ -210,8 +251,9 @@ fn explored_line(exploration: Exploration, directory: &Path, file: &str) -> anyh
 
 /// Judges a script's run in the same way as a scenario's.
 fn judge(file: &Path, run: Run, traces: &TracePolicy) -> RunLine {
-    let name =
-        file.file_stem().map_or_else(|| "script".to_owned(), |stem| stem.to_string_lossy().into_owned());
+    let name = file
+        .file_stem()
+        .map_or_else(|| "script".to_owned(), |stem| stem.to_string_lossy().into_owned());
     let command = format!("cargo labs play {}", shell_word(&trace_file::display(file)));
     let scenario = Scenario {
         name: name.leak(),
@@ -231,8 +273,12 @@ fn set(slot: &mut Option<String>, value: &str) -> bool {
     true
 }
 
-/// Parses options that each take a value. `accept` stores an option, or returns false if it is unknown.
-fn parse_options(arguments: &[String], mut accept: impl FnMut(&str, &str) -> bool) -> anyhow::Result<()> {
+/// Parses options that each take a value. `accept` stores an option, or returns false if it is
+/// unknown.
+fn parse_options(
+    arguments: &[String],
+    mut accept: impl FnMut(&str, &str) -> bool,
+) -> anyhow::Result<()> {
     arguments.chunks(2).try_for_each(|pair| match pair {
         [option, value] if accept(option, value) => Ok(()),
         [option, _] => bail!("unknown option {option}"),

@@ -1,4 +1,5 @@
-//! What a test target offers to `cargo labs` in addition to its scenarios: script playback and bounded exploration.
+//! What a test target offers to `cargo labs` in addition to its scenarios: script playback and
+//! bounded exploration.
 
 use crate::line::ExplorationProgress;
 use crate::process::RequestHandler;
@@ -22,8 +23,9 @@ pub struct Tools {
 /// Plays a script, given as text.
 pub type Play = fn(text: &str) -> anyhow::Result<Run>;
 
-/// Explores all runs within the bounds, which are given as text. Returns an error if the text is invalid. With
-/// `digest`, also computes [`ExplorationProgress::observed`]. Calls `progress` periodically.
+/// Explores all runs within the bounds, which are given as text. Returns an error if the text is
+/// invalid. With `digest`, also computes [`ExplorationProgress::observed`]. Calls `progress`
+/// periodically.
 pub type Explore = fn(
     bounds: &str,
     digest: bool,
@@ -61,7 +63,8 @@ pub struct Exploration {
 pub enum ExplorationOutcome {
     /// All states within the bounds were visited, and none of them violates a property.
     NoViolation,
-    /// Not all states were visited, so a violation may remain undetected. The sentence gives the reason.
+    /// Not all states were visited, so a violation may remain undetected. The sentence gives the
+    /// reason.
     Unfinished(String),
     /// A property is violated.
     Violation {

@@ -1,8 +1,8 @@
 //! Trace files: their location, content and hash.
 //!
-//! Unless a rule was violated, the trace file of a failed run also records why it failed, so that readers see the
-//! report's summary first. Rejected: storing the reason in a separate file, because trace files are shared on their
-//! own.
+//! Unless a rule was violated, the trace file of a failed run also records why it failed, so that
+//! readers see the report's summary first. Rejected: storing the reason in a separate file, because
+//! trace files are shared on their own.
 
 use crate::judge::Failure;
 use crate::line::CauseKind;
@@ -24,13 +24,16 @@ pub(crate) fn hash(run: &Run) -> u128 {
     xxh3_128(&bytes)
 }
 
-/// Returns the directory for traces of failing runs: `RAFTLAB_TRACE_DIR`, or `raftlab` in cargo's target directory.
+/// Returns the directory for traces of failing runs: `RAFTLAB_TRACE_DIR`, or `raftlab` in cargo's
+/// target directory.
 pub(crate) fn directory() -> PathBuf {
-    if let Some(directory) = std::env::var_os("RAFTLAB_TRACE_DIR").filter(|value| !value.is_empty()) {
+    if let Some(directory) = std::env::var_os("RAFTLAB_TRACE_DIR").filter(|value| !value.is_empty())
+    {
         return PathBuf::from(directory);
     }
-    // A test binary is in `target/debug/deps`. Cargo runs it in its package's directory, where a relative
-    // CARGO_TARGET_DIR would be wrong, so that variable is used only if the binary was moved.
+    // A test binary is in `target/debug/deps`. Cargo runs it in its package's directory, where a
+    // relative CARGO_TARGET_DIR would be wrong, so that variable is used only if the binary was
+    // moved.
     let binary = std::env::current_exe().unwrap_or_default();
     let deps = binary.ancestors().find(|path| path.file_name().is_some_and(|name| name == "deps"));
     let target = deps.and_then(|deps| deps.parent()?.parent()).map(Path::to_owned);
@@ -38,8 +41,8 @@ pub(crate) fn directory() -> PathBuf {
     target.unwrap_or_else(|| PathBuf::from("target")).join("raftlab")
 }
 
-/// Returns the path as students would type it: relative to the workspace root if it is in the workspace's target
-/// directory.
+/// Returns the path as students would type it: relative to the workspace root if it is in the
+/// workspace's target directory.
 pub(crate) fn display(path: &Path) -> String {
     let workspace = path
         .ancestors()
@@ -51,19 +54,22 @@ pub(crate) fn display(path: &Path) -> String {
     relative_path.unwrap_or(path).display().to_string()
 }
 
-/// Writes the run's trace as JSON lines, through the same layer as real servers. Creates the directory if necessary.
+/// Writes the run's trace as JSON lines, through the same layer as real servers. Creates the
+/// directory if necessary.
 pub(crate) fn write(path: &Path, run: &Run, failure: Option<&Failure>) -> io::Result<()> {
     if let Some(directory) = path.parent() {
         std::fs::create_dir_all(directory)?;
     }
     let lines = JsonLines::new(BufWriter::new(File::create(path)?), &run.header)?;
-    let ending = failure.and_then(failure_reason).map(|reason| closing_records(&run.records, reason));
+    let ending =
+        failure.and_then(failure_reason).map(|reason| closing_records(&run.records, reason));
     let (kept_count, ending) = ending.unwrap_or((run.records.len(), Vec::new()));
     lines.listen(|| run.records[..kept_count].iter().chain(&ending).for_each(labrpc::emit));
     lines.finish()
 }
 
-/// Returns why the run failed, or `None` if judging the trace finds that again, as it does for the kit's own rules.
+/// Returns why the run failed, or `None` if judging the trace finds that again, as it does for the
+/// kit's own rules.
 fn failure_reason(failure: &Failure) -> Option<Failed> {
     let message = failure.message();
     let rest = failure.lines.get(1..)?;
@@ -72,7 +78,8 @@ fn failure_reason(failure: &Failure) -> Option<Failed> {
         CauseKind::Rule if failure.rule.and_then(tracecheck::rule).is_some() => return None,
         // The location of a panic is more useful than the second sentence.
         CauseKind::Panic => {
-            let location = failure.location().map_or_else(String::new, |location| format!(" ({location})"));
+            let location =
+                failure.location().map_or_else(String::new, |location| format!(" ({location})"));
             (format!("{message}{location}"), None)
         }
         _ => (message.to_owned(), rest.first().map(|(_, text)| text.clone())),

@@ -43,9 +43,9 @@ impl Seeds {
         !scenario.seeded || matches!(self, Seeds::UpTo(count) if count >= SEEDS)
     }
 
-    /// Returns whether to repeat a passing run. Only the first seed is repeated, because code that reads a clock is
-    /// nondeterministic whatever the seed. Scripts are not repeated: some spend seconds exploring, and the lab's other
-    /// scenarios run the same code.
+    /// Returns whether to repeat a passing run. Only the first seed is repeated, because code that
+    /// reads a clock is nondeterministic whatever the seed. Scripts are not repeated: some spend
+    /// seconds exploring, and the lab's other scenarios run the same code.
     pub(crate) fn repeat(self, scenario: &Scenario, seed: u64) -> RepeatPolicy {
         if scenario.seeded && *self.for_scenario(scenario).start() == seed {
             RepeatPolicy::All
@@ -58,7 +58,8 @@ impl Seeds {
 /// Parses the command line. Exits on `--help` or invalid arguments.
 pub(crate) fn arguments() -> Arguments {
     // libtest also accepts both spellings.
-    let normalize = |argument| if argument == "--no-capture" { "--nocapture".into() } else { argument };
+    let normalize =
+        |argument| if argument == "--no-capture" { "--nocapture".into() } else { argument };
     let mut arguments = Arguments::from_iter(std::env::args_os().map(normalize));
     for name in arguments.filter.iter_mut().chain(&mut arguments.skip) {
         *name = crate::current_name(name).to_owned();
@@ -72,12 +73,17 @@ pub(crate) fn unmatched_filter<'a>(
     mut names: impl Iterator<Item = &'a str>,
 ) -> Option<&str> {
     let filter = arguments.filter.as_deref().filter(|_| !arguments.list)?;
-    let is_selected = |name: &str| if arguments.exact { name == filter } else { name.contains(filter) };
+    let is_selected =
+        |name: &str| if arguments.exact { name == filter } else { name.contains(filter) };
     (!names.any(is_selected)).then_some(filter)
 }
 
 /// Runs the selected tests.
-pub(crate) fn main(arguments: &Arguments, scenarios: &[Scenario], extra_tests: Vec<ExtraTest>) -> u8 {
+pub(crate) fn main(
+    arguments: &Arguments,
+    scenarios: &[Scenario],
+    extra_tests: Vec<ExtraTest>,
+) -> u8 {
     if arguments.nocapture {
         output::show_prints();
     }
@@ -126,8 +132,8 @@ fn save_result(scenario: &Scenario, failed_seed: Option<u64>) {
     let _ = last.save(&trace_file::directory());
 }
 
-/// Appends the scenario, the seed, the number of events and the trace hash to the file named by `RAFTLAB_HASHES`, if
-/// set, so that runs can be compared across processes.
+/// Appends the scenario, the seed, the number of events and the trace hash to the file named by
+/// `RAFTLAB_HASHES`, if set, so that runs can be compared across processes.
 fn write_hash(scenario: &Scenario, seed: u64, judged_run: &JudgedRun) -> anyhow::Result<()> {
     let Some(path) = std::env::var_os("RAFTLAB_HASHES").filter(|path| !path.is_empty()) else {
         return Ok(());
@@ -141,7 +147,8 @@ fn write_hash(scenario: &Scenario, seed: u64, judged_run: &JudgedRun) -> anyhow:
     write_result.map_err(|error| {
         let path = Path::new(&path).display();
         anyhow!(
-"cannot write to {path} (set in RAFTLAB_HASHES): {error}. Choose another file or unset the variable."
+"cannot write to {path} (set in RAFTLAB_HASHES): {error}. Choose another file or unset the \
+ variable."
         )
     })
 }
@@ -152,8 +159,8 @@ fn seeds_from_environment() -> anyhow::Result<Seeds> {
     match (count, seed) {
         (Some(_), Some(_)) => {
             bail!(
-                "RAFTLAB_SEEDS and RAFTLAB_SEED are both set; unset one of them. RAFTLAB_SEEDS sets the number of \
-                seeds, while RAFTLAB_SEED selects a single seed"
+                "RAFTLAB_SEEDS and RAFTLAB_SEED are both set; unset one of them. RAFTLAB_SEEDS \
+                 sets the number of seeds, while RAFTLAB_SEED selects a single seed"
             )
         }
         (Some(0), None) => bail!("RAFTLAB_SEEDS must be at least 1"),

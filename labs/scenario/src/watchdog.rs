@@ -1,10 +1,11 @@
 //! Detects runs that hang. This is the only module in which real time matters.
 //!
-//! The simulation itself ends a run in which nothing can happen, or in which too much happens at one instant, but it
-//! cannot stop a function that never returns. The watchdog detects such a function from the CPU time that its thread
-//! has used since the last turn started or ended. A thread that uses no CPU time, because the machine is busy or the
-//! code is waiting for something outside the simulation, is abandoned after a longer real-time timeout, and its run is
-//! not judged.
+//! The simulation itself ends a run in which nothing can happen, or in which too much happens at
+//! one instant, but it cannot stop a function that never returns. The watchdog detects such a
+//! function from the CPU time that its thread has used since the last turn started or ended. A
+//! thread that uses no CPU time, because the machine is busy or the code is waiting for something
+//! outside the simulation, is abandoned after a longer real-time timeout, and its run is not
+//! judged.
 //!
 //! Real time alone never makes a run fail.
 
@@ -16,21 +17,23 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Once, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Real time after which a scenario is first reported on standard error as still running. `RAFTLAB_PATIENCE` overrides
-/// it.
+/// Real time after which a scenario is first reported on standard error as still running.
+/// `RAFTLAB_PATIENCE` overrides it.
 const REPORT_DELAY: Duration = Duration::from_secs(20);
 /// Interval between subsequent reports for the same run.
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 /// How often the runs are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// Maximum CPU time for one turn of a node's code. `RAFTLAB_TURN` overrides it. Correct code needs well under 1% of it.
+/// Maximum CPU time for one turn of a node's code. `RAFTLAB_TURN` overrides it. Correct code needs
+/// well under 1% of it.
 const MAX_TURN_CPU: Duration = Duration::from_secs(3);
 /// The limit that applies instead once a function is known to loop forever.
 const MAX_TURN_CPU_IF_KNOWN: Duration = Duration::from_millis(100);
 /// Multiplier for the CPU time limit between turns, because an exploration takes seconds.
 const CPU_FACTOR_BETWEEN_TURNS: u32 = 40;
-/// Maximum real time that a turn can wait for a lock or for a message from another thread. After that, the run is
-/// abandoned and retried on its own. If the per-turn CPU time limit is lower, it caps this wait too.
+/// Maximum real time that a turn can wait for a lock or for a message from another thread. After
+/// that, the run is abandoned and retried on its own. If the per-turn CPU time limit is lower, it
+/// caps this wait too.
 const MAX_LOCK_WAIT: Duration = Duration::from_secs(1);
 /// Maximum real time that a turn can last without using any CPU time. `RAFTLAB_STILL` overrides it.
 const MAX_IDLE_TIME: Duration = Duration::from_secs(60);
@@ -42,8 +45,8 @@ const MIN_CPU_IF_ACTIVE: Duration = Duration::from_millis(200);
 /// A watched run.
 pub(crate) struct WatchedRun {
     pub(crate) name: &'static str,
-    /// `None` if this is not a scenario run. Other work reports its own progress, so the watchdog prints no notices for
-    /// it.
+    /// `None` if this is not a scenario run. Other work reports its own progress, so the watchdog
+    /// prints no notices for it.
     pub(crate) seed: Option<u64>,
     /// Whether the full timeouts apply even if another run has already revealed an infinite loop.
     pub(crate) full_limits: bool,
@@ -128,11 +131,15 @@ pub(crate) fn max_turn_cpu(full_limits: bool) -> Duration {
 }
 
 fn turn_limit(max_cpu: Duration, full_limits: bool) -> Duration {
-    if !full_limits && endless_loops::is_any_known() { max_cpu.min(MAX_TURN_CPU_IF_KNOWN) } else { max_cpu }
+    if !full_limits && endless_loops::is_any_known() {
+        max_cpu.min(MAX_TURN_CPU_IF_KNOWN)
+    } else {
+        max_cpu
+    }
 }
 
-/// Returns the real-time timeout for responses from a server's process. It is slightly shorter than the limit for idle
-/// runs.
+/// Returns the real-time timeout for responses from a server's process. It is slightly shorter than
+/// the limit for idle runs.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub(crate) fn response_timeout() -> Duration {
     with_table(|table| table.max_idle_time) * 5 / 6
@@ -154,13 +161,17 @@ fn env_number(variable: &str, unit: &str, example: u64) -> anyhow::Result<Option
 /// Starts watching a run.
 pub(crate) fn watch(subject: WatchedRun) -> WatchGuard {
     THREAD.call_once(|| {
-        // If this thread cannot be started, stuck code goes undetected, but such a machine has bigger problems.
+        // If this thread cannot be started, stuck code goes undetected, but such a machine has
+        // bigger problems.
         drop(std::thread::Builder::new().name("watchdog".to_owned()).spawn(|| {
             loop {
                 std::thread::sleep(CHECK_INTERVAL);
                 supervisor::exit_with_parent();
                 with_table(|table| {
-                    table.active_runs.iter_mut().for_each(|run| run.check(table.turn, table.max_idle_time))
+                    table
+                        .active_runs
+                        .iter_mut()
+                        .for_each(|run| run.check(table.turn, table.max_idle_time))
                 });
             }
         }));
@@ -171,7 +182,13 @@ pub(crate) fn watch(subject: WatchedRun) -> WatchGuard {
         table.next_number += 1;
         let now = Instant::now();
         let progress = (0, now, Duration::ZERO);
-        table.active_runs.push(ActiveRun { number, subject, started_at: now, next_report, progress });
+        table.active_runs.push(ActiveRun {
+            number,
+            subject,
+            started_at: now,
+            next_report,
+            progress,
+        });
         WatchGuard(number)
     })
 }
@@ -211,7 +228,9 @@ impl ActiveRun {
         let is_idle = cpu_used.is_none_or(|cpu_used| cpu_used < MIN_CPU_IF_ACTIVE);
         if last_progress.elapsed() >= max_idle_time && is_idle {
             let seconds = max_idle_time.as_secs();
-            give_up(format!("The run made no progress for {seconds} s of real time and used no CPU time"));
+            give_up(format!(
+                "The run made no progress for {seconds} s of real time and used no CPU time"
+            ));
         }
     }
 }

@@ -27,18 +27,21 @@ pub struct Setting {
 }
 
 thread_local! {
-    /// The rules that this thread's scenario is about. A forgotten trace event fails only the scenarios that name its rule;
-    /// otherwise it would cost nearly all points of a lab whose service works.
+    /// The rules that this thread's scenario is about. A forgotten trace event fails only the
+    /// scenarios that name its rule; otherwise it would cost nearly all points of a lab whose
+    /// service works.
     pub(crate) static REQUIRED_RULES: Cell<Option<&'static [&'static str]>> = const { Cell::new(None) };
     pub(crate) static CURRENT_SCENARIO: Cell<Option<&'static str>> = const { Cell::new(None) };
 }
 
-/// Returns the name of the scenario that this thread is running, for a `run` function that serves several.
+/// Returns the name of the scenario that this thread is running, for a `run` function that serves
+/// several.
 pub fn running() -> Option<&'static str> {
     CURRENT_SCENARIO.get()
 }
 
-/// Runs `main` in a world that a judge observes. `on_record` receives every record before the judge does.
+/// Runs `main` in a world that a judge observes. `on_record` receives every record before the judge
+/// does.
 ///
 /// # Panics
 /// Panics if something outlives its world, which is a bug in the kit.
@@ -50,7 +53,8 @@ where
     judged_boxed(setting, Box::new(on_record), Box::new(|sim| Box::pin(main(sim))))
 }
 
-/// A running scenario. Functions that take it, instead of a generic future, are compiled once and not once per scenario.
+/// A running scenario. Functions that take it, instead of a generic future, are compiled once and
+/// not once per scenario.
 pub type ScenarioFuture = Pin<Box<dyn Future<Output = ScenarioResult>>>;
 
 fn judged_boxed(
@@ -86,7 +90,8 @@ fn judged_boxed(
     let unmet: Rc<RefCell<Option<Expectation>>> = Rc::default();
     let main_sim = sim.clone();
     let unmet_slot = unmet.clone();
-    let (outcome, recording) = sim.run(async move { *unmet_slot.borrow_mut() = main(main_sim).await.err() });
+    let (outcome, recording) =
+        sim.run(async move { *unmet_slot.borrow_mut() = main(main_sim).await.err() });
     guard::clear_rescue();
     let process_ending = process::take_ending().filter(|_| violation.borrow().is_none());
     let ending = process_ending.unwrap_or_else(|| ending(outcome, violation.take(), unmet.take()));
@@ -95,8 +100,9 @@ fn judged_boxed(
     let fault_log = sim.fault_log();
     let virtual_ns = sim.now().as_nanos() as u64;
     drop(sim);
-    let judge =
-        Rc::into_inner(judge).expect("the world has been dropped, and with it the watcher").into_inner();
+    let judge = Rc::into_inner(judge)
+        .expect("the world has been dropped, and with it the watcher")
+        .into_inner();
     Run {
         verdicts: judge.finish(end),
         header,
@@ -112,7 +118,8 @@ fn judged_boxed(
 /// Maximum number of records saved from the instant at which a run got stuck.
 const MAX_LAST_INSTANT_RECORDS: usize = 1_000;
 
-/// Salvages the records of a stuck run. Returns `None` if the run got stuck while it was using them.
+/// Salvages the records of a stuck run. Returns `None` if the run got stuck while it was using
+/// them.
 fn salvage_run(sim: &Sim, judge: &RefCell<Judge>, header: Header) -> Option<Run> {
     let mut records = sim.salvage()?.records;
     // An infinite loop may have created millions of records.

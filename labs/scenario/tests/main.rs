@@ -1,5 +1,5 @@
-//! Black-box tests for the harness. This binary has two roles: it is the test suite, and it is also a fake scenario
-//! suite that the tests launch with `RAFTLAB_FAKE` set.
+//! Black-box tests for the harness. This binary has two roles: it is the test suite, and it is also
+//! a fake scenario suite that the tests launch with `RAFTLAB_FAKE` set.
 
 #[macro_use]
 mod test_list;
@@ -22,7 +22,9 @@ use std::process::{Command, ExitCode, Output};
 fn main() -> ExitCode {
     match std::env::var("RAFTLAB_FAKE").as_deref() {
         Ok("habits") => return scenario::main(&habits::suite::scenarios(), Vec::new()),
-        Ok("tools") => return scenario::main_with(&fake::scenarios(), Vec::new(), Some(&tools::FAKE_TOOLS)),
+        Ok("tools") => {
+            return scenario::main_with(&fake::scenarios(), Vec::new(), Some(&tools::FAKE_TOOLS));
+        }
         #[cfg(target_os = "linux")]
         Ok("processes") => {
             use processes::suite;
@@ -74,14 +76,16 @@ fn reported_runs(output: &Output) -> Vec<RunLine> {
     runs
 }
 
-/// Compares a text with a file of this crate, or updates the file if `RAFTLAB_UPDATE_GOLDEN` is set.
+/// Compares a text with a file of this crate, or updates the file if `RAFTLAB_UPDATE_GOLDEN` is
+/// set.
 fn assert_golden(file: &str, actual: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
     if std::env::var_os("RAFTLAB_UPDATE_GOLDEN").is_some() {
         return std::fs::write(path, actual).expect("the golden file is writable");
     }
     let expected = std::fs::read_to_string(path).expect("the golden file exists");
-    let difference = expected.lines().zip(actual.lines()).find(|(expected, actual)| expected != actual);
+    let difference =
+        expected.lines().zip(actual.lines()).find(|(expected, actual)| expected != actual);
     assert!(
         expected == actual,
         "{file} differs from the output: {difference:?}. Review the difference, and accept it with \

@@ -1,10 +1,10 @@
 //! `cargo labs demo`: classic Raft scenarios, played by both a faulty and a correct implementation.
 //!
-//! Each demo in `labs/demos` consists of a script with narration and the traces of both implementations. The traces are
-//! part of the kit because students have neither implementation.
+//! Each demo in `labs/demos` consists of a script with narration and the traces of both
+//! implementations. The traces are part of the kit because students have neither implementation.
 //!
-//! The traces are rechecked on every run, and a trace that does not match its script is an error. The command waits for
-//! a key press only on a terminal.
+//! The traces are rechecked on every run, and a trace that does not match its script is an error.
+//! The command waits for a key press only on a terminal.
 
 mod recording;
 mod story;
@@ -85,16 +85,20 @@ pub fn main(arguments: &DemoArguments) -> Result<ExitCode, CliError> {
 ///
 /// # Errors
 ///
-/// Returns an error if a file cannot be parsed or the traces do not match the script, which is a bug in the kit.
+/// Returns an error if a file cannot be parsed or the traces do not match the script, which is a
+/// bug in the kit.
 pub fn pages(files: &StoryFiles, color: bool) -> anyhow::Result<Vec<String>> {
     let corrupt_demo_error = |error: anyhow::Error| {
         anyhow!("the demo {} is corrupt: {error:#}. This is a bug in the kit", files.name)
     };
     let story = Story::parse(files.script).map_err(corrupt_demo_error)?;
-    let read = |trace, ignored_rule| Recording::read(trace, &story, ignored_rule).map_err(corrupt_demo_error);
+    let read = |trace, ignored_rule| {
+        Recording::read(trace, &story, ignored_rule).map_err(corrupt_demo_error)
+    };
     let faulty = read(files.faulty, story.ignored_rule.as_deref())?;
     let correct = read(files.correct, None)?;
-    let broken = faulty.broken_rule.as_ref().filter(|broken| broken.violation.rule.id == story.rule);
+    let broken =
+        faulty.broken_rule.as_ref().filter(|broken| broken.violation.rule.id == story.rule);
     let broken = broken.ok_or_else(|| {
         corrupt_demo_error(anyhow!("the faulty implementation does not break {}", story.rule))
     })?;
@@ -138,7 +142,8 @@ fn show(pages: &[String], pause: Pause) -> io::Result<()> {
             return Ok(());
         }
         let separator = if index > 0 { "\n" } else { "" };
-        let write_result = out.write_all(format!("{separator}{page}").as_bytes()).and_then(|()| out.flush());
+        let write_result =
+            out.write_all(format!("{separator}{page}").as_bytes()).and_then(|()| out.flush());
         match write_result {
             // The reader closed the pipe, for example `head`.
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(()),

@@ -1,4 +1,5 @@
-//! A recording of one implementation playing a script: its trace, split by script line, and the verdicts.
+//! A recording of one implementation playing a script: its trace, split by script line, and the
+//! verdicts.
 //!
 //! Every record belongs to the line that caused it, or to the start.
 
@@ -39,8 +40,13 @@ impl Recording {
     ///
     /// # Errors
     ///
-    /// Returns an error if the trace cannot be parsed, or continues after the last line of the script.
-    pub fn read(trace: &str, story: &Story, ignored_rule: Option<&str>) -> anyhow::Result<Recording> {
+    /// Returns an error if the trace cannot be parsed, or continues after the last line of the
+    /// script.
+    pub fn read(
+        trace: &str,
+        story: &Story,
+        ignored_rule: Option<&str>,
+    ) -> anyhow::Result<Recording> {
         let (header, mut reader) = Reader::open(trace.as_bytes())?;
         let mut records = Vec::new();
         while let Some(next) = reader.next_record() {
@@ -97,7 +103,9 @@ fn group_by_line(records: Vec<Record>, story: &Story) -> anyhow::Result<Vec<Vec<
     }
     match rest.front() {
         None => Ok(lines),
-        Some(record) => bail!("the trace continues after the last line of the script, with {record}"),
+        Some(record) => {
+            bail!("the trace continues after the last line of the script, with {record}")
+        }
     }
 }
 

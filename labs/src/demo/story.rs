@@ -1,8 +1,8 @@
 //! The script of a demo: a metadata header followed by scenes.
 //!
-//! Blocks are separated by blank lines. The first block is the header: the title, followed by `key: value` lines. Every
-//! other block is a scene: its comments are the narration, and its other lines are steps in the language of lab 2's
-//! scripted scenarios.
+//! Blocks are separated by blank lines. The first block is the header: the title, followed by
+//! `key: value` lines. Every other block is a scene: its comments are the narration, and its other
+//! lines are steps in the language of lab 2's scripted scenarios.
 
 use anyhow::{Context, bail};
 use std::collections::BTreeMap;
@@ -12,7 +12,8 @@ const SETUP_KEYWORDS: [&str; 8] =
     ["servers", "real", "voters", "mode", "disk", "replicate", "durable", "max_entries"];
 
 /// The keys allowed in the header.
-const HEADER_KEYS: [&str; 8] = ["rule", "wrong", "mutant", "mode", "without", "harm", "paper", "lab"];
+const HEADER_KEYS: [&str; 8] =
+    ["rule", "wrong", "mutant", "mode", "without", "harm", "paper", "lab"];
 
 /// A parsed demo script.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,7 +26,8 @@ pub struct Story {
     pub bug: String,
     /// The source of the faulty implementation.
     pub bug_source: BugSource,
-    /// A rule that the faulty implementation breaks earlier, but that this demo is not about. It is not checked.
+    /// A rule that the faulty implementation breaks earlier, but that this demo is not about. It is
+    /// not checked.
     pub ignored_rule: Option<String>,
     /// The consequences of the bug.
     pub consequences: String,
@@ -115,8 +117,10 @@ fn parse_header(block: &[&str]) -> anyhow::Result<Story> {
         title,
         rule: take_field("rule")?,
         bug: take_field("wrong")?,
-        bug_source: mode
-            .map_or_else(|| take_field("mutant").map(BugSource::Mutant), |mode| Ok(BugSource::Mode(mode)))?,
+        bug_source: mode.map_or_else(
+            || take_field("mutant").map(BugSource::Mutant),
+            |mode| Ok(BugSource::Mode(mode)),
+        )?,
         ignored_rule,
         consequences: take_field("harm")?,
         paper_section: take_field("paper")?,
@@ -135,8 +139,10 @@ fn parse_scene(block: &[&str]) -> Scene {
         scene.narration.push_str(comment.trim());
         let (text, reason) = code.split_once("--").unwrap_or((code, ""));
         let reason = reason.trim();
-        let line =
-            Line { text: text.trim().to_owned(), reason: (!reason.is_empty()).then(|| reason.to_owned()) };
+        let line = Line {
+            text: text.trim().to_owned(),
+            reason: (!reason.is_empty()).then(|| reason.to_owned()),
+        };
         if !line.text.is_empty() && !SETUP_KEYWORDS.contains(&line.verb()) {
             scene.lines.push(line);
         }

@@ -12,7 +12,8 @@ use tracecheck::columns::Table;
 use tracecheck::schema::{Event, Node, Record, Stamp};
 use tracecheck::{ColumnOptions, Overall, Verdict};
 
-/// The width of the marker and time columns of a table. The pages show the script's lines instead of times.
+/// The width of the marker and time columns of a table. The pages show the script's lines instead
+/// of times.
 const TIME_COLUMN_WIDTH: usize = 10;
 /// The indentation of the records shown under a script line, including the marker.
 const INDENT: usize = 4;
@@ -45,8 +46,11 @@ impl Demo<'_> {
     }
 
     fn title(&self) -> String {
-        let mut out =
-            format!("{}\n{}\n\n", self.bold(&self.story.title), "=".repeat(self.story.title.chars().count()));
+        let mut out = format!(
+            "{}\n{}\n\n",
+            self.bold(&self.story.title),
+            "=".repeat(self.story.title.chars().count())
+        );
         out.push_str("A faulty implementation and a correct one play the same script.\n\n");
         out.push_str(&labeled_paragraph("bug", &self.story.bug));
         let rule = tracecheck::rule(&self.story.rule);
@@ -58,10 +62,10 @@ impl Demo<'_> {
 
     /// Explains the notation of the scenes, limited to the symbols that occur in them.
     fn notation(&self) -> String {
-        let mut text = "The numbered lines are the steps of the script. Below each step, every server has a \
-            column with the events that the step caused. \u{2190} and \u{2192} are received and sent \
-            messages, t3 is term 3, and (t3) is the term of an entry. Each scene ends with the state of \
-            every server"
+        let mut text = "The numbered lines are the steps of the script. Below each step, every \
+                        server has a column with the events that the step caused. \u{2190} and \
+                        \u{2192} are received and sent messages, t3 is term 3, and (t3) is the \
+                        term of an entry. Each scene ends with the state of every server"
             .to_owned();
         let has_event = |predicate: fn(&Event) -> bool| {
             self.correct.lines.iter().flatten().any(|record| predicate(&record.event))
@@ -71,7 +75,8 @@ impl Demo<'_> {
         }
         if has_event(|event| matches!(event, Event::SnapshotWrite { .. })) {
             text.push_str(
-                ", and log [2] 1 is a snapshot covering two entries, followed by an entry from term 1",
+                ", and log [2] 1 is a snapshot covering two entries, followed by an entry from \
+                 term 1",
             );
         }
         format!("{text}.")
@@ -113,8 +118,8 @@ impl Demo<'_> {
         let difference = match common_steps {
             0 => "The two runs differ from the very first step.".to_owned(),
             common_steps => format!(
-                "The first {common_steps} steps cause the same events as before. The first difference is at step \
-                 {}: {line}",
+                "The first {common_steps} steps cause the same events as before. The first \
+                 difference is at step {}: {line}",
                 common_steps + 1
             ),
         };
@@ -129,7 +134,8 @@ impl Demo<'_> {
         }
     }
 
-    /// Compares what the two implementations did at the line where the rule was broken, and their resulting states.
+    /// Compares what the two implementations did at the line where the rule was broken, and their
+    /// resulting states.
     fn comparison(&self) -> String {
         let Some(server) = self.culprit() else { return String::new() };
         let describe = |recording: &Recording| {
@@ -142,21 +148,26 @@ impl Demo<'_> {
                 .for_each(|record| views.update(record));
             let line = recording.lines.get(self.broken_rule.line).map_or(&[][..], Vec::as_slice);
             let text = self.story.lines().nth(self.broken_rule.line.saturating_sub(1));
-            let server_records =
-                records_to_show(text.map_or("", Line::verb), line).filter(|record| record.at.node == server);
+            let server_records = records_to_show(text.map_or("", Line::verb), line)
+                .filter(|record| record.at.node == server);
             let actions: Vec<String> = server_records.map(tracecheck::phrase).collect();
-            let state = server.server().map_or(String::new(), |server| views.describe_server(server));
+            let state =
+                server.server().map_or(String::new(), |server| views.describe_server(server));
             format!("{}. State of {server}: {state}.", actions.join("; "))
         };
         let faulty = describe(self.faulty);
         let correct = describe(self.correct);
         if faulty == correct {
-            let note = "Both behave the same at this step. The difference is in what was committed earlier.";
+            let note = "Both behave the same at this step. The difference is in what was committed \
+                        earlier.";
             return format!("\n{}\n", paragraph(note, "    ", "    "));
         }
         let mut out = format!("\n{}\n", self.bold("    Comparison at this step:"));
         for (name, text) in [("faulty", faulty), ("correct", correct)] {
-            out.push_str(&format!("{}\n", paragraph(&text, &format!("    {name:<8}"), &" ".repeat(12))));
+            out.push_str(&format!(
+                "{}\n",
+                paragraph(&text, &format!("    {name:<8}"), &" ".repeat(12))
+            ));
         }
         out
     }
@@ -187,8 +198,8 @@ impl Demo<'_> {
             None => "never exercised".to_owned(),
         };
         let correct_summary = format!(
-            "satisfied {id} ({frequency}) and every other rule to the end: {obligation_count} obligations of {rule_count} rules in {} \
-             events",
+            "satisfied {id} ({frequency}) and every other rule to the end: {obligation_count} \
+             obligations of {rule_count} rules in {} events",
             correct.event_count()
         );
         out.push_str(&labeled_paragraph("correct", &correct_summary));
@@ -229,7 +240,8 @@ pub(super) fn passed(recording: &Recording) -> bool {
     recording.broken_rule.is_none() && recording.verdicts.overall() == Overall::Pass
 }
 
-/// Returns each scene with its number, counted from 1, and the indexes of its lines. Index 0 is the start of the run.
+/// Returns each scene with its number, counted from 1, and the indexes of its lines. Index 0 is the
+/// start of the run.
 fn scenes(story: &Story) -> impl Iterator<Item = (usize, Range<usize>, &Scene)> {
     let mut next = 1;
     story.scenes.iter().enumerate().map(move |(number, scene)| {
@@ -261,15 +273,18 @@ impl<'a> Run<'a> {
         records.for_each(|record| self.views.update(record));
     }
 
-    /// Renders a scene: the narration, each line with its effects, and the resulting state of every server.
+    /// Renders a scene: the narration, each line with its effects, and the resulting state of every
+    /// server.
     fn render_scene(&mut self, number: usize, lines: Range<usize>, scene: &Scene) -> String {
         let demo = self.demo;
-        let title = format!("{} implementation, scene {number} of {}", self.name, demo.story.scenes.len());
+        let title =
+            format!("{} implementation, scene {number} of {}", self.name, demo.story.scenes.len());
         let mut out = format!("{}\n\n", demo.heading(&title));
         if !scene.narration.is_empty() {
             out.push_str(&format!("{}\n\n", paragraph(&scene.narration, "", "")));
         }
-        let nodes: Vec<Node> = self.recording.header.servers.iter().map(|server| (*server).into()).collect();
+        let nodes: Vec<Node> =
+            self.recording.header.servers.iter().map(|server| (*server).into()).collect();
         let width = WIDTH - INDENT + TIME_COLUMN_WIDTH;
         let options = ColumnOptions { color: demo.color, width, ..ColumnOptions::default() };
         let table = Table::new(nodes, &options);
@@ -297,7 +312,13 @@ impl<'a> Run<'a> {
         out
     }
 
-    fn render_line(&mut self, line: &Line, records: &[Record], table: &Table<'_>, out: &mut String) {
+    fn render_line(
+        &mut self,
+        line: &Line,
+        records: &[Record],
+        table: &Table<'_>,
+        out: &mut String,
+    ) {
         let mut rows = String::new();
         records_to_show(line.verb(), records).for_each(|record| table.row(record, &mut rows));
         records.iter().for_each(|record| self.views.update(record));
@@ -314,7 +335,8 @@ impl<'a> Run<'a> {
     }
 }
 
-/// Returns the records to show for a line. For lines that cause many events, only the results are shown.
+/// Returns the records to show for a line. For lines that cause many events, only the results are
+/// shown.
 fn records_to_show<'a>(verb: &str, records: &'a [Record]) -> impl Iterator<Item = &'a Record> {
     let is_compound = matches!(verb, "elect" | "settle" | "change" | "propose");
     let is_outcome = |event: &Event| match event {
@@ -332,11 +354,15 @@ fn records_to_show<'a>(verb: &str, records: &'a [Record]) -> impl Iterator<Item 
 fn visible_records(records: &[Record]) -> impl Iterator<Item = &Record> {
     let is_described = |send: &Record| {
         let Event::Send { kind, to, .. } = send.event else { return false };
-        records.iter().filter(|record| record.at.node == send.at.node).any(|record| match &record.event {
-            Event::AppendEntry { to: other, .. } => kind.to_string() == "AppendRequest" && *other == to,
-            Event::VoteRequest { .. } => kind.to_string() == "VoteRequest",
-            Event::PreVoteRequest { .. } => kind.to_string() == "PreVoteRequest",
-            _ => false,
+        records.iter().filter(|record| record.at.node == send.at.node).any(|record| {
+            match &record.event {
+                Event::AppendEntry { to: other, .. } => {
+                    kind.to_string() == "AppendRequest" && *other == to
+                }
+                Event::VoteRequest { .. } => kind.to_string() == "VoteRequest",
+                Event::PreVoteRequest { .. } => kind.to_string() == "PreVoteRequest",
+                _ => false,
+            }
         })
     };
     records.iter().filter(move |record| {

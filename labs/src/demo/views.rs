@@ -1,7 +1,9 @@
 //! The state of every server, reconstructed from trace records.
 
 use std::collections::BTreeMap;
-use tracecheck::schema::{Durability, EntryId, Event, Header, Index, Record, Role, Server, State, Term};
+use tracecheck::schema::{
+    Durability, EntryId, Event, Header, Index, Record, Role, Server, State, Term,
+};
 
 /// The state of one server, in memory and on disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -41,14 +43,21 @@ impl ClusterView {
         {
             view.up = false;
         }
-        let Some(view) = record.server().and_then(|server| self.servers.get_mut(&server)) else { return };
+        let Some(view) = record.server().and_then(|server| self.servers.get_mut(&server)) else {
+            return;
+        };
         view.state = record.state.or(view.state);
-        let terms_of =
-            |entries: &[EntryId]| entries.iter().map(|EntryId(_, term, _)| *term).collect::<Vec<_>>();
+        let terms_of = |entries: &[EntryId]| {
+            entries.iter().map(|EntryId(_, term, _)| *term).collect::<Vec<_>>()
+        };
         match &record.event {
             Event::ServerStart { .. } => {
-                *view =
-                    ServerView { up: true, state: record.state, disk: view.disk, ..ServerView::default() };
+                *view = ServerView {
+                    up: true,
+                    state: record.state,
+                    disk: view.disk,
+                    ..ServerView::default()
+                };
             }
             Event::Restored { term, voted_for, snap_index, entries, .. } => {
                 view.disk = (*term, *voted_for);
@@ -56,13 +65,15 @@ impl ClusterView {
                 view.log = terms_of(entries);
             }
             Event::LogWrite { from, entries, .. } if *from > view.snapshot_index => {
-                let kept_count = usize::try_from(from - view.snapshot_index - 1).unwrap_or(usize::MAX);
+                let kept_count =
+                    usize::try_from(from - view.snapshot_index - 1).unwrap_or(usize::MAX);
                 view.log.truncate(kept_count);
                 view.log.extend(terms_of(entries));
             }
             Event::LogCompact { upto } if *upto > view.snapshot_index => {
-                let compacted_count =
-                    usize::try_from(upto - view.snapshot_index).unwrap_or(usize::MAX).min(view.log.len());
+                let compacted_count = usize::try_from(upto - view.snapshot_index)
+                    .unwrap_or(usize::MAX)
+                    .min(view.log.len());
                 view.log.drain(..compacted_count);
                 view.snapshot_index = *upto;
             }
@@ -73,9 +84,11 @@ impl ClusterView {
 
     /// Returns one line for each server. Logs and disks are omitted if no server has any.
     pub fn lines(&self) -> Vec<String> {
-        let show_logs = self.servers.values().any(|view| view.snapshot_index > 0 || !view.log.is_empty());
+        let show_logs =
+            self.servers.values().any(|view| view.snapshot_index > 0 || !view.log.is_empty());
         let line = |(server, view): (&Server, &ServerView)| {
-            let mut line = format!("{:<4}{}", server.to_string(), self.describe(*server, view, show_logs));
+            let mut line =
+                format!("{:<4}{}", server.to_string(), self.describe(*server, view, show_logs));
             if self.is_durable && !self.scripted.contains(server) {
                 let (term, vote) = view.disk;
                 line = format!("{line:<58}  disk t{term} vote {}", name(vote));
@@ -88,7 +101,8 @@ impl ClusterView {
     /// Describes the state of a server in one line.
     pub fn describe_server(&self, server: Server) -> String {
         self.servers.get(&server).map_or(String::new(), |view| {
-            let description = self.describe(server, view, view.snapshot_index > 0 || !view.log.is_empty());
+            let description =
+                self.describe(server, view, view.snapshot_index > 0 || !view.log.is_empty());
             let description = description.split_whitespace().collect::<Vec<_>>().join(" ");
             if self.is_durable && !self.scripted.contains(&server) {
                 let (term, vote) = view.disk;
@@ -114,8 +128,11 @@ impl ClusterView {
         }
         line.push_str(&format!("vote {:<4}", name(state.voted_for)));
         if show_logs {
-            let snapshot =
-                if view.snapshot_index > 0 { format!(" [{}]", view.snapshot_index) } else { String::new() };
+            let snapshot = if view.snapshot_index > 0 {
+                format!(" [{}]", view.snapshot_index)
+            } else {
+                String::new()
+            };
             let terms: String = view.log.iter().map(|term| format!(" {term}")).collect();
             let log = format!("{snapshot}{terms}");
             let log = if log.is_empty() { " -" } else { &log };

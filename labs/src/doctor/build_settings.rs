@@ -1,7 +1,7 @@
 //! Build settings from outside the workspace's manifest, and their effect on the labs.
 //!
-//! Precedence is the same as in cargo: `CARGO_ENCODED_RUSTFLAGS` overrides `RUSTFLAGS`, and both override the flags in
-//! configuration files.
+//! Precedence is the same as in cargo: `CARGO_ENCODED_RUSTFLAGS` overrides `RUSTFLAGS`, and both
+//! override the flags in configuration files.
 
 use std::path::{Path, PathBuf};
 use toml_edit::{DocumentMut, Item};
@@ -17,15 +17,19 @@ pub struct Setting {
     pub file: Option<PathBuf>,
 }
 
-/// Returns the settings that apply to builds in `root`, from the environment and from cargo's configuration files.
+/// Returns the settings that apply to builds in `root`, from the environment and from cargo's
+/// configuration files.
 pub(super) fn find(root: &Path, environment: impl Fn(&str) -> Option<String>) -> Vec<Setting> {
     let read_variable = |name: &str| {
         let value = environment(name)?.replace('\u{1f}', " ");
         let value = value.trim().to_owned();
         (!value.is_empty()).then(|| Setting { name: name.to_owned(), value, file: None })
     };
-    let mut settings: Vec<Setting> =
-        ["CARGO_ENCODED_RUSTFLAGS", "RUSTFLAGS"].into_iter().filter_map(read_variable).take(1).collect();
+    let mut settings: Vec<Setting> = ["CARGO_ENCODED_RUSTFLAGS", "RUSTFLAGS"]
+        .into_iter()
+        .filter_map(read_variable)
+        .take(1)
+        .collect();
     let flags_are_set = !settings.is_empty();
     settings.extend(read_variable("CARGO_BUILD_TARGET"));
     let home = environment("CARGO_HOME").map(PathBuf::from);
@@ -39,20 +43,23 @@ pub(super) fn find(root: &Path, environment: impl Fn(&str) -> Option<String>) ->
         let Some(file) = files.into_iter().find(|file| file.is_file()) else { continue };
         let text = tracecheck::text::read(&file).unwrap_or_default();
         let file_settings = settings_in(&text).into_iter();
-        let applies = |(name, _): &(String, String)| !(flags_are_set && name.ends_with("rustflags"));
+        let applies =
+            |(name, _): &(String, String)| !(flags_are_set && name.ends_with("rustflags"));
         let to_setting = |(name, value)| Setting { name, value, file: Some(file.clone()) };
         settings.extend(file_settings.filter(applies).map(to_setting));
     }
     settings
 }
 
-/// Returns the settings in a cargo configuration file that affect builds. Ignores a file that cannot be parsed: cargo
-/// reports it.
+/// Returns the settings in a cargo configuration file that affect builds. Ignores a file that
+/// cannot be parsed: cargo reports it.
 fn settings_in(text: &str) -> Vec<(String, String)> {
     let Ok(file) = text.parse::<DocumentMut>() else { return Vec::new() };
     let mut settings = Vec::new();
     let mut add = |name: String, item: Option<&Item>| {
-        settings.extend(item.and_then(words).filter(|value| !value.is_empty()).map(|value| (name, value)));
+        settings.extend(
+            item.and_then(words).filter(|value| !value.is_empty()).map(|value| (name, value)),
+        );
     };
     let build = file.get("build");
     for key in ["rustflags", "target"] {
@@ -74,19 +81,28 @@ fn words(item: &Item) -> Option<String> {
     Some(list.join(" "))
 }
 
-/// For a harmful setting, returns whether it is fatal and what its effect is; `None` if the setting is harmless.
+/// For a harmful setting, returns whether it is fatal and what its effect is; `None` if the setting
+/// is harmless.
 pub(super) fn harmful_effect(setting: &Setting) -> Option<(bool, &'static str)> {
     let words: Vec<&str> = setting.value.split_whitespace().collect();
     // `-C panic=abort`, `-Cpanic=abort` and `--codegen panic=abort` are equivalent.
     let has_flag = |flag: &str| words.iter().any(|word| word.trim_start_matches("-C") == flag);
-    let has_prefix = |flag: &str| words.iter().any(|word| word.trim_start_matches("-C").starts_with(flag));
-    let is_disabled =
-        |name: &str| ["off", "no", "n", "false"].iter().any(|value| has_flag(&format!("{name}={value}")));
+    let has_prefix =
+        |flag: &str| words.iter().any(|word| word.trim_start_matches("-C").starts_with(flag));
+    let is_disabled = |name: &str| {
+        ["off", "no", "n", "false"].iter().any(|value| has_flag(&format!("{name}={value}")))
+    };
     if setting.name.to_lowercase().ends_with("target") {
-        return Some((false, "so programs are built for that target and may not run on this machine"));
+        return Some((
+            false,
+            "so programs are built for that target and may not run on this machine",
+        ));
     }
     if has_flag("panic=abort") {
-        return Some((true, "so a panic in your code would abort all runs at once, without a report"));
+        return Some((
+            true,
+            "so a panic in your code would abort all runs at once, without a report",
+        ));
     }
     if is_disabled("debug-assertions") || is_disabled("overflow-checks") {
         return Some((false, "so overflows and failed debug assertions in your code go unnoticed"));
@@ -94,8 +110,9 @@ pub(super) fn harmful_effect(setting: &Setting) -> Option<(bool, &'static str)> 
     if has_prefix("opt-level=0") {
         return Some((false, "so simulations take about eight times as long"));
     }
-    let denies_warnings =
-        words.windows(2).any(|pair| matches!(pair, ["-D" | "--deny" | "-F" | "--forbid", "warnings"]));
+    let denies_warnings = words
+        .windows(2)
+        .any(|pair| matches!(pair, ["-D" | "--deny" | "-F" | "--forbid", "warnings"]));
     if denies_warnings
         || words.iter().any(|word| ["-Dwarnings", "-Fwarnings", "--deny=warnings"].contains(word))
     {

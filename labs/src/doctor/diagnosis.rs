@@ -33,7 +33,11 @@ pub fn diagnose(facts: &Facts) -> Vec<Line> {
         let message = format!("The grader would hold this submission for review. {finding}.");
         Line::warn("your code", message, remedy)
     }));
-    lines.extend([check_git(facts.git.as_deref()), check_terminal(facts), check_guarantee(&facts.guarantee)]);
+    lines.extend([
+        check_git(facts.git.as_deref()),
+        check_terminal(facts),
+        check_guarantee(&facts.guarantee),
+    ]);
     lines
 }
 
@@ -48,36 +52,54 @@ fn parse_version(version: &str) -> Option<(u32, u32)> {
 
 fn check_rust(facts: &Facts) -> Line {
     let required = facts.min_rust_version.as_deref();
-    let requirement =
-        required.map_or(String::new(), |required| format!("; the course needs {required} or later"));
+    let requirement = required
+        .map_or(String::new(), |required| format!("; the course needs {required} or later"));
     for (name, version) in [("rustc", &facts.rustc), ("cargo", &facts.cargo)] {
         let remedy = "install Rust from https://rustup.rs, then open a new terminal";
         let Some(version) = version else {
             let message = format!("{name} is not in the PATH{requirement}.");
             return Line::fail("rust", message, format!("{remedy}."));
         };
-        let (Some(actual), Some(minimum)) = (parse_version(version), required.and_then(parse_version)) else {
-            let message = format!("{version}: cannot tell whether this is new enough{requirement}.");
-            return Line::warn("rust", message, "run `rustup update` if the code does not compile.");
+        let (Some(actual), Some(minimum)) =
+            (parse_version(version), required.and_then(parse_version))
+        else {
+            let message =
+                format!("{version}: cannot tell whether this is new enough{requirement}.");
+            return Line::warn(
+                "rust",
+                message,
+                "run `rustup update` if the code does not compile.",
+            );
         };
         if actual < minimum {
             let message = format!("{version} is too old{requirement}.");
-            return Line::fail("rust", message, format!("run `rustup update`; without rustup, {remedy}."));
+            return Line::fail(
+                "rust",
+                message,
+                format!("run `rustup update`; without rustup, {remedy}."),
+            );
         }
     }
     let short_version = |version: &Option<String>| {
-        let words: Vec<&str> = version.as_deref().unwrap_or_default().split_whitespace().take(2).collect();
+        let words: Vec<&str> =
+            version.as_deref().unwrap_or_default().split_whitespace().take(2).collect();
         words.join(" ")
     };
     Line::ok(
         "rust",
-        format!("{} and {}{requirement}.", short_version(&facts.rustc), short_version(&facts.cargo)),
+        format!(
+            "{} and {}{requirement}.",
+            short_version(&facts.rustc),
+            short_version(&facts.cargo)
+        ),
     )
 }
 
 fn check_location(location: &Location) -> Line {
     match location {
-        Location::Course(parts) => Line::ok("course", format!("Found a course with {}.", parts.join(", "))),
+        Location::Course(parts) => {
+            Line::ok("course", format!("Found a course with {}.", parts.join(", ")))
+        }
         Location::BrokenCourse(reason) => {
             let remedy = "fix the file, or restore it from your starter.";
             Line::fail("course", format!("The course cannot be read: {reason}."), remedy)
@@ -102,7 +124,8 @@ fn check_cores(cores: Option<usize>) -> Line {
         ),
         Some(1) => Line::warn(
             "processors",
-            "Only one processor is available. Everything works, but slowly: the first build takes several minutes.",
+            "Only one processor is available. Everything works, but slowly: the first build takes \
+             several minutes.",
             "nothing. More processors would be faster, but the results are the same.",
         ),
         Some(cores) => Line::ok("processors", format!("Runs {cores} seeds in parallel.")),
@@ -118,7 +141,8 @@ fn check_memory(facts: &Facts) -> Line {
         let remedy = "make sure about 2 GiB is free before the first build.";
         return Line::warn("memory", "Cannot determine how much memory is available.", remedy);
     };
-    let message = format!("{} of {} available", format_gib(memory.available), format_gib(memory.total));
+    let message =
+        format!("{} of {} available", format_gib(memory.available), format_gib(memory.total));
     if memory.available >= RECOMMENDED_MEMORY {
         return Line::ok("memory", format!("{message}."));
     }
@@ -138,8 +162,8 @@ fn check_disk(facts: &Facts) -> Line {
     if *free >= RECOMMENDED_DISK {
         return Line::ok("disk", format!("{message}."));
     }
-    let remedy = "free up some space (`cargo clean` in other projects), or set CARGO_TARGET_DIR to a directory on \
-        another disk.";
+    let remedy = "free up some space (`cargo clean` in other projects), or set CARGO_TARGET_DIR to \
+                  a directory on another disk.";
     if *free < MIN_DISK {
         return Line::fail("disk", format!("{message}: not enough for a build."), remedy);
     }
@@ -152,15 +176,17 @@ fn check_build_settings(facts: &Facts) -> Vec<Line> {
     for setting in &facts.settings {
         let Some((is_fatal, effect)) = build_settings::harmful_effect(setting) else { continue };
         let (location, remedy) = match &setting.file {
-            Some(file) => {
-                (format!("in {}", file.display()), format!("remove {} from that file.", setting.name))
-            }
+            Some(file) => (
+                format!("in {}", file.display()),
+                format!("remove {} from that file.", setting.name),
+            ),
             None => (
                 "in the environment".to_owned(),
                 format!("unset {} while you work on the labs.", setting.name),
             ),
         };
-        let message = format!("{} is set to `{}` {location}, {effect}.", setting.name, setting.value);
+        let message =
+            format!("{} is set to `{}` {location}, {effect}.", setting.name, setting.value);
         let line = if is_fatal { Line::fail } else { Line::warn };
         lines.push(line("build", message, remedy));
     }
@@ -180,7 +206,8 @@ fn check_git(git: Option<&str>) -> Line {
         Some(version) => Line::ok("git", format!("{version}.")),
         None => Line::warn(
             "git",
-            "git is not in the PATH. The labs run without it, but your work will not be under version control.",
+            "git is not in the PATH. The labs run without it, but your work will not be under \
+             version control.",
             "install git from https://git-scm.com.",
         ),
     }
@@ -195,11 +222,16 @@ fn check_terminal(facts: &Facts) -> Line {
     match terminal.columns {
         Some(columns) if columns < COLUMNS => Line::warn(
             "terminal",
-            format!("{columns} columns, {colors}. Reports need {COLUMNS} columns; longer lines wrap."),
+            format!(
+                "{columns} columns, {colors}. Reports need {COLUMNS} columns; longer lines wrap."
+            ),
             format!("make the window at least {COLUMNS} columns wide, or use a smaller font."),
         ),
         Some(columns) => Line::ok("terminal", format!("{columns} columns, {colors}.")),
-        None => Line::ok("terminal", format!("Unknown width, {colors}; reports need {COLUMNS} columns.")),
+        None => Line::ok(
+            "terminal",
+            format!("Unknown width, {colors}; reports need {COLUMNS} columns."),
+        ),
     }
 }
 
@@ -207,21 +239,29 @@ fn check_guarantee(guarantee: &Guarantee) -> Line {
     let build = "run `cargo labs doctor --build`.";
     let line = match guarantee {
         Guarantee::NotBuilt => {
-            return Line::warn("guarantee", "Unknown: the test program has not been built yet.", build);
+            return Line::warn(
+                "guarantee",
+                "Unknown: the test program has not been built yet.",
+                build,
+            );
         }
         Guarantee::BuildFailed => {
             let message = "Unknown: the test program cannot be built.";
-            return Line::warn("guarantee", message, "fix the errors above, then run this command again.");
+            return Line::warn(
+                "guarantee",
+                message,
+                "fix the errors above, then run this command again.",
+            );
         }
         Guarantee::NoResponse { fresh: true } => {
-            let message = "Unknown: the test program does not report whether runs are reproducible. \
-                Non-reproducible runs are still detected.";
+            let message = "Unknown: the test program does not report whether runs are \
+                           reproducible. Non-reproducible runs are still detected.";
             let remedy = "do not use the clock, threads or hash map iteration order in your code.";
             return Line::warn("guarantee", message, remedy);
         }
         Guarantee::NoResponse { fresh: false } => {
-            let message = "Unknown: the test program does not report whether runs are reproducible. It may be out \
-                of date.";
+            let message = "Unknown: the test program does not report whether runs are \
+                           reproducible. It may be out of date.";
             return Line::warn("guarantee", message, build);
         }
         Guarantee::Known(line) => line,
@@ -239,7 +279,9 @@ fn check_guarantee(guarantee: &Guarantee) -> Line {
         protections.iter().filter(|(_, protections)| !protections).map(|(name, _)| *name).collect();
     let remedy = match &unprotected[..] {
         [] => "if a run is not reproducible, the cause lies outside the simulation.".to_owned(),
-        unprotected => format!("do not use these in your code on this machine: {}.", unprotected.join(", ")),
+        unprotected => {
+            format!("do not use these in your code on this machine: {}.", unprotected.join(", "))
+        }
     };
     Line::warn("guarantee", line.sentence.clone(), remedy)
 }

@@ -36,8 +36,8 @@ pub struct Facts {
     pub git: Option<String>,
     /// Where the command was run.
     pub location: Location,
-    /// Constructs in the student's files that would make the grader hold the submission for review, each with its
-    /// location.
+    /// Constructs in the student's files that would make the grader hold the submission for review,
+    /// each with its location.
     pub held_for_review: Vec<String>,
     /// The terminal; `None` if the output is redirected.
     pub terminal: Option<Terminal>,
@@ -95,7 +95,8 @@ pub enum Guarantee {
 }
 
 impl Facts {
-    /// Gathers the facts. With `build`, builds the test program first so that it can be asked for its guarantee.
+    /// Gathers the facts. With `build`, builds the test program first so that it can be asked for
+    /// its guarantee.
     pub fn gather(build: bool) -> Facts {
         let workspace = Workspace::current();
         let root = workspace.as_ref().ok().map(|workspace| workspace.root.as_path());
@@ -104,15 +105,16 @@ impl Facts {
         };
         let target = root.map(targets::directory);
         let disk = target.clone().and_then(|directory| {
-            // Before the first build the directory does not exist, but its nearest existing ancestor is on the same
-            // disk.
+            // Before the first build the directory does not exist, but its nearest existing
+            // ancestor is on the same disk.
             let existing_dir = directory.ancestors().find(|folder| folder.is_dir())?;
             let free = fs4::available_space(existing_dir).ok()?;
             Some((directory, free))
         });
         let terminal = std::io::stdout().is_terminal().then(|| Terminal {
             columns: console::Term::stdout().size_checked().map(|(_, columns)| columns),
-            colors: anstream::AutoStream::choice(&std::io::stdout()) != anstream::ColorChoice::Never,
+            colors: anstream::AutoStream::choice(&std::io::stdout())
+                != anstream::ColorChoice::Never,
         });
         Facts {
             os: Some(std::env::consts::OS),
@@ -139,14 +141,18 @@ impl Facts {
 
 /// Returns the first line of the program's `--version` output.
 fn version(program: &std::ffi::OsStr) -> Option<String> {
-    let output =
-        Command::new(program).arg("--version").output().ok().filter(|output| output.status.success())?;
+    let output = Command::new(program)
+        .arg("--version")
+        .output()
+        .ok()
+        .filter(|output| output.status.success())?;
     let text = String::from_utf8_lossy(&output.stdout);
     text.lines().next().map(|line| line.trim().to_owned()).filter(|line| !line.is_empty())
 }
 
 fn min_rust_version(root: &Path) -> Option<String> {
-    let manifest: DocumentMut = std::fs::read_to_string(root.join("Cargo.toml")).ok()?.parse().ok()?;
+    let manifest: DocumentMut =
+        std::fs::read_to_string(root.join("Cargo.toml")).ok()?.parse().ok()?;
     let package = manifest.get("workspace")?.get("package")?;
     package.get("rust-version").and_then(Item::as_str).map(str::to_owned)
 }
@@ -184,8 +190,11 @@ fn memory() -> Option<Memory> {
 }
 
 fn guarantee(workspace: &Workspace, target: &Path, build: bool) -> Guarantee {
-    let programs =
-        if build { workspace.build(&[]).ok() } else { Some(built::newest_binaries(workspace, target)) };
+    let programs = if build {
+        workspace.build(&[]).ok()
+    } else {
+        Some(built::newest_binaries(workspace, target))
+    };
     match programs.as_deref() {
         None => Guarantee::BuildFailed,
         Some([]) => Guarantee::NotBuilt,
@@ -201,6 +210,7 @@ fn guarantee(workspace: &Workspace, target: &Path, build: bool) -> Guarantee {
 fn query_guarantee(program: &Binary) -> Option<GuaranteeLine> {
     let mut command = program.command("guarantee");
     command.stderr(Stdio::null());
-    let extract = |line: &Line| if let Line::Guarantee(line) = line { Some(line.clone()) } else { None };
+    let extract =
+        |line: &Line| if let Line::Guarantee(line) = line { Some(line.clone()) } else { None };
     program.query(command, "report its guarantee", extract).ok()
 }

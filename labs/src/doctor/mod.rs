@@ -1,9 +1,10 @@
 //! `cargo labs doctor`: checks whether this machine is ready for the labs.
 //!
-//! [`Facts`] describes the machine, [`diagnose`] derives the report from the facts, and [`render`] prints it.
+//! [`Facts`] describes the machine, [`diagnose`] derives the report from the facts, and [`render`]
+//! prints it.
 //!
-//! An unknown fact is reported as unknown, never as healthy. Every problem comes with a remedy. The command changes
-//! nothing, and builds only on request.
+//! An unknown fact is reported as unknown, never as healthy. Every problem comes with a remedy. The
+//! command changes nothing, and builds only on request.
 
 mod build_settings;
 mod diagnosis;
@@ -105,6 +106,8 @@ fn summary(failures: usize, warning_count: usize) -> String {
     };
     match failures {
         0 => format!("This machine is ready for the labs.{warnings}"),
-        failures => format!("The labs cannot run here until {} fixed.{warnings}", format_problems(failures)),
+        failures => {
+            format!("The labs cannot run here until {} fixed.{warnings}", format_problems(failures))
+        }
     }
 }

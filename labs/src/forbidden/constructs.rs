@@ -1,8 +1,9 @@
 //! Finds keywords, attributes and types that server code must not contain.
 //!
-//! Because of soundness bugs in the compiler, two patterns can transmute between arbitrary types without `unsafe`:
-//! nested references with different lifetimes (rust-lang/rust#25860, #84591 and #100051), and a blanket-implemented
-//! trait whose associated type is chosen by a `dyn` (rust-lang/rust#57893).
+//! Because of soundness bugs in the compiler, two patterns can transmute between arbitrary types
+//! without `unsafe`: nested references with different lifetimes (rust-lang/rust#25860, #84591
+//! and #100051), and a blanket-implemented trait whose associated type is chosen by a `dyn`
+//! (rust-lang/rust#57893).
 
 use super::Findings;
 use super::names::{is_path_separator, is_punct, unraw};
@@ -11,8 +12,8 @@ use std::collections::BTreeSet;
 
 /// Types without mutable state. A `static` of one of these types is a constant table.
 const IMMUTABLE_TYPES: &[&str] = &[
-    "bool", "char", "str", "f32", "f64", "u8", "u16", "u32", "u64", "u128", "usize", "i8", "i16", "i32",
-    "i64", "i128", "isize", "Duration", "static",
+    "bool", "char", "str", "f32", "f64", "u8", "u16", "u32", "u64", "u128", "usize", "i8", "i16",
+    "i32", "i64", "i128", "isize", "Duration", "static",
 ];
 /// Attributes that affect the linker or the runtime environment.
 const LINKER_ATTRIBUTES: &[&str] = &[
@@ -35,8 +36,8 @@ pub(super) fn scan(tokens: &TokenStream, findings: &mut Findings) {
     for (name, span) in &traits.with_assoc_type {
         if traits.blanket_traits.contains(name) {
             let problem = format!(
-                "`dyn {name}` sets an associated type of a blanket-implemented trait, which allows conversion \
-                 between arbitrary types"
+                "`dyn {name}` sets an associated type of a blanket-implemented trait, which allows \
+                 conversion between arbitrary types"
             );
             findings.forbid(*span, problem, ORDINARY_RUST_HINT);
         }
@@ -88,12 +89,14 @@ fn check_keyword(
             let problem = "`unsafe` can change any memory, including memory used by the tests";
             findings.forbid(span, problem, ORDINARY_RUST_HINT);
         }
-        "extern" => {
-            findings.forbid(span, "`extern` calls code outside Rust or renames a crate", "import with `use`")
-        }
+        "extern" => findings.forbid(
+            span,
+            "`extern` calls code outside Rust or renames a crate",
+            "import with `use`",
+        ),
         "static" if !is_lifetime && !is_constant_table(rest) => {
-            let advice =
-                "store it in the server, which is passed to every function; use `const` for a fixed value";
+            let advice = "store it in the server, which is passed to every function; use `const` \
+                          for a fixed value";
             findings.forbid(span, "`static` creates state that all servers share", advice);
         }
         "mod" if is_punct(rest.get(1), ';') => {
@@ -114,7 +117,9 @@ fn check_keyword(
                 traits.with_assoc_type.push((unraw(name), span));
             }
         }
-        "impl" if is_punct(rest.first(), '<') => traits.blanket_traits.extend(blanket_impl_trait(rest)),
+        "impl" if is_punct(rest.first(), '<') => {
+            traits.blanket_traits.extend(blanket_impl_trait(rest))
+        }
         _ => {}
     }
 }
@@ -124,9 +129,12 @@ fn blanket_impl_trait(rest: &[TokenTree]) -> Option<String> {
     let body_index = rest.iter().position(
         |token| matches!(token, TokenTree::Group(group) if group.delimiter() == Delimiter::Brace),
     )?;
-    let word = |token: &TokenTree| if let TokenTree::Ident(word) = token { Some(unraw(word)) } else { None };
-    let for_index =
-        rest[..body_index].iter().position(|token| word(token).is_some_and(|word| word == "for"))?;
+    let word = |token: &TokenTree| {
+        if let TokenTree::Ident(word) = token { Some(unraw(word)) } else { None }
+    };
+    let for_index = rest[..body_index]
+        .iter()
+        .position(|token| word(token).is_some_and(|word| word == "for"))?;
     let subject = word(rest.get(for_index + 1)?)?;
     let mut depth = 0;
     let mut end_of_parameters = 0;
@@ -137,7 +145,8 @@ fn blanket_impl_trait(rest: &[TokenTree]) -> Option<String> {
             break;
         }
     }
-    let is_parameter = rest[..end_of_parameters].iter().filter_map(word).any(|name| name == subject);
+    let is_parameter =
+        rest[..end_of_parameters].iter().filter_map(word).any(|name| name == subject);
     let is_complete = rest.get(for_index + 2).and_then(word).is_none_or(|next| next == "where");
     (is_parameter && is_complete).then(|| rest.get(end_of_parameters + 1).and_then(word)).flatten()
 }
@@ -148,11 +157,15 @@ fn is_constant_table(rest: &[TokenTree]) -> bool {
     fn is_plain_type(token: &TokenTree) -> bool {
         match token {
             TokenTree::Ident(word) => IMMUTABLE_TYPES.iter().any(|name| word == name),
-            TokenTree::Group(group) => group.stream().into_iter().all(|token| is_plain_type(&token)),
+            TokenTree::Group(group) => {
+                group.stream().into_iter().all(|token| is_plain_type(&token))
+            }
             TokenTree::Punct(_) | TokenTree::Literal(_) => true,
         }
     }
-    is_punct(rest.get(1), ':') && !is_path_separator(&rest[1..]) && type_tokens.clone().all(is_plain_type)
+    is_punct(rest.get(1), ':')
+        && !is_path_separator(&rest[1..])
+        && type_tokens.clone().all(is_plain_type)
 }
 
 /// Finds `&'a &'b`, with or without `mut`.
@@ -175,7 +188,9 @@ fn check_attribute(group: &Group, findings: &mut Findings) {
         match token {
             // `#[cfg_attr(…, path = "…")]` and `#[unsafe(no_mangle)]`.
             TokenTree::Group(inner) => check_attribute(inner, findings),
-            TokenTree::Ident(word) if word == "path" && index == 0 && is_punct(tokens.get(1), '=') => {
+            TokenTree::Ident(word)
+                if word == "path" && index == 0 && is_punct(tokens.get(1), '=') =>
+            {
                 let problem = "`#[path]` includes another file, which is not submitted";
                 findings.forbid(word.span(), problem, "move its contents into this file");
             }

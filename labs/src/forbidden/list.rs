@@ -42,10 +42,16 @@ pub(super) const FORBIDDEN: &[Entry] = &[
     Entry {
         paths: &["std::thread", "tokio::runtime", "tokio::task::spawn_blocking"],
         problem: "starts or stops threads, but a server has only one",
-        advice: "use `tokio::spawn` and `tokio::time::sleep` in a service; the Raft core needs neither",
+        advice: "use `tokio::spawn` and `tokio::time::sleep` in a service; the Raft core needs \
+                 neither",
     },
     Entry {
-        paths: &["std::thread_local!", "thread_local!", "tokio::task_local!", "tokio::task::LocalKey"],
+        paths: &[
+            "std::thread_local!",
+            "thread_local!",
+            "tokio::task_local!",
+            "tokio::task::LocalKey",
+        ],
         problem: "creates state that all servers share",
         advice: STORE_IN_SERVER_HINT,
     },
@@ -133,8 +139,8 @@ pub(super) const SUSPICIOUS: &[Entry] = &[
     },
 ];
 
-/// Returns whether this crate or module contains forbidden items. Re-exporting it under another name would hide which
-/// of them are used.
+/// Returns whether this crate or module contains forbidden items. Re-exporting it under another
+/// name would hide which of them are used.
 pub(super) fn contains_forbidden(path: &[String]) -> bool {
     let prefix = format!("{}::", path.join("::"));
     FORBIDDEN.iter().flat_map(|entry| entry.paths).any(|forbidden| forbidden.starts_with(&prefix))

@@ -1,5 +1,5 @@
-//! Finds paths that a file's own macros assemble, as in `pick!(std, fs)` with `$a::$b`, and code in the strings of
-//! serde attributes.
+//! Finds paths that a file's own macros assemble, as in `pick!(std, fs)` with `$a::$b`, and code in
+//! the strings of serde attributes.
 
 use super::Findings;
 use super::names::{Names, is_path_separator, is_punct, unraw};
@@ -20,7 +20,9 @@ fn builds_paths(tokens: &TokenStream) -> bool {
         let rest = &tokens[index..];
         match rest {
             [TokenTree::Group(group), ..] => builds_paths(&group.stream()),
-            [punct, TokenTree::Ident(word), after @ ..] if is_punct(Some(punct), '$') && word != "crate" => {
+            [punct, TokenTree::Ident(word), after @ ..]
+                if is_punct(Some(punct), '$') && word != "crate" =>
+            {
                 is_path_separator(after)
             }
             [_, _, punct, ..] => is_path_separator(rest) && is_punct(Some(punct), '$'),
@@ -44,7 +46,9 @@ fn check_calls(names: &Names, tokens: &TokenStream, joins_paths: bool, findings:
                 collect_idents(&group.stream(), &mut idents);
                 check_pairs(names, &idents, findings);
             }
-            [.., punct] if is_punct(Some(punct), '#') && group.delimiter() == Delimiter::Bracket => {
+            [.., punct]
+                if is_punct(Some(punct), '#') && group.delimiter() == Delimiter::Bracket =>
+            {
                 check_attribute_strings(names, group.stream(), findings)
             }
             _ => {}
@@ -74,7 +78,8 @@ fn check_pairs(names: &Names, idents: &[Ident], findings: &mut Findings) {
 /// Checks attributes such as `#[serde(default = "std::env::temp_dir")]`, which calls that function.
 fn check_attribute_strings(names: &Names, attribute: TokenStream, findings: &mut Findings) {
     let mut tokens = attribute.into_iter();
-    let (Some(TokenTree::Ident(name)), Some(TokenTree::Group(arguments))) = (tokens.next(), tokens.next())
+    let (Some(TokenTree::Ident(name)), Some(TokenTree::Group(arguments))) =
+        (tokens.next(), tokens.next())
     else {
         return;
     };

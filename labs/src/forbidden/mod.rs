@@ -1,14 +1,15 @@
-//! Finds constructs that server code must not contain because they reach outside the server: files, threads, or state
-//! shared by all servers. The grader holds files with such constructs for review, so the student's kit warns about them
-//! in advance.
+//! Finds constructs that server code must not contain because they reach outside the server: files,
+//! threads, or state shared by all servers. The grader holds files with such constructs for review,
+//! so the student's kit warns about them in advance.
 //!
-//! The check works on tokens, so comments, strings and similar names are not reported. It follows renamed imports. The
-//! code does not have to compile; files that are not valid Rust are left to the compiler.
+//! The check works on tokens, so comments, strings and similar names are not reported. It follows
+//! renamed imports. The code does not have to compile; files that are not valid Rust are left to
+//! the compiler.
 //!
 //! Code under `#[cfg(test)]` may contain anything, because it is not part of a graded build.
 //!
-//! Correct code is never rejected. Constructs that also have legitimate uses are only flagged for a reviewer. Anything
-//! this check misses is contained by the sandbox.
+//! Correct code is never rejected. Constructs that also have legitimate uses are only flagged for a
+//! reviewer. Anything this check misses is contained by the sandbox.
 
 mod constructs;
 mod list;
@@ -43,8 +44,8 @@ impl std::fmt::Display for Finding {
     }
 }
 
-/// Returns the forbidden constructs in the file at `path`, ordered by line. The path is relative to the workspace root,
-/// with `/` as the separator.
+/// Returns the forbidden constructs in the file at `path`, ordered by line. The path is relative to
+/// the workspace root, with `/` as the separator.
 pub fn find_forbidden(path: &str, text: &str) -> Vec<Finding> {
     scan(path, text).forbidden.into_values().collect()
 }

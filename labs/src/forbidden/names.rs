@@ -12,8 +12,8 @@ const MAX_ALIAS_DEPTH: usize = 8;
 
 /// Keywords that can precede a path.
 const PATH_KEYWORDS: &[&str] = &[
-    "as", "await", "box", "break", "dyn", "else", "for", "if", "impl", "in", "match", "move", "mut", "ref",
-    "return", "where", "while", "yield",
+    "as", "await", "box", "break", "dyn", "else", "for", "if", "impl", "in", "match", "move",
+    "mut", "ref", "return", "where", "while", "yield",
 ];
 /// Keywords that precede a newly defined name.
 const DEFINITION_KEYWORDS: &[&str] =
@@ -48,8 +48,12 @@ impl Names {
         if module.last().is_some_and(|last| last == "mod" || last == "lib") {
             module.pop();
         }
-        let mut names =
-            Names { module, imports: Vec::new(), aliases: BTreeMap::new(), defined_names: BTreeSet::new() };
+        let mut names = Names {
+            module,
+            imports: Vec::new(),
+            aliases: BTreeMap::new(),
+            defined_names: BTreeSet::new(),
+        };
         names.gather(tokens);
         names.aliases = names
             .imports
@@ -66,13 +70,18 @@ impl Names {
             match token {
                 TokenTree::Group(group) => self.gather(&group.stream()),
                 // `impl Trait + use<'a>` is not an import.
-                TokenTree::Ident(word) if word == "use" && !is_punct(tokens.get(index + 1), '<') => {
-                    let tree = tokens[index + 1..].iter().take_while(|token| !is_punct(Some(token), ';'));
+                TokenTree::Ident(word)
+                    if word == "use" && !is_punct(tokens.get(index + 1), '<') =>
+                {
+                    let tree =
+                        tokens[index + 1..].iter().take_while(|token| !is_punct(Some(token), ';'));
                     let is_public = index > 0 && follows_pub(&tokens[..index]);
                     self.import(&tree.cloned().collect::<Vec<_>>(), &[], is_public);
                 }
                 TokenTree::Ident(word)
-                    if ["fn", "mod", "struct", "enum", "trait", "type"].iter().any(|kind| word == kind) =>
+                    if ["fn", "mod", "struct", "enum", "trait", "type"]
+                        .iter()
+                        .any(|kind| word == kind) =>
                 {
                     self.defined_names.extend(tokens.get(index + 1).and_then(name));
                 }
@@ -95,7 +104,11 @@ impl Names {
             for token in branch {
                 match token {
                     TokenTree::Group(group) if group.delimiter() == Delimiter::Brace => {
-                        self.import(&group.stream().into_iter().collect::<Vec<_>>(), &path, is_public);
+                        self.import(
+                            &group.stream().into_iter().collect::<Vec<_>>(),
+                            &path,
+                            is_public,
+                        );
                         last_span = None;
                     }
                     TokenTree::Ident(word) if word == "as" => after_as = true,
@@ -123,8 +136,10 @@ impl Names {
     /// Returns the paths that this path could resolve to. `core` and `alloc` are replaced by `std`.
     pub(super) fn resolve_all(&self, path: &[String]) -> Vec<Vec<String>> {
         let mut targets = vec![self.resolve(path)];
-        let globs =
-            self.imports.iter().filter(|import| import.is_glob && !self.defined_names.contains(&path[0]));
+        let globs = self
+            .imports
+            .iter()
+            .filter(|import| import.is_glob && !self.defined_names.contains(&path[0]));
         targets.extend(globs.map(|import| self.resolve(&[&import.path, path].concat())));
         targets
     }
@@ -159,7 +174,11 @@ impl Names {
                     "`{}` is re-exported as a whole, which hides which of its items are used",
                     path.join("::")
                 );
-                findings.forbid(import.span, problem, "import it where it is needed, without `pub`");
+                findings.forbid(
+                    import.span,
+                    problem,
+                    "import it where it is needed, without `pub`",
+                );
             } else if path.len() > 1 {
                 // An import brings in both the module and the macro of that name.
                 self.check(&path, import.span, findings);
@@ -179,9 +198,11 @@ impl Names {
                     let next = &tokens[index + length..];
                     let is_macro = is_punct(next.first(), '!') && !is_punct(next.get(1), '=');
                     let is_called = matches!(next.first(), Some(TokenTree::Group(group)) if group.delimiter() == Delimiter::Parenthesis);
-                    // A single name is a variable or a type unless it is called. Names that the file defines itself are
-                    // allowed.
-                    if !self.defined_names.contains(&path[0]) && (path.len() > 1 || is_macro || is_called) {
+                    // A single name is a variable or a type unless it is called. Names that the
+                    // file defines itself are allowed.
+                    if !self.defined_names.contains(&path[0])
+                        && (path.len() > 1 || is_macro || is_called)
+                    {
                         for target in self.resolve_all(&path) {
                             let target = if is_macro { as_macro(target) } else { target };
                             self.check(&target, first.span(), findings);
@@ -201,7 +222,8 @@ impl Names {
     }
 
     fn check(&self, path: &[String], span: Span, findings: &mut Findings) {
-        let describe = |entry: &super::list::Entry| format!("`{}` {}", path.join("::"), entry.problem);
+        let describe =
+            |entry: &super::list::Entry| format!("`{}` {}", path.join("::"), entry.problem);
         if let Some(entry) = find(FORBIDDEN, path) {
             findings.forbid(span, describe(entry), entry.advice);
         } else if let Some(entry) = find(SUSPICIOUS, path) {
@@ -242,8 +264,8 @@ fn follows_pub(before: &[TokenTree]) -> bool {
     last.and_then(name).is_some_and(|word| word == "pub")
 }
 
-/// Returns whether a path can start after these tokens: not after `.`, in the middle of another path, or as the name of
-/// a definition.
+/// Returns whether a path can start after these tokens: not after `.`, in the middle of another
+/// path, or as the name of a definition.
 fn can_start_path(before: &[TokenTree]) -> bool {
     let is_one_of = |word: &Ident, list: &[&str]| list.iter().any(|name| word == name);
     match before {
@@ -261,7 +283,8 @@ fn can_start_path(before: &[TokenTree]) -> bool {
     }
 }
 
-/// Returns the path that starts here and its length in tokens. Generic arguments (`<…>`) are omitted.
+/// Returns the path that starts here and its length in tokens. Generic arguments (`<…>`) are
+/// omitted.
 fn path_at(tokens: &[TokenTree]) -> (Vec<String>, usize) {
     let mut path: Vec<String> = tokens.first().and_then(name).into_iter().collect();
     let mut index = 1;

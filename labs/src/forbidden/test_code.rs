@@ -1,13 +1,14 @@
-//! Removes code under `#[cfg(test)]`, such as the student's own tests. Graded builds do not compile it, because they
-//! build the student's files as libraries and the tests as separate programs.
+//! Removes code under `#[cfg(test)]`, such as the student's own tests. Graded builds do not compile
+//! it, because they build the student's files as libraries and the tests as separate programs.
 //!
-//! Everything that a build without `test` may compile is retained. This includes unrecognized items and all macro
-//! input, because a macro may drop the attribute and keep the item.
+//! Everything that a build without `test` may compile is retained. This includes unrecognized items
+//! and all macro input, because a macro may drop the attribute and keep the item.
 
 use super::names::is_punct;
 use proc_macro2::{Delimiter, Group, TokenStream, TokenTree};
 
-/// Built-in attributes that either do not pass the item to a macro, or do so only after `cfg` has been applied.
+/// Built-in attributes that either do not pass the item to a macro, or do so only after `cfg` has
+/// been applied.
 const BUILTIN_ATTRIBUTES: &[&str] =
     &["allow", "cfg", "deny", "derive", "doc", "expect", "forbid", "inline", "must_use", "warn"];
 
@@ -19,7 +20,8 @@ pub(super) fn strip(tokens: TokenStream) -> TokenStream {
     while let Some((token, after)) = rest.split_first() {
         let (attributes, item) = split_attributes(rest);
         let builtin_count = attributes.iter().take_while(|attribute| is_builtin(attribute)).count();
-        let is_for_tests = attributes[..builtin_count].iter().any(|attribute| is_test_only(attribute));
+        let is_for_tests =
+            attributes[..builtin_count].iter().any(|attribute| is_test_only(attribute));
         if let Some(length) = item_length(item).filter(|_| is_for_tests) {
             rest = &item[length..];
         } else if builtin_count < attributes.len() {
@@ -80,7 +82,8 @@ fn needs_test(condition: &[TokenTree]) -> bool {
         [name] | [name, TokenTree::Punct(_)] => is_word(name, "test"),
         [name, TokenTree::Group(list), ..] => {
             let list: Vec<TokenTree> = list.stream().into_iter().collect();
-            let mut parts = list.split(|token| is_punct(Some(token), ',')).filter(|part| !part.is_empty());
+            let mut parts =
+                list.split(|token| is_punct(Some(token), ',')).filter(|part| !part.is_empty());
             let is_any = is_word(name, "any") && !list.is_empty();
             is_word(name, "all") && parts.any(needs_test) || is_any && parts.all(needs_test)
         }
@@ -88,10 +91,12 @@ fn needs_test(condition: &[TokenTree]) -> bool {
     }
 }
 
-/// Returns the number of tokens in the item or statement that starts here; `None` if its kind is not recognized.
+/// Returns the number of tokens in the item or statement that starts here; `None` if its kind is
+/// not recognized.
 fn item_length(tokens: &[TokenTree]) -> Option<usize> {
     let is_end = |token: &TokenTree| is_punct(Some(token), ';');
-    let length_until = |is_last: &dyn Fn(&TokenTree) -> bool| Some(tokens.iter().position(is_last)? + 1);
+    let length_until =
+        |is_last: &dyn Fn(&TokenTree) -> bool| Some(tokens.iter().position(is_last)? + 1);
     let visibility_length = match tokens {
         [word, TokenTree::Group(_), ..] if is_word(word, "pub") => 2,
         [word, ..] if is_word(word, "pub") => 1,
@@ -109,7 +114,9 @@ fn item_length(tokens: &[TokenTree]) -> Option<usize> {
             length_until(&is_end)
         }
         (_, [first, ..]) if is_one_of(first, &["impl", "trait"]) => length_until(&is_block),
-        (_, [first, TokenTree::Ident(_), ..]) if is_one_of(first, &["fn", "mod", "struct", "enum"]) => {
+        (_, [first, TokenTree::Ident(_), ..])
+            if is_one_of(first, &["fn", "mod", "struct", "enum"]) =>
+        {
             length_until(&|token| is_end(token) || is_block(token))
         }
         _ => None,

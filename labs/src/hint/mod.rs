@@ -1,7 +1,7 @@
 //! `cargo labs hint`: hints for a function, a test or a rule, in three levels.
 //!
-//! This module selects the hint; the texts are in `labs/hints`. It prints only the requested level, followed by the
-//! command for the next one. Hints never contain code.
+//! This module selects the hint; the texts are in `labs/hints`. It prints only the requested level,
+//! followed by the command for the next one. Hints never contain code.
 
 mod topic;
 
@@ -26,7 +26,10 @@ pub fn main(arguments: &HintArguments) -> Result<ExitCode, CliError> {
         None => course.next(),
         Some(name) => match course.parts.iter().find(|part| part.lab == name.to_lowercase()) {
             Some(part) if matches!(part.next(), NextTask::Done) => {
-                println!("{} is complete: all functions are implemented and all tests passed.", part.lab);
+                println!(
+                    "{} is complete: all functions are implemented and all tests passed.",
+                    part.lab
+                );
                 return Ok(ExitCode::SUCCESS);
             }
             Some(part) => part.next(),

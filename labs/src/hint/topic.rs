@@ -47,8 +47,8 @@ impl<'a> HintBook<'a> {
         Ok(HintBook { course, parts, rules: hint_files::read_rule_hints(root)? })
     }
 
-    /// Finds a topic by name: a rule, a function (`part:function` if the name is ambiguous), or a test or a unique
-    /// prefix of one.
+    /// Finds a topic by name: a rule, a function (`part:function` if the name is ambiguous), or a
+    /// test or a unique prefix of one.
     ///
     /// # Errors
     /// Returns an error if there is no match, or more than one.
@@ -57,7 +57,8 @@ impl<'a> HintBook<'a> {
         if let Some(rule) = tracecheck::rule(&name.to_uppercase()) {
             return Ok(Topic::Rule(rule, self.rules.iter().find(|hint| hint.name == rule.id)));
         }
-        let functions: Vec<Topic<'_>> = self.functions().filter(|topic| topic.is_function(name)).collect();
+        let functions: Vec<Topic<'_>> =
+            self.functions().filter(|topic| topic.is_function(name)).collect();
         let tests = self.tests().filter(|topic| topic.name().starts_with(name) && !name.is_empty());
         let tests: Vec<Topic<'_>> = tests.collect();
         match (&functions[..], &tests[..]) {
@@ -87,7 +88,8 @@ impl<'a> HintBook<'a> {
         let parts = self.course.parts.iter().zip(&self.parts);
         parts.flat_map(move |(part, hints)| {
             hints.functions.iter().filter_map(move |hints| {
-                let function = part.functions.iter().find(|function| function.name == hints.name)?;
+                let function =
+                    part.functions.iter().find(|function| function.name == hints.name)?;
                 let all_hints = self.parts.iter().flat_map(|part| &part.functions);
                 let is_ambiguous = all_hints.filter(|other| other.name == hints.name).count() > 1;
                 Some(Topic::Function { part, function, hints, is_ambiguous })
@@ -97,18 +99,26 @@ impl<'a> HintBook<'a> {
 
     fn tests(&self) -> impl Iterator<Item = Topic<'_>> {
         let test = |hints: &Hints| {
-            self.course.parts.iter().flat_map(|part| &part.tests).find(|test| test.name == hints.name)
+            self.course
+                .parts
+                .iter()
+                .flat_map(|part| &part.tests)
+                .find(|test| test.name == hints.name)
         };
-        self.parts.iter().flat_map(|part| &part.tests).map(move |hints| Topic::Test(test(hints), hints))
+        self.parts
+            .iter()
+            .flat_map(|part| &part.tests)
+            .map(move |hints| Topic::Test(test(hints), hints))
     }
 
     fn unknown_topic_message(&self, name: &str) -> String {
-        let names: Vec<String> = self.functions().chain(self.tests()).map(|topic| topic.name()).collect();
+        let names: Vec<String> =
+            self.functions().chain(self.tests()).map(|topic| topic.name()).collect();
         let prefix = format!("no hint for `{name}`");
         match &suggest::nearest(name, &names)[..] {
             [] => format!(
-                "{prefix}; expected a function, a test or a rule, for example execute, lab2a_02 or E3. Run `cargo \
-                 labs hint` with no arguments to get a hint for your next task"
+                "{prefix}; expected a function, a test or a rule, for example execute, lab2a_02 or \
+                 E3. Run `cargo labs hint` with no arguments to get a hint for your next task"
             ),
             suggestions => format!("{prefix}; did you mean {}?", suggest::list(suggestions, "or")),
         }
@@ -147,7 +157,10 @@ impl Topic<'_> {
         match self {
             Topic::Function { part, function, .. } => match &function.location {
                 Some(location) => {
-                    format!("{} ({}), {}, line {}", function.name, part.lab, location.file, location.line)
+                    format!(
+                        "{} ({}), {}, line {}",
+                        function.name, part.lab, location.file, location.line
+                    )
                 }
                 None => format!("{} ({})", function.name, part.lab),
             },
@@ -171,7 +184,9 @@ impl Topic<'_> {
                 let task = function.location.as_ref()?.task.as_ref()?;
                 Some(format!("Task: {}.", task.trim_end_matches('.')))
             }
-            Topic::Test(test, _) => Some(format!("What it tests: {}", (*test)?.description.as_ref()?)),
+            Topic::Test(test, _) => {
+                Some(format!("What it tests: {}", (*test)?.description.as_ref()?))
+            }
             Topic::Rule(rule, _) => Some(rule.sentence.to_owned()),
         }
     }
@@ -186,8 +201,8 @@ impl Topic<'_> {
             },
             Topic::Rule(rule, hint) => match (level, hint) {
                 (1, _) => format!(
-                    "Which events in your report violate this rule? `cargo tracecheck explain {}` shows a \
-                     run that breaks it.",
+                    "Which events in your report violate this rule? `cargo tracecheck explain {}` \
+                     shows a run that breaks it.",
                     rule.id
                 ),
                 (3, Some(hint)) => hint.steps.clone(),
@@ -199,16 +214,18 @@ impl Topic<'_> {
     /// Returns what to do after the last hint: a sentence and a command.
     pub(super) fn after_last_hint(&self) -> (&'static str, String) {
         match self {
-            Topic::Function { part, .. } => {
-                ("That was the last hint. To run the tests:", format!("cargo labs run {}", part.lab))
-            }
+            Topic::Function { part, .. } => (
+                "That was the last hint. To run the tests:",
+                format!("cargo labs run {}", part.lab),
+            ),
             Topic::Test(Some(Test { name, result: Outcome::Failed(seed), .. }), _) => (
                 "That was the last hint. To see what happened in the failing run:",
                 format!("cargo labs replay {name} {seed}"),
             ),
-            Topic::Test(_, hints) => {
-                ("That was the last hint. To run the test again:", format!("cargo labs run {}", hints.name))
-            }
+            Topic::Test(_, hints) => (
+                "That was the last hint. To run the test again:",
+                format!("cargo labs run {}", hints.name),
+            ),
             Topic::Rule(rule, _) => (
                 "That was the last hint. To see a run that breaks the rule:",
                 format!("cargo tracecheck explain {}", rule.id),

@@ -1,10 +1,11 @@
-//! The one definition of the kit's files, for starters, bundles, archives, fingerprints and the grader.
+//! The one definition of the kit's files, for starters, bundles, archives, fingerprints and the
+//! grader.
 //!
-//! A file belongs to the kit if Cargo compiles it for a crate of the workspace, or if [`LIST_PATH`] lists it, unless git
-//! ignores it.
+//! A file belongs to the kit if Cargo compiles it for a crate of the workspace, or if [`LIST_PATH`]
+//! lists it, unless git ignores it.
 //!
-//! Rejected: what git tracks, because instructors commit grades and seeds; whole `src` folders, because editors and merges
-//! leave copies of the solution there.
+//! Rejected: what git tracks, because instructors commit grades and seeds; whole `src` folders,
+//! because editors and merges leave copies of the solution there.
 
 pub(crate) mod crates;
 
@@ -21,7 +22,8 @@ pub const LIST_PATH: &str = "labs/kit-files.txt";
 /// Reads the kit's files from the workspace at `root`.
 ///
 /// # Errors
-/// Returns an error if a file cannot be read, a manifest or a pattern is invalid, or git cannot tell what it ignores.
+/// Returns an error if a file cannot be read, a manifest or a pattern is invalid, or git cannot
+/// tell what it ignores.
 pub fn read(root: &Path) -> anyhow::Result<Files> {
     let mut kit = Files::new();
     let mut sources = crate_roots(root)?;
@@ -33,7 +35,8 @@ pub fn read(root: &Path) -> anyhow::Result<Files> {
         if kit.contains_key(&path) || !root.join(&path).is_file() {
             continue;
         }
-        let bytes = std::fs::read(root.join(&path)).with_context(|| format!("cannot read {path}"))?;
+        let bytes =
+            std::fs::read(root.join(&path)).with_context(|| format!("cannot read {path}"))?;
         sources.extend(crates::referenced_files(&path, &bytes));
         kit.insert(path, bytes);
     }
@@ -41,25 +44,30 @@ pub fn read(root: &Path) -> anyhow::Result<Files> {
 
     if let Some(visible) = files::not_ignored(root)? {
         // Git lists a submodule or a nested repository as one entry.
-        let visible: BTreeSet<&str> = visible.iter().map(|path| path.trim_end_matches('/')).collect();
-        kit.retain(|path, _| folders_of(path).chain([path.as_str()]).any(|entry| visible.contains(entry)));
+        let visible: BTreeSet<&str> =
+            visible.iter().map(|path| path.trim_end_matches('/')).collect();
+        kit.retain(|path, _| {
+            folders_of(path).chain([path.as_str()]).any(|entry| visible.contains(entry))
+        });
     }
     Ok(kit)
 }
 
-/// Returns what else the workspace contains, except for build output. A folder without any of the kit's files is one
-/// entry, which ends in `/`.
+/// Returns what else the workspace contains, except for build output. A folder without any of the
+/// kit's files is one entry, which ends in `/`.
 ///
 /// # Errors
 /// Returns an error if one of the kit's folders cannot be read.
 pub fn left_out(root: &Path, kit: &Files) -> anyhow::Result<BTreeSet<String>> {
-    let folders: BTreeSet<&str> = kit.keys().flat_map(|path| folders_of(path)).chain([""]).collect();
+    let folders: BTreeSet<&str> =
+        kit.keys().flat_map(|path| folders_of(path)).chain([""]).collect();
     let mut others = BTreeSet::new();
     for folder in &folders {
-        let entries =
-            std::fs::read_dir(root.join(folder)).with_context(|| format!("cannot read {folder}"))?;
+        let entries = std::fs::read_dir(root.join(folder))
+            .with_context(|| format!("cannot read {folder}"))?;
         for entry in entries.flatten() {
-            let path = crates::join(folder, &entry.file_name().to_string_lossy()).unwrap_or_default();
+            let path =
+                crates::join(folder, &entry.file_name().to_string_lossy()).unwrap_or_default();
             let is_expected = [".git", "target", COPIES_DIR].contains(&path.as_str());
             if !is_expected && !kit.contains_key(&path) && !folders.contains(path.as_str()) {
                 others.insert(if entry.path().is_dir() { path + "/" } else { path });
@@ -79,8 +87,8 @@ pub fn describe_left_out(root: &Path) -> anyhow::Result<Option<String>> {
         paths.iter().map(|path| format!("  {}\n", path.replace(char::is_control, "?"))).collect();
     Ok((!paths.is_empty()).then(|| {
         format!(
-            "Left out, because they are not part of the kit:\n{lines}To include a file, list it in {LIST_PATH} and \
-             make sure that git does not ignore it."
+            "Left out, because they are not part of the kit:\n{lines}To include a file, list it in \
+             {LIST_PATH} and make sure that git does not ignore it."
         )
     }))
 }
@@ -119,8 +127,10 @@ fn listed_files(root: &Path) -> anyhow::Result<Vec<String>> {
     if root.join(LIST_PATH).exists() {
         let list = tracecheck::text::read(root.join(LIST_PATH))
             .with_context(|| format!("cannot read {LIST_PATH}"))?;
-        for line in
-            list.split(['\n', '\r']).map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'))
+        for line in list
+            .split(['\n', '\r'])
+            .map(str::trim)
+            .filter(|line| !line.is_empty() && !line.starts_with('#'))
         {
             let pattern = line.replace('\\', "/");
             let is_folder = root.join(&pattern).is_dir() || pattern.ends_with("**");
@@ -134,13 +144,13 @@ fn listed_files(root: &Path) -> anyhow::Result<Vec<String>> {
 
 /// Returns the existing paths that match a pattern.
 fn expand(root: &Path, pattern: &str) -> anyhow::Result<Vec<String>> {
-    let relative =
-        crates::join("", pattern).with_context(|| format!("`{pattern}` is outside the workspace"))?;
+    let relative = crates::join("", pattern)
+        .with_context(|| format!("`{pattern}` is outside the workspace"))?;
     let root = std::path::absolute(root)?;
     let absolute = Path::new(&glob::Pattern::escape(&root.to_string_lossy())).join(relative);
     let mut paths = Vec::new();
-    for path in
-        glob::glob(&absolute.to_string_lossy()).with_context(|| format!("invalid pattern `{pattern}`"))?
+    for path in glob::glob(&absolute.to_string_lossy())
+        .with_context(|| format!("invalid pattern `{pattern}`"))?
     {
         paths.push(path?.strip_prefix(&root)?.to_string_lossy().replace('\\', "/"));
     }

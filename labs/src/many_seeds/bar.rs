@@ -1,4 +1,5 @@
-//! Shows the progress of a long series of runs on standard error: a bar on a terminal, otherwise one line per minute.
+//! Shows the progress of a long series of runs on standard error: a bar on a terminal, otherwise
+//! one line per minute.
 
 use super::text::duration;
 use indicatif::{HumanCount, ProgressBar, ProgressState, ProgressStyle};
@@ -16,7 +17,8 @@ pub(super) struct Bar {
     last_line: Option<Instant>,
 }
 
-/// The speed, averaged since the command started because scenario durations differ by a factor of 100.
+/// The speed, averaged since the command started because scenario durations differ by a factor
+/// of 100.
 #[derive(Clone, Copy)]
 struct Speed {
     started_at: Instant,
@@ -32,7 +34,10 @@ impl Speed {
         if speed < 0.1 {
             return "starting".to_owned();
         }
-        format!("{speed:.0} runs/s, {} left", duration(total.saturating_sub(completed) as f64 / speed))
+        format!(
+            "{speed:.0} runs/s, {} left",
+            duration(total.saturating_sub(completed) as f64 / speed)
+        )
     }
 }
 
@@ -44,15 +49,17 @@ impl Bar {
             // An error here only means that the bar cannot be drawn.
             let _ = write!(out, "{}", speed.describe(state.pos(), state.len().unwrap_or(0)));
         };
+        let style = ProgressStyle::with_template(
+            "{bar:14} {human_pos} of {human_len} runs, {speed}  {wide_msg}",
+        );
         let style =
-            ProgressStyle::with_template("{bar:14} {human_pos} of {human_len} runs, {speed}  {wide_msg}");
-        let style = style.unwrap_or_else(|_| ProgressStyle::default_bar()).with_key("speed", describe);
+            style.unwrap_or_else(|_| ProgressStyle::default_bar()).with_key("speed", describe);
         let bar = ProgressBar::new(runs).with_style(style).with_position(completed);
         Bar { bar, speed, last_line: (!std::io::stderr().is_terminal()).then(Instant::now) }
     }
 
-    /// Starts a batch for this scenario, with `completed` runs completed. Resets the position, because runs from an
-    /// aborted batch are repeated.
+    /// Starts a batch for this scenario, with `completed` runs completed. Resets the position,
+    /// because runs from an aborted batch are repeated.
     pub(super) fn begin_batch(&self, scenario: &str, completed: u64) {
         self.bar.set_position(completed);
         self.bar.set_message(scenario.to_owned());

@@ -1,4 +1,5 @@
-//! Groups failing runs by their cause, across scenarios, because one bug often makes many scenarios fail.
+//! Groups failing runs by their cause, across scenarios, because one bug often makes many scenarios
+//! fail.
 
 use super::totals::Failures;
 use scenario::line::ShrunkLine;
@@ -45,7 +46,8 @@ impl Group {
     }
 }
 
-/// Groups the failing runs by cause. Larger groups come first, and runs that could not be judged last.
+/// Groups the failing runs by cause. Larger groups come first, and runs that could not be judged
+/// last.
 pub fn group_by_cause(all_failures: impl IntoIterator<Item = Failures>) -> Vec<Group> {
     let mut by_cause: BTreeMap<(bool, String), Vec<Failures>> = BTreeMap::new();
     for failures in all_failures {
@@ -71,7 +73,10 @@ fn group(cause: String, not_judged: bool, members: &[Failures]) -> Option<Group>
         seed: first.smallest.map(|smallest| smallest.seed).or(first.seeds.first().copied())?,
         events: first.smallest.map(|smallest| smallest.events),
         sentence: first.sentence.clone(),
-        seeds: members.iter().map(|member| (member.scenario.clone(), member.seeds.clone())).collect(),
+        seeds: members
+            .iter()
+            .map(|member| (member.scenario.clone(), member.seeds.clone()))
+            .collect(),
         shrunk: None,
         file: None,
         not_shrunk: None,

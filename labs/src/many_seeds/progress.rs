@@ -1,14 +1,15 @@
-//! The directory where `soak` and `stress` save their progress, so that it survives if the process is killed.
+//! The directory where `soak` and `stress` save their progress, so that it survives if the process
+//! is killed.
 //!
-//! The first line of `progress.jsonl` identifies the build and the first seed. Each subsequent line is a completed
-//! batch, synced to disk before the next batch starts. `lock` keeps other commands out, and the `program-…` files are
-//! copies of the test programs.
+//! The first line of `progress.jsonl` identifies the build and the first seed. Each subsequent line
+//! is a completed batch, synced to disk before the next batch starts. `lock` keeps other commands
+//! out, and the `program-…` files are copies of the test programs.
 //!
-//! A scenario's completed seeds are contiguous, and every batch starts where the previous one ended, so no run is
-//! counted twice. An incomplete last line is discarded.
+//! A scenario's completed seeds are contiguous, and every batch starts where the previous one
+//! ended, so no run is counted twice. An incomplete last line is discarded.
 //!
-//! Progress from a different build or version is never resumed, and only files created by `soak` and `stress` are ever
-//! deleted.
+//! Progress from a different build or version is never resumed, and only files created by `soak`
+//! and `stress` are ever deleted.
 
 use super::totals::{Failures, TimeSpent, Totals};
 use crate::error::CliError;
@@ -62,7 +63,8 @@ pub struct Batch {
     pub totals: Totals,
     /// How long the batch took.
     pub spent: TimeSpent,
-    /// The failures, by cause. The report for a cause is stored only in the first batch where it occurs.
+    /// The failures, by cause. The report for a cause is stored only in the first batch where it
+    /// occurs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failures: Vec<Failures>,
 }
@@ -85,7 +87,10 @@ impl ScenarioProgress {
         self.next_seed = Some(batch.to);
         self.totals.add(&batch.totals);
         self.time_spent.add(batch.spent);
-        batch.failures.into_iter().for_each(|failures| Failures::merge(&mut self.failures, failures));
+        batch
+            .failures
+            .into_iter()
+            .for_each(|failures| Failures::merge(&mut self.failures, failures));
     }
 }
 
@@ -101,19 +106,20 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Opens the directory, creating it if necessary, and reads the completed batches. With `fresh`, deletes them
-    /// first.
+    /// Opens the directory, creating it if necessary, and reads the completed batches. With
+    /// `fresh`, deletes them first.
     ///
     /// # Errors
-    /// Returns an error if another command is using the directory; if its progress is from a different build, version
-    /// or first seed; if it contains other files; or if it cannot be read or written.
+    /// Returns an error if another command is using the directory; if its progress is from a
+    /// different build, version or first seed; if it contains other files; or if it cannot be read
+    /// or written.
     pub fn open(directory: &Path, identity: Identity, fresh: bool) -> Result<Progress, CliError> {
         let to_cli_error = |error: io::Error| unusable_dir_error(directory, &error);
         check_directory(directory)?;
         let lock = lock(directory).map_err(to_cli_error)?.ok_or_else(|| {
             CliError::usage(format!(
-                "{} is in use by another `soak` or `stress` command: wait for it to finish, or choose another \
-                 directory with --dir",
+                "{} is in use by another `soak` or `stress` command: wait for it to finish, or \
+                 choose another directory with --dir",
                 directory.display()
             ))
         })?;
@@ -121,13 +127,19 @@ impl Progress {
             clear(directory).map_err(to_cli_error)?;
         }
         let path = directory.join(PROGRESS_FILE);
-        let mut file =
-            OpenOptions::new().create(true).truncate(false).write(true).open(&path).map_err(to_cli_error)?;
+        let mut file = OpenOptions::new()
+            .create(true)
+            .truncate(false)
+            .write(true)
+            .open(&path)
+            .map_err(to_cli_error)?;
         let text = fs::read(&path).map_err(to_cli_error)?;
         // An incomplete last line means that the command was killed mid-write.
         let end = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |newline| newline + 1);
         let scenarios = read(&text[..end], &identity, directory)?;
-        file.set_len(end as u64).and_then(|()| file.seek(SeekFrom::End(0))).map_err(to_cli_error)?;
+        file.set_len(end as u64)
+            .and_then(|()| file.seek(SeekFrom::End(0)))
+            .map_err(to_cli_error)?;
         if end == 0 {
             append(&mut file, &identity).map_err(to_cli_error)?;
         }
@@ -146,9 +158,9 @@ impl Progress {
 
     /// Returns whether this scenario has already failed with this cause.
     pub(super) fn has_failed(&self, scenario: &str, cause: &str) -> bool {
-        self.scenarios
-            .get(scenario)
-            .is_some_and(|progress| progress.failures.iter().any(|failures| failures.cause == cause))
+        self.scenarios.get(scenario).is_some_and(|progress| {
+            progress.failures.iter().any(|failures| failures.cause == cause)
+        })
     }
 
     /// Saves a completed batch and syncs it to disk.
@@ -164,8 +176,8 @@ impl Progress {
         }
         append(&mut self.file, &batch).map_err(|error| {
             CliError::failed(format!(
-                "cannot save progress to {}: {error}. Earlier progress is intact: free up some disk space, then run \
-                 the command again",
+                "cannot save progress to {}: {error}. Earlier progress is intact: free up some \
+                 disk space, then run the command again",
                 self.directory.join(PROGRESS_FILE).display()
             ))
         })?;
@@ -176,7 +188,8 @@ impl Progress {
     /// Deletes the report, because it does not cover the new runs.
     pub(super) fn delete_report(&self) -> anyhow::Result<()> {
         let path = self.report_path();
-        ignore_missing(fs::remove_file(&path)).with_context(|| format!("cannot delete {}", path.display()))
+        ignore_missing(fs::remove_file(&path))
+            .with_context(|| format!("cannot delete {}", path.display()))
     }
 
     /// Writes the report atomically.
@@ -224,19 +237,20 @@ fn append(file: &mut File, line: &impl Serialize) -> io::Result<()> {
     file.sync_data()
 }
 
-/// Creates the directory, and rejects one that is not writable or contains other files, because `--fresh` must never
-/// delete a user's files.
+/// Creates the directory, and rejects one that is not writable or contains other files, because
+/// `--fresh` must never delete a user's files.
 pub(super) fn check_directory(directory: &Path) -> Result<(), CliError> {
     let is_known = |name: &str| {
-        [PROGRESS_FILE, LOCK_FILE, REPORT_FILE, TEMP_REPORT_FILE, TRACES_DIR, SHRUNK_DIR].contains(&name)
+        [PROGRESS_FILE, LOCK_FILE, REPORT_FILE, TEMP_REPORT_FILE, TRACES_DIR, SHRUNK_DIR]
+            .contains(&name)
             || name.starts_with(PROGRAM_PREFIX)
     };
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
         if !is_known(&name) {
             return Err(CliError::usage(format!(
-                "{} contains {name}, which `soak` and `stress` did not create: choose an empty or new \
-                 directory with --dir",
+                "{} contains {name}, which `soak` and `stress` did not create: choose an empty or \
+                 new directory with --dir",
                 directory.display()
             )));
         }
@@ -254,7 +268,11 @@ fn unusable_dir_error(directory: &Path, error: &io::Error) -> CliError {
 
 /// Acquires the lock; returns `None` if another process holds it.
 fn lock(directory: &Path) -> io::Result<Option<File>> {
-    let file = OpenOptions::new().create(true).truncate(false).write(true).open(directory.join(LOCK_FILE))?;
+    let file = OpenOptions::new()
+        .create(true)
+        .truncate(false)
+        .write(true)
+        .open(directory.join(LOCK_FILE))?;
     // Fully qualified because newer standard libraries have a method with the same name.
     match fs4::FileExt::try_lock(&file) {
         Ok(()) => Ok(Some(file)),
@@ -287,19 +305,22 @@ fn read(
     directory: &Path,
 ) -> Result<BTreeMap<String, ScenarioProgress>, CliError> {
     let mut scenarios: BTreeMap<String, ScenarioProgress> = BTreeMap::new();
-    let mut lines = (1..).zip(text.split(|byte| *byte == b'\n')).filter(|(_, line)| !line.is_empty());
+    let mut lines =
+        (1..).zip(text.split(|byte| *byte == b'\n')).filter(|(_, line)| !line.is_empty());
     let Some((_, first)) = lines.next() else { return Ok(scenarios) };
     check_identity(first, identity, directory)?;
     for (number, line) in lines {
         let batch = serde_json::from_slice(line).ok().filter(|batch: &Batch| {
-            let next =
-                scenarios.get(&batch.scenario).and_then(|progress| progress.next_seed).unwrap_or(batch.from);
+            let next = scenarios
+                .get(&batch.scenario)
+                .and_then(|progress| progress.next_seed)
+                .unwrap_or(batch.from);
             batch.from == next && batch.to > batch.from
         });
         let batch = batch.ok_or_else(|| {
             CliError::usage(format!(
-                "line {number} of {} is corrupt, so there is no way to tell which seeds were run: start over with \
-                 --fresh",
+                "line {number} of {} is corrupt, so there is no way to tell which seeds were run: \
+                 start over with --fresh",
                 directory.join(PROGRESS_FILE).display()
             ))
         })?;
@@ -320,8 +341,8 @@ fn check_identity(line: &[u8], identity: &Identity, directory: &Path) -> Result<
         None => "was written by another version of raftlab".to_owned(),
     };
     Err(CliError::usage(format!(
-        "the progress in {} {problem}: choose another directory with --dir, or discard the progress with \
-         --fresh",
+        "the progress in {} {problem}: choose another directory with --dir, or discard the \
+         progress with --fresh",
         directory.display()
     )))
 }

@@ -1,4 +1,5 @@
-//! Runs scenarios over many seeds, in batches of a few seconds, and saves each batch before the next one starts.
+//! Runs scenarios over many seeds, in batches of a few seconds, and saves each batch before the
+//! next one starts.
 //!
 //! Batch sizes depend on the clock, but run results do not.
 
@@ -21,7 +22,8 @@ use xxhash_rust::xxh3::Xxh3;
 
 /// The target duration of a batch. If the command is killed, the current batch is lost.
 const BATCH_DURATION: Duration = Duration::from_secs(2);
-/// Slow scenarios exceed the target: a smaller batch would leave jobs idle, and every batch runs its first seed twice.
+/// Slow scenarios exceed the target: a smaller batch would leave jobs idle, and every batch runs
+/// its first seed twice.
 const MIN_SEEDS_PER_JOB: u64 = 8;
 /// The number of seeds in a scenario's first batch.
 const INITIAL_BATCH_SIZE: u64 = 16;
@@ -55,7 +57,10 @@ impl Options<'_> {
         let from = self.arguments.from;
         let seeds = self.seeds;
         from.checked_add(seeds.get()).ok_or_else(|| {
-            CliError::usage(format!("cannot run {seeds} seeds from {from}: the largest seed is {}", u64::MAX))
+            CliError::usage(format!(
+                "cannot run {seeds} seeds from {from}: the largest seed is {}",
+                u64::MAX
+            ))
         })
     }
 }
@@ -84,7 +89,8 @@ struct BatchSize {
 impl BatchSize {
     /// Adjusts the size based on how long the last batch took.
     fn adapt(&mut self, elapsed: Duration, jobs: usize) {
-        let ideal_size = self.seeds as f64 * BATCH_DURATION.as_secs_f64() / elapsed.as_secs_f64().max(1e-3);
+        let ideal_size =
+            self.seeds as f64 * BATCH_DURATION.as_secs_f64() / elapsed.as_secs_f64().max(1e-3);
         let min_size = MIN_SEEDS_PER_JOB.saturating_mul(jobs as u64);
         self.seeds = (ideal_size as u64).max(min_size).min(self.seeds.saturating_mul(MAX_GROWTH));
         if self.single_seed_batches > 0 {
@@ -93,8 +99,8 @@ impl BatchSize {
         }
     }
 
-    /// Reduces the size after the program crashed in a batch with `results` completed runs. The crashing seed is among
-    /// the next `jobs` seeds.
+    /// Reduces the size after the program crashed in a batch with `results` completed runs. The
+    /// crashing seed is among the next `jobs` seeds.
     fn narrow(&mut self, results: u64, jobs: usize) {
         self.seeds = results.max(1);
         self.single_seed_batches = jobs.saturating_add(usize::from(results > 0));
@@ -112,18 +118,20 @@ enum Outcome {
 }
 
 impl Session {
-    /// Opens the saved progress for these programs, and copies the programs so that later builds do not affect the
-    /// results.
+    /// Opens the saved progress for these programs, and copies the programs so that later builds do
+    /// not affect the results.
     pub(crate) fn open(options: &Options<'_>, suites: &[Suite]) -> Result<Session, CliError> {
         let selected = run::select(suites, options.tests)?;
         let ManySeedsArguments { from, jobs, dir, fresh, .. } = options.arguments;
         let identity = Identity::new(hash(suites)?, *from);
-        let target = suites.first().map_or(Path::new("target"), |suite| suite.binary.target()).to_owned();
+        let target =
+            suites.first().map_or(Path::new("target"), |suite| suite.binary.target()).to_owned();
         let directory = match dir {
             Some(directory) => run::absolute_path(directory)?,
             None => {
                 let build = &identity.fingerprint[..16];
-                let name = if *from == 0 { build.to_owned() } else { format!("{build}-from-{from}") };
+                let name =
+                    if *from == 0 { build.to_owned() } else { format!("{build}-from-{from}") };
                 target.join("raftlab").join(options.command).join(name)
             }
         };
@@ -131,7 +139,9 @@ impl Session {
         let mut scenarios = Vec::new();
         for (index, selected) in selected.iter().enumerate() {
             let program = selected.suite.binary.copy_to(&progress.program_path(index))?;
-            scenarios.extend(selected.scenarios.iter().map(|scenario| (program.clone(), scenario.clone())));
+            scenarios.extend(
+                selected.scenarios.iter().map(|scenario| (program.clone(), scenario.clone())),
+            );
         }
         Ok(Session {
             progress,
@@ -169,15 +179,16 @@ impl Session {
     /// Executes the remaining runs.
     ///
     /// # Errors
-    /// Returns an error if a batch cannot be saved, or if the test program crashes and the options say to stop on a
-    /// crash.
+    /// Returns an error if a batch cannot be saved, or if the test program crashes and the options
+    /// say to stop on a crash.
     pub(crate) fn run(&mut self) -> Result<(), CliError> {
         let total = self.scenarios.iter().map(|(_, scenario)| self.total_runs(scenario)).sum();
         let completed = self.completed_runs();
         let count = HumanCount(total);
         match completed {
             0 => eprintln!(
-                "Starting {count} runs. Press Ctrl-C to stop, and run the same command again to resume."
+                "Starting {count} runs. Press Ctrl-C to stop, and run the same command again to \
+                 resume."
             ),
             _ if completed == total => {
                 eprintln!("All {count} runs are already done. Use --fresh to repeat them.")
@@ -218,11 +229,11 @@ impl Session {
         Ok(())
     }
 
-    /// Returns the scenario with the most remaining runs, so that all advance evenly. Scripts, which run only once,
-    /// come first.
+    /// Returns the scenario with the most remaining runs, so that all advance evenly. Scripts,
+    /// which run only once, come first.
     fn next_scenario(&self) -> Option<usize> {
-        let unfinished_scenarios =
-            (0..self.scenarios.len()).filter(|index| self.remaining_runs(&self.scenarios[*index].1) > 0);
+        let unfinished_scenarios = (0..self.scenarios.len())
+            .filter(|index| self.remaining_runs(&self.scenarios[*index].1) > 0);
         unfinished_scenarios.max_by_key(|index| {
             let scenario = &self.scenarios[*index].1;
             (!scenario.seeded, self.remaining_runs(scenario), std::cmp::Reverse(*index))
@@ -231,7 +242,11 @@ impl Session {
 
     /// Returns the first seed of the scenario's next batch.
     fn first_seed(&self, scenario: &Listed) -> u64 {
-        if scenario.seeded { self.progress.next_seed(&scenario.name).unwrap_or(self.from) } else { 0 }
+        if scenario.seeded {
+            self.progress.next_seed(&scenario.name).unwrap_or(self.from)
+        } else {
+            0
+        }
     }
 
     /// Runs the next seeds of a scenario.
@@ -242,8 +257,16 @@ impl Session {
         let start = Instant::now();
         let cpu = children_cpu();
         let mut command = program.command("run");
-        command.args(["--names", &scenario.name, "--seed-range", &format!("{from}..{to}"), "--no-hash"]);
-        command.args(["--jobs", &self.jobs.to_string()]).env("RAFTLAB_TRACE_DIR", self.progress.traces_dir());
+        command.args([
+            "--names",
+            &scenario.name,
+            "--seed-range",
+            &format!("{from}..{to}"),
+            "--no-hash",
+        ]);
+        command
+            .args(["--jobs", &self.jobs.to_string()])
+            .env("RAFTLAB_TRACE_DIR", self.progress.traces_dir());
         let mut totals = Totals::default();
         let mut failures = Vec::new();
         let mut has_ended = false;
@@ -261,7 +284,8 @@ impl Session {
         if !has_ended || totals.runs != to - from {
             return Ok(Outcome::Crashed { status, results: totals.runs });
         }
-        let cpu_ms = children_cpu().zip(cpu).map(|(after, before)| millis(after.saturating_sub(before)));
+        let cpu_ms =
+            children_cpu().zip(cpu).map(|(after, before)| millis(after.saturating_sub(before)));
         let time_spent = TimeSpent { wall_ms: millis(start.elapsed()), cpu_ms };
         Ok(Outcome::Finished(Batch {
             scenario: scenario.name.clone(),
@@ -273,14 +297,15 @@ impl Session {
         }))
     }
 
-    /// Adds a failing run to its batch's failures. Keeps the trace only for the first run with each cause: thousands of
-    /// traces would fill the disk, and any run can be replayed.
+    /// Adds a failing run to its batch's failures. Keeps the trace only for the first run with each
+    /// cause: thousands of traces would fill the disk, and any run can be replayed.
     fn add_failure(&self, run: &RunLine, failures: &mut Vec<Failures>, bar: &Bar) {
         let failure = Failures::from_run(run);
         let is_known = failures.iter().any(|known| known.cause == failure.cause)
             || self.progress.has_failed(&failure.scenario, &failure.cause);
         if is_known {
-            let trace = self.progress.traces_dir().join(format!("{}-{}.jsonl", run.scenario, run.seed));
+            let trace =
+                self.progress.traces_dir().join(format!("{}-{}.jsonl", run.scenario, run.seed));
             // If the trace cannot be deleted, it only wastes disk space.
             let _ = std::fs::remove_file(trace);
         } else {
@@ -293,20 +318,25 @@ impl Session {
     ///
     /// # Errors
     /// Returns an error if the options say to stop after a crash.
-    fn crashed_batch(&self, index: usize, status: ExitStatus, bar: &Bar) -> Result<Batch, CliError> {
+    fn crashed_batch(
+        &self,
+        index: usize,
+        status: ExitStatus,
+        bar: &Bar,
+    ) -> Result<Batch, CliError> {
         let scenario = &self.scenarios[index].1;
         let name = &scenario.name;
         let seed = self.first_seed(scenario);
         if self.stops_at_crash {
             return Err(CliError::failed(format!(
                 "the test program crashed ({status}) in {name} with seed {seed}. The code probably \
-                 overflowed the stack, aborted or called exit. Earlier progress is saved. To reproduce the \
-                 crash, run `cargo labs replay {name} {seed}`"
+                 overflowed the stack, aborted or called exit. Earlier progress is saved. To \
+                 reproduce the crash, run `cargo labs replay {name} {seed}`"
             )));
         }
         let message = format!(
             "the test program crashed ({status}): the code probably overflowed the stack, aborted \
-                or called exit"
+             or called exit"
         );
         bar.print(&format!("{name}, seed {seed}: {message}"));
         Ok(Batch {
@@ -319,8 +349,8 @@ impl Session {
         })
     }
 
-    /// Writes and prints the report, and deletes the copied programs. `render_text` renders the report, given the path
-    /// of its file.
+    /// Writes and prints the report, and deletes the copied programs. `render_text` renders the
+    /// report, given the path of its file.
     pub(crate) fn finish(
         self,
         json: &str,
@@ -329,12 +359,15 @@ impl Session {
     ) -> Result<(), CliError> {
         self.progress.write_report(json)?;
         for (program, _) in &self.scenarios {
-            // If a program cannot be deleted, it only wastes disk space. Several scenarios may share a program.
+            // If a program cannot be deleted, it only wastes disk space. Several scenarios may
+            // share a program.
             let _ = std::fs::remove_file(program.path());
         }
         match format {
             Format::Json => print!("{json}"),
-            Format::Human => print!("{}", render_text(&relative_path(&self.progress.report_path()))),
+            Format::Human => {
+                print!("{}", render_text(&relative_path(&self.progress.report_path())))
+            }
         }
         Ok(())
     }
@@ -362,7 +395,8 @@ fn children_cpu() -> Option<Duration> {
     let usage = getrusage(UsageWho::RUSAGE_CHILDREN).ok()?;
     let times = [usage.user_time(), usage.system_time()];
     // The types of these fields differ between systems.
-    let micros = times.iter().map(|time| i128::from(time.tv_sec()) * 1_000_000 + i128::from(time.tv_usec()));
+    let micros =
+        times.iter().map(|time| i128::from(time.tv_sec()) * 1_000_000 + i128::from(time.tv_usec()));
     u64::try_from(micros.sum::<i128>()).ok().map(Duration::from_micros)
 }
 

@@ -1,7 +1,7 @@
 //! `cargo labs soak`, and the types of its `report.json`.
 //!
-//! Fields and lists are in a fixed order, and everything except the two timings depends only on the test programs and
-//! the seeds. Rules that were never exercised are listed with a count of 0.
+//! Fields and lists are in a fixed order, and everything except the two timings depends only on the
+//! test programs and the seeds. Rules that were never exercised are listed with a count of 0.
 
 use super::totals::{Failures, TimeSpent, Totals};
 use super::{Options, Progress, Session, group_by_cause, text};
@@ -31,12 +31,12 @@ pub struct Report {
     pub kit: String,
     /// The hash of the test programs (xxh3-128, hexadecimal).
     pub fingerprint: String,
-    /// The fingerprint of the source code ([`crate::fingerprint::code`]), which does not depend on comments; `None` if
-    /// the program was built elsewhere.
+    /// The fingerprint of the source code ([`crate::fingerprint::code`]), which does not depend on
+    /// comments; `None` if the program was built elsewhere.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
-    /// The commit of the source code ([`Git::head_commit`]); `None` if the program was built elsewhere or git is not
-    /// available.
+    /// The commit of the source code ([`Git::head_commit`]); `None` if the program was built
+    /// elsewhere or git is not available.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub commit: Option<String>,
     /// The requested prefixes of scenario names; empty for all scenarios.
@@ -146,7 +146,8 @@ pub fn main(arguments: &SoakArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::from(u8::from(report.failed > 0)))
 }
 
-/// Returns the test programs: either the one given, or the workspace's programs along with their source information.
+/// Returns the test programs: either the one given, or the workspace's programs along with their
+/// source information.
 fn suites(arguments: &SoakArguments) -> Result<(Vec<Suite>, Sources), CliError> {
     if let Some(path) = &arguments.common.binary {
         return Ok((run::suite_at(path)?, Sources::default()));
@@ -178,7 +179,8 @@ impl Report {
             totals.add(&scenario_progress.totals);
             time_spent.add(scenario_progress.time_spent);
             failures.extend(scenario_progress.failures);
-            let Totals { runs, failed, events, virtual_ns, rpcs, rules, bytes: _ } = scenario_progress.totals;
+            let Totals { runs, failed, events, virtual_ns, rpcs, rules, bytes: _ } =
+                scenario_progress.totals;
             let name = name.clone();
             by_scenario.push(ScenarioTotals {
                 name,
@@ -194,11 +196,16 @@ impl Report {
         let custom_rules =
             totals.rules.keys().map(String::as_str).filter(|id| tracecheck::rule(id).is_none());
         let obligations = tracecheck::rules().iter().map(|rule| rule.id).chain(custom_rules);
-        let obligations = obligations
-            .map(|id| Obligations { rule: id.to_owned(), met: totals.rules.get(id).copied().unwrap_or(0) });
+        let obligations = obligations.map(|id| Obligations {
+            rule: id.to_owned(),
+            met: totals.rules.get(id).copied().unwrap_or(0),
+        });
         let to_entry = |failures: Failures| {
             let first = failures.seeds.first().copied().unwrap_or_default();
-            FailureEntry { replay: format!("cargo labs replay {} {first}", failures.scenario), failures }
+            FailureEntry {
+                replay: format!("cargo labs replay {} {first}", failures.scenario),
+                failures,
+            }
         };
         let seeded_scenarios = by_scenario.iter().filter(|scenario| scenario.seeded);
         Report {
@@ -228,13 +235,22 @@ impl Report {
 /// Renders a readable summary. `file` is the path of the complete report.
 fn render(report: &Report, file: &str) -> String {
     let groups = group_by_cause(report.failures.iter().map(|entry| entry.failures.clone()));
-    let mut out = text::failures(&groups, report.runs, report.scenarios.len(), (report.from, report.seeds));
+    let mut out =
+        text::failures(&groups, report.runs, report.scenarios.len(), (report.from, report.seeds));
     out.push('\n');
     row(&mut out, "virtual", &text::duration(report.virtual_ns as f64 / 1e9));
     row(&mut out, "events", &HumanCount(report.events).to_string());
-    row(&mut out, "RPCs", &format!("{} ({} bytes)", HumanCount(report.rpcs), HumanCount(report.bytes)));
+    row(
+        &mut out,
+        "RPCs",
+        &format!("{} ({} bytes)", HumanCount(report.rpcs), HumanCount(report.bytes)),
+    );
     let cpu = report.cpu_ms.map_or("unknown".to_owned(), |cpu| text::duration(cpu as f64 / 1e3));
-    row(&mut out, "took", &format!("{} (CPU time: {cpu})", text::duration(report.wall_ms as f64 / 1e3)));
+    row(
+        &mut out,
+        "took",
+        &format!("{} (CPU time: {cpu})", text::duration(report.wall_ms as f64 / 1e3)),
+    );
     let (met, unmet): (Vec<_>, Vec<_>) = report.obligations.iter().partition(|count| count.met > 0);
     let total = HumanCount(met.iter().map(|count| count.met).sum());
     let counts: Vec<String> =
@@ -242,7 +258,11 @@ fn render(report: &Report, file: &str) -> String {
     let rules = text::plural(met.len() as u64, "rule");
     row(&mut out, "rules", &format!("{total} obligations of {rules} met: {}", counts.join(", ")));
     if !unmet.is_empty() {
-        row(&mut out, "never met", &table::abbreviate_rules(unmet.iter().map(|count| count.rule.as_str())));
+        row(
+            &mut out,
+            "never met",
+            &table::abbreviate_rules(unmet.iter().map(|count| count.rule.as_str())),
+        );
     }
     row(&mut out, "build", &report.fingerprint);
     // Paths are not wrapped, so that they can be copied.

@@ -63,14 +63,18 @@ pub fn main(arguments: &StressArguments) -> Result<ExitCode, CliError> {
     let (suites, kit) = shrink::suites(arguments.common.binary.as_deref(), &arguments.tests)?;
     let mut session = Session::open(&options, &suites)?;
     session.run()?;
-    let mut report =
-        Report::from_progress(&session.progress, session.scenarios.iter().map(|(_, listed)| listed));
+    let mut report = Report::from_progress(
+        &session.progress,
+        session.scenarios.iter().map(|(_, listed)| listed),
+    );
     if !arguments.no_shrink {
         let folder = match arguments.common.dir {
             Some(_) => session.progress.shrunk_dir(),
             None => shrink::default_dir(&session.target),
         };
-        for group in report.groups.iter_mut().filter(|group| !group.not_judged).take(MAX_SHRUNK_GROUPS) {
+        for group in
+            report.groups.iter_mut().filter(|group| !group.not_judged).take(MAX_SHRUNK_GROUPS)
+        {
             shrink_run(group, &session, kit.clone(), &folder)?;
         }
     }
@@ -78,14 +82,16 @@ pub fn main(arguments: &StressArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::from(u8::from(report.failed + report.not_judged > 0)))
 }
 
-/// Shrinks the representative run of a group and writes its file, or records why it could not be shrunk.
+/// Shrinks the representative run of a group and writes its file, or records why it could not be
+/// shrunk.
 fn shrink_run(
     group: &mut Group,
     session: &Session,
     kit: Option<String>,
     folder: &Path,
 ) -> Result<(), CliError> {
-    let Some((program, _)) = session.scenarios.iter().find(|(_, listed)| listed.name == group.test) else {
+    let Some((program, _)) = session.scenarios.iter().find(|(_, listed)| listed.name == group.test)
+    else {
         return Ok(());
     };
     match program.shrink(&group.test, group.seed, None) {
@@ -102,7 +108,10 @@ fn shrink_run(
 
 impl Report {
     /// Creates the report for these scenarios once all their runs have finished.
-    pub fn from_progress<'a>(progress: &Progress, scenarios: impl IntoIterator<Item = &'a Listed>) -> Report {
+    pub fn from_progress<'a>(
+        progress: &Progress,
+        scenarios: impl IntoIterator<Item = &'a Listed>,
+    ) -> Report {
         let mut tests = Vec::new();
         let mut failures = Vec::new();
         for listed in scenarios {
@@ -114,7 +123,11 @@ impl Report {
         }
         let groups = group_by_cause(failures);
         let count = |not_judged: bool| {
-            groups.iter().filter(|group| group.not_judged == not_judged).map(|group| group.runs).sum()
+            groups
+                .iter()
+                .filter(|group| group.not_judged == not_judged)
+                .map(|group| group.runs)
+                .sum()
         };
         Report {
             stress_report: FORMAT_VERSION,
@@ -131,8 +144,10 @@ impl Report {
 
 /// Renders a readable summary. `file` is the path of the complete report.
 fn render(report: &Report, file: &str) -> String {
-    let seeds = report.tests.iter().filter(|test| test.seeded).map(|test| test.runs).min().unwrap_or(0);
-    let mut out = text::failures(&report.groups, report.runs, report.tests.len(), (report.from, seeds));
+    let seeds =
+        report.tests.iter().filter(|test| test.seeded).map(|test| test.runs).min().unwrap_or(0);
+    let mut out =
+        text::failures(&report.groups, report.runs, report.tests.len(), (report.from, seeds));
     out.push_str(&format!("\n  {:<12}{file}\n", "report"));
     out
 }

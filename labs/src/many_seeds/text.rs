@@ -1,5 +1,5 @@
-//! Renders the failures from many runs, grouped by cause, in at most 80 columns. Colour is never the only way
-//! information is conveyed.
+//! Renders the failures from many runs, grouped by cause, in at most 80 columns. Colour is never
+//! the only way information is conveyed.
 
 use super::Group;
 use crate::layout::row;
@@ -33,7 +33,11 @@ pub(super) fn failures(groups: &[Group], runs: u64, scenarios: usize, seeds: (u6
             describe(&mut out, group);
         } else {
             let blank_line = if number == MAX_DETAILED_CAUSES + 1 { "\n" } else { "" };
-            out.push_str(&format!("{blank_line}{}\n     {}\n", heading(number, group), group.replay()));
+            out.push_str(&format!(
+                "{blank_line}{}\n     {}\n",
+                heading(number, group),
+                group.replay()
+            ));
         }
     }
     if groups.len() > MAX_CAUSES {
@@ -62,7 +66,11 @@ fn verdict(groups: &[Group], runs: u64, scenarios: usize, (from, seeds): (u64, u
     if not_judged > 0 {
         verdict.push_str(&format!("; {} COULD NOT BE JUDGED", HumanCount(not_judged)));
     }
-    format!("{} of {}{seeds}: {verdict}.", plural(runs, "run"), plural(scenarios as u64, "scenario"))
+    format!(
+        "{} of {}{seeds}: {verdict}.",
+        plural(runs, "run"),
+        plural(scenarios as u64, "scenario")
+    )
 }
 
 pub(super) fn plural(count: u64, noun: &str) -> String {
@@ -79,7 +87,9 @@ fn heading(number: usize, group: &Group) -> String {
     };
     let max_width = 80_usize.saturating_sub(runs.chars().count() + prefix.len() + 7);
     let cause: String = match group.cause.chars().count() {
-        length if length > max_width => group.cause.chars().take(max_width - 1).chain(['…']).collect(),
+        length if length > max_width => {
+            group.cause.chars().take(max_width - 1).chain(['…']).collect()
+        }
         _ => group.cause.clone(),
     };
     format!("{number}  {prefix}{cause}: {runs}")
@@ -116,7 +126,8 @@ fn seeds(group: &Group) -> String {
         };
         if group.seeds.len() == 1 { ranges } else { format!("{test} {ranges}") }
     };
-    let mut texts: Vec<String> = group.seeds.iter().take(MAX_SCENARIOS).map(describe_scenario).collect();
+    let mut texts: Vec<String> =
+        group.seeds.iter().take(MAX_SCENARIOS).map(describe_scenario).collect();
     if group.seeds.len() > MAX_SCENARIOS {
         texts.push(format!("and {} more scenarios", group.seeds.len() - MAX_SCENARIOS));
     }

@@ -89,8 +89,8 @@ pub struct SmallestRun {
 pub struct Failures {
     /// The name of the scenario.
     pub scenario: String,
-    /// The cause that the runs share, as in [`RunLine::key`]: a rule, the location of a panic, or a sentence without
-    /// its numbers.
+    /// The cause that the runs share, as in [`RunLine::key`]: a rule, the location of a panic, or a
+    /// sentence without its numbers.
     pub cause: String,
     /// Whether these runs could not be judged because the program crashed or the kit failed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -124,7 +124,10 @@ impl Failures {
                 .key
                 .clone()
                 .unwrap_or_else(|| "the cause is missing. This is a bug in the kit".to_owned()),
-            not_judged: matches!(kind, None | Some(CauseKind::Kit | CauseKind::Trace | CauseKind::NotJudged)),
+            not_judged: matches!(
+                kind,
+                None | Some(CauseKind::Kit | CauseKind::Trace | CauseKind::NotJudged)
+            ),
             smallest: Some(SmallestRun { events: run.events, seed: run.seed }),
             seeds: vec![run.seed],
             sentence: run.cause.as_ref().map(|cause| cause.sentence.clone()).unwrap_or_default(),
@@ -149,7 +152,8 @@ impl Failures {
 
     /// Merges later failures into the entry with the same scenario and cause.
     pub(super) fn merge(entries: &mut Vec<Failures>, new: Failures) {
-        let is_same = |entry: &&mut Failures| (&entry.scenario, &entry.cause) == (&new.scenario, &new.cause);
+        let is_same =
+            |entry: &&mut Failures| (&entry.scenario, &entry.cause) == (&new.scenario, &new.cause);
         match entries.iter_mut().find(is_same) {
             Some(known) => {
                 known.seeds.extend(new.seeds);

@@ -15,18 +15,23 @@ const TEMPLATE: [(&str, &str); 4] = [
     ("tests/labs/main.rs", include_str!("template/labs.rs")),
 ];
 /// Names that Rust, Cargo or `cargo labs` use for something else.
-const RESERVED_NAMES: &str = "abstract alloc as async await become box break build const continue core crate deps do dyn else \
-    enum examples extern false final fn for gen grade hunt if impl in incremental kit kv lesson let loop macro match mod \
-    move mut override priv pub ref return self static std struct super test trait true try type typeof unsafe unsized \
-    use virtual where while yield";
+const RESERVED_NAMES: &str = "abstract alloc as async await become box break build const continue \
+                              core crate deps do dyn else enum examples extern false final fn for \
+                              gen grade hunt if impl in incremental kit kv lesson let loop macro \
+                              match mod move mut override priv pub ref return self static std \
+                              struct super test trait true try type typeof unsafe unsized use \
+                              virtual where while yield";
 
 /// Runs the command.
 pub fn main(NewArguments { name }: &NewArguments) -> Result<ExitCode, CliError> {
     let workspace = Workspace::current()?;
     let folder = workspace.root.join(PROJECTS_DIR).join(name);
     let lock = std::fs::read_to_string(workspace.root.join("Cargo.lock")).unwrap_or_default();
-    let problem =
-        if folder.exists() && !name.is_empty() { Some("it exists already") } else { check_name(name, &lock) };
+    let problem = if folder.exists() && !name.is_empty() {
+        Some("it exists already")
+    } else {
+        check_name(name, &lock)
+    };
     if let Some(problem) = problem {
         return Err(CliError::usage(format!(
             "cannot create `{name}`: {problem}. Choose another name, such as two-phase"
@@ -44,7 +49,9 @@ pub fn main(NewArguments { name }: &NewArguments) -> Result<ExitCode, CliError> 
 
 /// Returns the files of a new crate, by their path inside it.
 pub fn files(name: &str) -> Files {
-    let fill = |text: &str| text.replace("NAME", name).replace("CRATE", &name.replace('-', "_")).into_bytes();
+    let fill = |text: &str| {
+        text.replace("NAME", name).replace("CRATE", &name.replace('-', "_")).into_bytes()
+    };
     TEMPLATE.iter().map(|(path, text)| ((*path).to_owned(), fill(text))).collect()
 }
 
@@ -53,7 +60,8 @@ fn check_name(name: &str, lock: &str) -> Option<&'static str> {
     let identifier = name.replace('-', "_");
     let is_allowed = |character: char| character.is_ascii_lowercase() || character.is_ascii_digit();
     let is_word = |word: &str| {
-        word.starts_with(|character: char| character.is_ascii_lowercase()) && word.chars().all(is_allowed)
+        word.starts_with(|character: char| character.is_ascii_lowercase())
+            && word.chars().all(is_allowed)
     };
     let first = identifier.split('_').next().unwrap_or_default();
     if !identifier.split('_').all(is_word) {
@@ -81,9 +89,10 @@ mod tests {
         for name in ["gossip", "two-phase", "paxos2", "label", "wal"] {
             assert_eq!(check_name(name, lock), None, "{name}");
         }
-        for name in
-            ["", "Gossip", "2pc", "a--b", "../up", "a b", "lab7", "store-x", "match", "tokio", "raft_wal"]
-        {
+        for name in [
+            "", "Gossip", "2pc", "a--b", "../up", "a b", "lab7", "store-x", "match", "tokio",
+            "raft_wal",
+        ] {
             assert!(check_name(name, lock).is_some(), "{name}");
         }
     }

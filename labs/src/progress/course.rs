@@ -1,7 +1,8 @@
-//! A student's progress: which functions are implemented, the latest test results, and what to do next.
+//! A student's progress: which functions are implemented, the latest test results, and what to do
+//! next.
 //!
-//! Parts are in the order of `labs/student-files.toml`, and functions in the order of the hints. Never builds or runs
-//! anything.
+//! Parts are in the order of `labs/student-files.toml`, and functions in the order of the hints.
+//! Never builds or runs anything.
 
 use super::stubs::{self, Location};
 use crate::error::CliError;
@@ -106,11 +107,13 @@ impl PartProgress {
         Some((self.passed().filter_map(|test| test.points).sum(), total))
     }
 
-    /// Forgets passes that must belong to other code, for example to the solution in a shared build directory: stubs pass
-    /// no test, and a part with a stub does not pass all of them, unless the stub was unused in this very code.
+    /// Forgets passes that must belong to other code, for example to the solution in a shared build
+    /// directory: stubs pass no test, and a part with a stub does not pass all of them, unless the
+    /// stub was unused in this very code.
     #[must_use]
     pub fn without_impossible_results(mut self) -> PartProgress {
-        let is_stale = self.tests.iter().all(|test| test.result == Outcome::Passed && test.is_stale);
+        let is_stale =
+            self.tests.iter().all(|test| test.result == Outcome::Passed && test.is_stale);
         if self.stubs().next().is_some() && (is_stale || !self.is_started()) {
             for test in self.tests.iter_mut().filter(|test| test.result == Outcome::Passed) {
                 test.result = Outcome::Unknown;
@@ -120,8 +123,8 @@ impl PartProgress {
         self
     }
 
-    /// Returns whether this part is known to have work remaining. A part without any test results does not count,
-    /// because it may have been handed out with its solution.
+    /// Returns whether this part is known to have work remaining. A part without any test results
+    /// does not count, because it may have been handed out with its solution.
     fn is_unfinished(&self) -> bool {
         let passed = self.passed().count();
         let is_partly_run = !self.is_provided && passed > 0 && passed < self.tests.len();
@@ -146,7 +149,8 @@ impl PartProgress {
 }
 
 impl Course {
-    /// Determines the progress from the workspace's files, the built test programs and the saved test results.
+    /// Determines the progress from the workspace's files, the built test programs and the saved
+    /// test results.
     ///
     /// # Errors
     /// Returns an error if the list of student files, the hints or a student's file cannot be read.
@@ -156,8 +160,8 @@ impl Course {
         let target = targets::directory(root);
         let last = LastResult::load_all(&targets::results_directory(&target));
         let scenarios = scenarios(workspace, &target);
-        let provided =
-            std::fs::read_to_string(root.join(student_files::SOLVED_PARTS_PATH)).unwrap_or_default();
+        let provided = std::fs::read_to_string(root.join(student_files::SOLVED_PARTS_PATH))
+            .unwrap_or_default();
         let parts = list.parts.iter().map(|part| {
             let hints = hint_files::read_part_hints(root, &part.lab)?;
             let progress = PartProgress {
@@ -171,9 +175,9 @@ impl Course {
         Ok(Course { parts: parts.collect::<Result<_, CliError>>()? })
     }
 
-    /// Returns the part that the student is working on: a started part with work remaining. Failing that, returns the
-    /// next unfinished part after the last started one, because labs 1 and 2 can be done in either order, and then any
-    /// other unfinished part.
+    /// Returns the part that the student is working on: a started part with work remaining. Failing
+    /// that, returns the next unfinished part after the last started one, because labs 1 and 2 can
+    /// be done in either order, and then any other unfinished part.
     pub fn current(&self) -> Option<&PartProgress> {
         let first_unstarted =
             self.parts.iter().rposition(PartProgress::is_started).map_or(0, |last| last + 1);
@@ -183,15 +187,19 @@ impl Course {
             .or_else(|| self.parts[first_unstarted..].iter().find(is_open))
             .or_else(|| self.parts.iter().find(is_open))
             .or_else(|| {
-                self.parts.iter().find(|part| !part.is_provided && part.passed().count() < part.tests.len())
+                self.parts
+                    .iter()
+                    .find(|part| !part.is_provided && part.passed().count() < part.tests.len())
             })
     }
 
-    /// Returns the parts that the student has started and that have no stub left. In the open style, the parts after
-    /// lab 2A have no stubs to begin with, so they count only once the student has marked a function for them.
+    /// Returns the parts that the student has started and that have no stub left. In the open
+    /// style, the parts after lab 2A have no stubs to begin with, so they count only once the
+    /// student has marked a function for them.
     pub fn implemented(&self) -> impl Iterator<Item = &str> {
-        let is_done =
-            |part: &&PartProgress| !part.is_provided && part.is_started() && part.stubs().next().is_none();
+        let is_done = |part: &&PartProgress| {
+            !part.is_provided && part.is_started() && part.stubs().next().is_none()
+        };
         self.parts.iter().filter(is_done).map(|part| part.lab.as_str())
     }
 
@@ -201,7 +209,8 @@ impl Course {
     }
 }
 
-/// Returns every scenario of the built test programs by name, with the time of the last edit to the code that it tests.
+/// Returns every scenario of the built test programs by name, with the time of the last edit to the
+/// code that it tests.
 fn scenarios(workspace: &Workspace, target: &Path) -> BTreeMap<String, (Listed, u64)> {
     let mut scenarios: BTreeMap<String, (Listed, u64)> = BTreeMap::new();
     for binary in built::newest_binaries(workspace, target) {
@@ -219,9 +228,11 @@ fn scenarios(workspace: &Workspace, target: &Path) -> BTreeMap<String, (Listed, 
     scenarios
 }
 
-/// Returns the latest modification time of any file under this folder, in milliseconds since the Unix epoch.
+/// Returns the latest modification time of any file under this folder, in milliseconds since the
+/// Unix epoch.
 fn last_modified_ms(folder: &Path) -> u64 {
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
+    let entries =
+        std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
     entries
         .map(|path| if path.is_dir() { last_modified_ms(&path) } else { built_ms(&path) })
         .max()
@@ -233,15 +244,16 @@ fn read_part_files(root: &Path, part: &Part) -> Result<Vec<(String, String)>, Cl
     let read = |file: &String| match std::fs::read(root.join(file)) {
         Ok(bytes) => Ok((file.clone(), String::from_utf8_lossy(&bytes).into_owned())),
         Err(error) => Err(CliError::failed(format!(
-            "cannot read {file}: {error}. It contains functions for {}; to restore it, run `git restore {file}`",
+            "cannot read {file}: {error}. It contains functions for {}; to restore it, run `git \
+             restore {file}`",
             part.lab
         ))),
     };
     part.files.iter().map(read).collect()
 }
 
-/// Returns the functions of a part: first those with hints, in the order of the hints, then those that only have a
-/// marker.
+/// Returns the functions of a part: first those with hints, in the order of the hints, then those
+/// that only have a marker.
 fn functions(part: &Part, hints: &PartHints, texts: &[(String, String)]) -> Vec<Function> {
     let to_function = |name: &String| {
         let locate = |(file, text): &(String, String)| stubs::locate(file, text, &part.lab, name);
@@ -279,8 +291,9 @@ fn tests(
         names = hints.tests.iter().map(|hints| &hints.name).collect();
     }
     let to_test = |name: &String| {
-        let (listed, modified_ms) =
-            scenarios.get(name).map_or((None, 0), |(listed, modified_ms)| (Some(listed), *modified_ms));
+        let (listed, modified_ms) = scenarios
+            .get(name)
+            .map_or((None, 0), |(listed, modified_ms)| (Some(listed), *modified_ms));
         let last = last.get(name);
         Test {
             name: name.clone(),

@@ -1,8 +1,8 @@
-//! `cargo labs progress`: shows which functions are implemented, which tests passed, the points so far, and what to do
-//! next.
+//! `cargo labs progress`: shows which functions are implemented, which tests passed, the points so
+//! far, and what to do next.
 //!
-//! [`Course`] holds a student's progress, which `hint` and `watch` use as well. Runs tests only on request, and never
-//! grades.
+//! [`Course`] holds a student's progress, which `hint` and `watch` use as well. Runs tests only on
+//! request, and never grades.
 
 mod course;
 mod stubs;
@@ -54,7 +54,8 @@ pub fn render(course: &Course) -> String {
 }
 
 fn table(course: &Course) -> String {
-    let mut out = format!("{:<8}{:>17}{:>19}{:>14}\n", "part", "functions written", "tests passed", "points");
+    let mut out =
+        format!("{:<8}{:>17}{:>19}{:>14}\n", "part", "functions written", "tests passed", "points");
     // Points earned and points possible across all parts.
     let mut sum = Some((0, 0));
     for part in &course.parts {
@@ -65,16 +66,22 @@ fn table(course: &Course) -> String {
         sum = sum.zip(points).map(|((earned_points, max_points), (part_earned, part_max))| {
             (earned_points + part_earned, max_points + part_max)
         });
-        let points = points
-            .map_or("unknown".to_owned(), |(earned_points, maximum)| format!("{earned_points} of {maximum}"));
+        let points = points.map_or("unknown".to_owned(), |(earned_points, maximum)| {
+            format!("{earned_points} of {maximum}")
+        });
         out.push_str(&format!("{:<8}{functions:>17}{tests:>19}{points:>14}\n", part.lab));
     }
     match sum {
         Some((earned_points, maximum)) => {
-            out.push_str(&format!("{:<44}{:>14}\n", "all", format!("{earned_points} of {maximum}")));
+            out.push_str(&format!(
+                "{:<44}{:>14}\n",
+                "all",
+                format!("{earned_points} of {maximum}")
+            ));
         }
-        None => out
-            .push_str("\nPoints are shown once a part has been built. `cargo labs run` builds all parts.\n"),
+        None => out.push_str(
+            "\nPoints are shown once a part has been built. `cargo labs run` builds all parts.\n",
+        ),
     }
     out
 }
@@ -90,15 +97,19 @@ fn describe_part(out: &mut String, part: &PartProgress) {
     add_entry("to write", &list(part.stubs().map(|function| function.name.as_str())));
     add_entry("failed", &tests(&mut part.failed()));
     add_entry("passed", &tests(&mut part.passed()));
-    add_entry("not run yet", &tests(&mut part.tests.iter().filter(|test| test.result == Outcome::Unknown)));
+    add_entry(
+        "not run yet",
+        &tests(&mut part.tests.iter().filter(|test| test.result == Outcome::Unknown)),
+    );
     let stale_count = part.tests.iter().filter(|test| test.is_stale).count();
     if stale_count > 0 {
         let results = match part.passed().count() + part.failed().count() {
             count if count == stale_count => "these results".to_owned(),
             _ => format!("{stale_count} of these results"),
         };
-        let note =
-            format!("The code has changed since {results}. To update them, run `cargo labs progress --run`.");
+        let note = format!(
+            "The code has changed since {results}. To update them, run `cargo labs progress --run`."
+        );
         add_entry("note", &note);
     }
 }
@@ -118,21 +129,29 @@ pub(crate) fn describe_next(next: &NextTask<'_>) -> String {
     let (message, commands) = match next {
         NextTask::Write(part, function) => {
             let location = function.location.as_ref();
-            let location = location.map(|location| format!("in {}, line {}", location.file, location.line));
+            let location =
+                location.map(|location| format!("in {}, line {}", location.file, location.line));
             let location = location.unwrap_or_else(|| format!("for {}", part.lab));
-            (format!("Next: write {} {location}.", function.name), vec!["cargo labs hint".to_owned()])
+            (
+                format!("Next: write {} {location}.", function.name),
+                vec!["cargo labs hint".to_owned()],
+            )
         }
         NextTask::Fix(_, test) => {
             let seed = if let Outcome::Failed(seed) = test.result { seed } else { 0 };
-            let commands =
-                vec![format!("cargo labs replay {} {seed}", test.name), "cargo labs hint".to_owned()];
+            let commands = vec![
+                format!("cargo labs replay {} {seed}", test.name),
+                "cargo labs hint".to_owned(),
+            ];
             (format!("Next: find out why {} fails.", test.name), commands)
         }
-        NextTask::Run(part) => {
-            (format!("Next: run the tests for {}.", part.lab), vec![format!("cargo labs run {}", part.lab)])
-        }
+        NextTask::Run(part) => (
+            format!("Next: run the tests for {}.", part.lab),
+            vec![format!("cargo labs run {}", part.lab)],
+        ),
         NextTask::Done => {
-            let message = "All functions are implemented and all tests passed. To test with more seeds:";
+            let message =
+                "All functions are implemented and all tests passed. To test with more seeds:";
             (message.to_owned(), vec!["cargo labs stress lab".to_owned()])
         }
     };

@@ -2,7 +2,8 @@
 //!
 //! Works on lines of text, so it can handle files that do not compile.
 
-/// The maximum number of lines between a marker and its function, which may have attributes and documentation.
+/// The maximum number of lines between a marker and its function, which may have attributes and
+/// documentation.
 const MAX_MARKER_DISTANCE: usize = 12;
 
 /// The location of a function.
@@ -16,8 +17,8 @@ pub struct Location {
     pub task: Option<String>,
 }
 
-/// Returns whether the file contains this function's stub: an uncommented call to the stub macro with the function's
-/// name.
+/// Returns whether the file contains this function's stub: an uncommented call to the stub macro
+/// with the function's name.
 pub fn is_stub(text: &str, part: &str, function: &str) -> bool {
     let message = format!("\"{part}: {function}: ");
     text.lines().any(|line| line.contains(&message) && !line.trim_start().starts_with("//"))
@@ -34,12 +35,18 @@ pub fn marked_functions(text: &str, part: &str) -> Vec<String> {
     markers.filter_map(function_after).map(str::to_owned).collect()
 }
 
-/// Finds a function of this part in a file: the one with a marker, or else the first with this name.
+/// Finds a function of this part in a file: the one with a marker, or else the first with this
+/// name.
 pub fn locate(file: &str, text: &str, part: &str, function: &str) -> Option<Location> {
     let lines: Vec<&str> = text.lines().collect();
-    let locations = (0..lines.len()).filter(|index| declared_function(lines[*index]) == Some(function));
+    let locations =
+        (0..lines.len()).filter(|index| declared_function(lines[*index]) == Some(function));
     let locations: Vec<Location> = locations
-        .map(|index| Location { file: file.to_owned(), line: index + 1, task: task(&lines[..index], part) })
+        .map(|index| Location {
+            file: file.to_owned(),
+            line: index + 1,
+            task: task(&lines[..index], part),
+        })
         .collect();
     locations.iter().find(|location| location.task.is_some()).or(locations.first()).cloned()
 }

@@ -1,8 +1,9 @@
 //! The file format for a shrunk run: a human-readable comment, and the data needed to replay it.
 //!
-//! The numbers in the file refer to faults, which another version of the kit may number differently. Replaying the file
-//! with that version would give a meaningless result, so the file contains a kit fingerprint, and other versions reject
-//! it. The fingerprint does not cover the student's code, so the file can be replayed until the run passes.
+//! The numbers in the file refer to faults, which another version of the kit may number
+//! differently. Replaying the file with that version would give a meaningless result, so the file
+//! contains a kit fingerprint, and other versions reject it. The fingerprint does not cover the
+//! student's code, so the file can be replayed until the run passes.
 //!
 //! Unknown fields are rejected, because the run may depend on them.
 
@@ -23,8 +24,8 @@ pub const FORMAT_VERSION: i64 = 1;
 pub struct Schedule {
     /// The version of the format: [`FORMAT_VERSION`].
     pub schedule: i64,
-    /// The fingerprint of the scenarios and the simulation ([`crate::fingerprint::kit`]); `None` if the test program
-    /// was built elsewhere.
+    /// The fingerprint of the scenarios and the simulation ([`crate::fingerprint::kit`]); `None` if
+    /// the test program was built elsewhere.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kit: Option<String>,
     /// The name of the scenario.
@@ -61,7 +62,9 @@ fn read_seed<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error
         Ok(Seed::Text(text)) => text.parse().ok(),
         Err(_) => None,
     };
-    seed.ok_or_else(|| serde::de::Error::custom("invalid `seed`; expected a whole number, 0 or greater"))
+    seed.ok_or_else(|| {
+        serde::de::Error::custom("invalid `seed`; expected a whole number, 0 or greater")
+    })
 }
 
 impl Schedule {
@@ -80,7 +83,8 @@ impl Schedule {
 
     /// Returns the contents of the file, which will be saved at `path`.
     pub fn to_toml(&self, shrunk: &ShrunkLine, path: &str) -> String {
-        let data = toml_edit::ser::to_string(self).expect("strings, numbers and flags always serialize");
+        let data =
+            toml_edit::ser::to_string(self).expect("strings, numbers and flags always serialize");
         let comment = text::comment(shrunk, path);
         let lines = comment.lines().map(|line| format!("# {line}").trim_end().to_owned() + "\n");
         format!("{}\n{data}", lines.collect::<String>())
@@ -89,12 +93,14 @@ impl Schedule {
     /// Reads a shrunk-run file.
     ///
     /// # Errors
-    /// Returns an error if the file cannot be read, is not a schedule, or has a different format version.
+    /// Returns an error if the file cannot be read, is not a schedule, or has a different format
+    /// version.
     pub fn read(path: &Path) -> Result<Schedule, CliError> {
         let shown_path = path.display();
         let text = tracecheck::text::read(path).map_err(|error| {
             CliError::usage(format!(
-                "cannot read the schedule {shown_path}: {error}. Specify a test and a seed, or a shrunk-run file"
+                "cannot read the schedule {shown_path}: {error}. Specify a test and a seed, or a \
+                 shrunk-run file"
             ))
         })?;
         Schedule::parse(&text).map_err(|error| CliError::usage(format!("{shown_path} {error}")))
@@ -105,17 +111,19 @@ impl Schedule {
     /// # Errors
     /// On error, returns a phrase to follow the file name, for example "is not …".
     pub fn parse(text: &str) -> anyhow::Result<Schedule> {
-        let table: toml_edit::DocumentMut = text.parse().map_err(|error: toml_edit::TomlError| {
-            anyhow!("is not a valid schedule: invalid TOML: {}", one_line(error.message()))
-        })?;
+        let table: toml_edit::DocumentMut =
+            text.parse().map_err(|error: toml_edit::TomlError| {
+                anyhow!("is not a valid schedule: invalid TOML: {}", one_line(error.message()))
+            })?;
         match table.get("schedule").map(|format| format.as_integer()) {
             Some(Some(FORMAT_VERSION)) => {}
             Some(_) => bail!(
-                "was written by another version of raftlab: shrink the run again with `cargo labs shrink`"
+                "was written by another version of raftlab: shrink the run again with `cargo labs \
+                 shrink`"
             ),
             None => bail!(
-                "is not a shrunk-run schedule: it has no `schedule = 1` line. Use a file written by \
-                 `cargo labs shrink`"
+                "is not a shrunk-run schedule: it has no `schedule = 1` line. Use a file written \
+                 by `cargo labs shrink`"
             ),
         }
         toml_edit::de::from_str(text).map_err(|error| {

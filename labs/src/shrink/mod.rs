@@ -1,7 +1,8 @@
-//! `cargo labs shrink`: finds the smallest run that still fails for the same reason, and saves it for a replay.
+//! `cargo labs shrink`: finds the smallest run that still fails for the same reason, and saves it
+//! for a replay.
 //!
-//! The test program performs the search; this module writes the file ([`Schedule`]) and describes the result. A file is
-//! written only if the failure was reproduced. Never judges a run itself.
+//! The test program performs the search; this module writes the file ([`Schedule`]) and describes
+//! the result. A file is written only if the failure was reproduced. Never judges a run itself.
 
 mod file;
 mod text;
@@ -28,7 +29,8 @@ pub fn main(arguments: &ShrinkArguments) -> Result<ExitCode, CliError> {
     let (suite, test) = run::find_scenario(&suites, &arguments.test)?;
     let program = &suite.binary;
     let shrunk = program.shrink(test, arguments.seed, arguments.runs.map(|runs| runs.get()))?;
-    let path = out.unwrap_or_else(|| default_dir(program.target()).join(file_name(test, arguments.seed)));
+    let path =
+        out.unwrap_or_else(|| default_dir(program.target()).join(file_name(test, arguments.seed)));
     write(&Schedule::from_shrunk(&shrunk, kit), &shrunk, &path)?;
     match arguments.format {
         Format::Json => println!("{}", Line::Shrunk(shrunk).to_json()),
@@ -37,8 +39,8 @@ pub fn main(arguments: &ShrinkArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the suites that may contain these tests: either the given program, or the workspace's programs along with
-/// the kit's fingerprint.
+/// Returns the suites that may contain these tests: either the given program, or the workspace's
+/// programs along with the kit's fingerprint.
 pub(crate) fn suites(
     binary: Option<&Path>,
     tests: &[String],
@@ -113,11 +115,16 @@ impl Binary {
             command.args(["--budget", &runs.to_string()]);
         }
         let bar = ProgressBar::new_spinner();
-        bar.set_style(ProgressStyle::with_template("{msg}").unwrap_or(ProgressStyle::default_spinner()));
+        bar.set_style(
+            ProgressStyle::with_template("{msg}").unwrap_or(ProgressStyle::default_spinner()),
+        );
         let mut shrunk = None;
         let status = self.messages(command, |message| match message {
             Line::Shrinking { runs, left } => {
-                bar.set_message(format!("shrinking {name}: {runs} runs, {} events left", left.events));
+                bar.set_message(format!(
+                    "shrinking {name}: {runs} runs, {} events left",
+                    left.events
+                ));
                 bar.tick();
             }
             Line::Shrunk(line) => shrunk = Some(Ok(line)),
@@ -127,13 +134,14 @@ impl Binary {
         bar.finish_and_clear();
         shrunk.unwrap_or_else(|| {
             Err(CliError::failed(format!(
-                "the test program crashed ({status}) while shrinking {name} with seed {seed}. The code probably \
-                 overflowed the stack, aborted or called exit"
+                "the test program crashed ({status}) while shrinking {name} with seed {seed}. The \
+                 code probably overflowed the stack, aborted or called exit"
             )))
         })
     }
 
-    /// Runs a scenario with a plan. If the run fails, its report shows `replay_command` as the replay command.
+    /// Runs a scenario with a plan. If the run fails, its report shows `replay_command` as the
+    /// replay command.
     pub fn run_with_plan(
         &self,
         (name, seed): (&str, u64),
@@ -156,8 +164,8 @@ impl Binary {
         })?;
         run.ok_or_else(|| {
             CliError::failed(format!(
-                "the test program crashed ({status}) in {name} with this schedule. The code probably \
-                 overflowed the stack, aborted or called exit"
+                "the test program crashed ({status}) in {name} with this schedule. The code \
+                 probably overflowed the stack, aborted or called exit"
             ))
         })
     }

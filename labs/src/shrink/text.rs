@@ -9,7 +9,8 @@ const MAX_LISTED: usize = 12;
 
 /// Renders the description for the terminal.
 pub fn render(shrunk: &ShrunkLine, path: &str) -> String {
-    let mut out = format!("{}, seed {}: shrunk after {} runs\n\n", shrunk.scenario, shrunk.seed, shrunk.runs);
+    let mut out =
+        format!("{}, seed {}: shrunk after {} runs\n\n", shrunk.scenario, shrunk.seed, shrunk.runs);
     summarize(&mut out, shrunk, MAX_LISTED);
     for note in notes(shrunk) {
         row(&mut out, "note", &note);
@@ -24,11 +25,15 @@ pub(super) fn comment(shrunk: &ShrunkLine, path: &str) -> String {
     let mut out = format!("A shrunk failing run of {}, seed {}.\n\n", shrunk.scenario, shrunk.seed);
     summarize(&mut out, shrunk, usize::MAX);
     out.push_str(&format!("  {:<12}cargo labs replay {}\n", "replay", shell_word(path)));
-    out.push_str(&format!("  {:<12}cargo labs replay {} {}\n", "whole", shrunk.scenario, shrunk.seed));
+    out.push_str(&format!(
+        "  {:<12}cargo labs replay {} {}\n",
+        "whole", shrunk.scenario, shrunk.seed
+    ));
     out
 }
 
-/// Returns the reduction, for example `events 1003 → 117, faults 5 → 0`. Omits counts that were zero to begin with.
+/// Returns the reduction, for example `events 1003 → 117, faults 5 → 0`. Omits counts that were
+/// zero to begin with.
 pub fn changes(shrunk: &ShrunkLine) -> String {
     let ShrunkLine { before, after, .. } = shrunk;
     if before == after {
@@ -49,7 +54,8 @@ pub fn changes(shrunk: &ShrunkLine) -> String {
     parts.join(", ").replace(" → ", "\u{a0}→\u{a0}")
 }
 
-/// Describes what remains in the run, one item per line: at most `max_faults` faults, and the restrictions of the plan.
+/// Describes what remains in the run, one item per line: at most `max_faults` faults, and the
+/// restrictions of the plan.
 pub(crate) fn describe_remaining(shrunk: &ShrunkLine, max_faults: usize) -> Vec<String> {
     let format_fault =
         |fault: &scenario::Fault| format!("{:.3} s\u{a0} {}", fault.t_ns as f64 / 1e9, fault.what);
@@ -81,7 +87,8 @@ fn summarize(out: &mut String, shrunk: &ShrunkLine, max_faults: usize) {
 }
 
 fn notes(shrunk: &ShrunkLine) -> Vec<String> {
-    let budget_note =
-        shrunk.exhausted.then(|| "A smaller run may exist. Use --runs to search longer.".to_owned());
+    let budget_note = shrunk
+        .exhausted
+        .then(|| "A smaller run may exist. Use --runs to search longer.".to_owned());
     shrunk.note.iter().cloned().chain(budget_note).collect()
 }

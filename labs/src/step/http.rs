@@ -1,11 +1,11 @@
 //! A minimal HTTP server that serves a single page locally.
 //!
-//! - It listens only on the loopback interface, and its URL contains a random secret, so other web pages and other
-//!   users cannot access it.
+//! - It listens only on the loopback interface, and its URL contains a random secret, so other web
+//!   pages and other users cannot access it.
 //! - Request size is limited, and slow clients are disconnected.
 //!
-//! Each connection serves one request, which is parsed by httparse. A server crate was rejected because it would slow
-//! down every student's first build.
+//! Each connection serves one request, which is parsed by httparse. A server crate was rejected
+//! because it would slow down every student's first build.
 
 use crate::error::CliError;
 use serde::de::DeserializeOwned;
@@ -80,13 +80,19 @@ impl HttpServer {
     /// Listens on this port; 0 selects a free one.
     pub(super) fn open(port: u16) -> Result<HttpServer, CliError> {
         let listen_error = |error| {
-            CliError::usage(format!("cannot listen on port {port}: {error}. Choose another port with --port"))
+            CliError::usage(format!(
+                "cannot listen on port {port}: {error}. Choose another port with --port"
+            ))
         };
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map_err(listen_error)?;
         let address = listener.local_addr().map_err(listen_error)?;
         // The keys of `RandomState` come from the system's random number generator.
         let random_u64 = || RandomState::new().build_hasher().finish();
-        Ok(HttpServer { listener, address, secret: format!("{:016x}{:016x}", random_u64(), random_u64()) })
+        Ok(HttpServer {
+            listener,
+            address,
+            secret: format!("{:016x}{:016x}", random_u64(), random_u64()),
+        })
     }
 
     pub(super) fn url(&self) -> String {
@@ -106,7 +112,8 @@ impl HttpServer {
             let handler = handler.clone();
             let secret = secret.clone();
             std::thread::spawn(move || {
-                // The client has disconnected or sent an invalid request. Neither needs to be reported.
+                // The client has disconnected or sent an invalid request. Neither needs to be
+                // reported.
                 let _ = handle(stream, &secret, address, &*handler);
             });
         }
@@ -127,7 +134,8 @@ fn handle(
         None => Response::not_found(),
     };
     let head = format!(
-        "HTTP/1.1 {}\r\nContent-Type: {}\r\nContent-Length: {}\r\nCache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n\
+        "HTTP/1.1 {}\r\nContent-Type: {}\r\nContent-Length: {}\r\nCache-Control: no-store\r\n\
+         X-Content-Type-Options: nosniff\r\n\
          Referrer-Policy: no-referrer\r\nConnection: close\r\n\r\n",
         reply.status,
         reply.content_type,
@@ -159,14 +167,17 @@ fn read(stream: &mut impl Read, secret: &str, address: SocketAddr) -> io::Result
             continue;
         };
         let header = |name: &str| {
-            let header = parsed.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
+            let header =
+                parsed.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
             std::str::from_utf8(header.value).ok()
         };
         // Checking the host prevents DNS rebinding attacks.
         let hosts = [format!("{address}"), format!("localhost:{}", address.port())];
-        let is_local = header("host").is_some_and(|host| hosts.iter().any(|expected| expected == host));
-        let path =
-            parsed.path.and_then(|path| path.strip_prefix('/')?.strip_prefix(secret)?.strip_prefix('/'));
+        let is_local =
+            header("host").is_some_and(|host| hosts.iter().any(|expected| expected == host));
+        let path = parsed
+            .path
+            .and_then(|path| path.strip_prefix('/')?.strip_prefix(secret)?.strip_prefix('/'));
         let (Some(path), true) = (path, is_local) else { return Ok(None) };
         let length = header("content-length").map_or(Ok(0), str::parse::<usize>);
         let length = length.ok().filter(|length| *length <= MAX_BODY_BYTES);

@@ -1,13 +1,16 @@
-//! `cargo labs step`: lets students control their own Raft servers in the browser, one message at a time.
+//! `cargo labs step`: lets students control their own Raft servers in the browser, one message at a
+//! time.
 //!
-//! A session is a script. Each click adds a line, and the test program replays the whole script. A panic or an infinite
-//! loop in the code therefore ends only one run, and after an edit the new code simply replays the same script.
+//! A session is a script. Each click adds a line, and the test program replays the whole script. A
+//! panic or an infinite loop in the code therefore ends only one run, and after an edit the new
+//! code simply replays the same script.
 //!
 //! ```text
 //! page (page/*.js) ─▶ http (loopback only) ─▶ session ─▶ test program: `play` with moments
 //! ```
 //!
-//! This module knows nothing about Raft. The test program describes each moment, and the page displays it.
+//! This module knows nothing about Raft. The test program describes each moment, and the page
+//! displays it.
 
 mod http;
 mod session;
@@ -70,13 +73,14 @@ struct Shared {
 /// Runs the command until the user stops it.
 pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
     let workspace = Workspace::current()?;
-    let shard_script =
-        |name: &String| shards::read_script(Path::new(name)).or(name.starts_with("lab6").then(Vec::new));
+    let shard_script = |name: &String| {
+        shards::read_script(Path::new(name)).or(name.starts_with("lab6").then(Vec::new))
+    };
     if let Some(steps) = arguments.what.as_ref().and_then(shard_script) {
         if arguments.export.is_some() || arguments.seed.is_some() {
             return Err(CliError::usage(
-                "lab 6 is stepped in the terminal, from a fresh store: run `cargo labs step lab6`. To inspect a test's \
-                 run, use `cargo labs replay`",
+                "lab 6 is stepped in the terminal, from a fresh store: run `cargo labs step lab6`. \
+                 To inspect a test's run, use `cargo labs replay`",
             ));
         }
         return shards::main(&workspace, steps);
@@ -90,10 +94,14 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
     };
     let parts = configurations(arguments.servers);
     let script = match &arguments.what {
-        None => Script { head: parts[default_configuration(&workspace)].1.clone(), steps: Vec::new() },
+        None => {
+            Script { head: parts[default_configuration(&workspace)].1.clone(), steps: Vec::new() }
+        }
         Some(name) => match (trace_run_id(name), arguments.seed) {
             // The same test and seed give the same run, played with the current code.
-            (Some(RunId { name, seed }), None) => script_for_run(&program, &name, seed, &workspace.root)?,
+            (Some(RunId { name, seed }), None) => {
+                script_for_run(&program, &name, seed, &workspace.root)?
+            }
             (None, None) if !name.starts_with("lab") || Path::new(name).exists() => {
                 read(name, &workspace.root)?
             }
@@ -102,20 +110,22 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
     };
     let questions = match &arguments.questions {
         None => json!([]),
-        Some(file) => {
-            std::fs::read(file).ok().and_then(|text| serde_json::from_slice(&text).ok()).ok_or_else(|| {
+        Some(file) => std::fs::read(file)
+            .ok()
+            .and_then(|text| serde_json::from_slice(&text).ok())
+            .ok_or_else(|| {
                 CliError::usage(format!(
                     "{} contains no questions: use a file written by `cargo labs quiz`",
                     file.display()
                 ))
-            })?
-        }
+            })?,
     };
     let session = Session::new(parts, questions)?;
     if let Some(file) = &arguments.export {
         let page = page(&session.data(&program, &script, None)?, false);
-        std::fs::write(file, page)
-            .map_err(|error| CliError::usage(format!("cannot write {}: {error}", file.display())))?;
+        std::fs::write(file, page).map_err(|error| {
+            CliError::usage(format!("cannot write {}: {error}", file.display()))
+        })?;
         println!("wrote {}, a standalone page that works without a server", file.display());
         return Ok(ExitCode::SUCCESS);
     }
@@ -123,16 +133,20 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
     session.data(&program, &script, None)?;
     let server = HttpServer::open(arguments.port)?;
     let current_build = Mutex::new(CurrentBuild { program, number: 0, error: None });
-    let shared = Arc::new(Shared { current_build, build_finished: Condvar::new(), session, workspace });
+    let shared =
+        Arc::new(Shared { current_build, build_finished: Condvar::new(), session, workspace });
     if arguments.binary.is_none() {
         let watcher = shared.clone();
         std::thread::spawn(move || watcher.rebuild_after_edits());
     }
     let note = match arguments.questions {
-        None => "Whenever you save your code, the page replays the same steps with the new version.",
+        None => {
+            "Whenever you save your code, the page replays the same steps with the new version."
+        }
         Some(_) => "Only you can see your answers.",
     };
-    // Print this in a single write, because a program that launches this command may read only the URL.
+    // Print this in a single write, because a program that launches this command may read only the
+    // URL.
     let message = format!("Your Raft: {}\nPress Ctrl-C to stop. {note}\n", server.url());
     print!("{message}");
     if !arguments.no_browser && open::that_detached(server.url()).is_err() {
@@ -141,14 +155,18 @@ pub fn main(arguments: &StepArguments) -> Result<ExitCode, CliError> {
     server.serve(move |request| shared.handle(&request, &script))
 }
 
-/// Returns the initial configurations that a session can start with: a name, and the script lines that describe the
-/// cluster.
+/// Returns the initial configurations that a session can start with: a name, and the script lines
+/// that describe the cluster.
 fn configurations(servers: u8) -> Vec<(&'static str, String)> {
-    let server_names = |count| (1..=count).map(|number| format!("s{number}")).collect::<Vec<_>>().join(" ");
+    let server_names =
+        |count| (1..=count).map(|number| format!("s{number}")).collect::<Vec<_>>().join(" ");
     // The configuration that a lab 4B script attacks.
     let attack_setup = |servers, voters, mode| {
         let names = server_names(servers);
-        format!("servers {names}\nreal {names}\nvoters {}\nreplicate\nmode {mode}", server_names(voters))
+        format!(
+            "servers {names}\nreal {names}\nvoters {}\nreplicate\nmode {mode}",
+            server_names(voters)
+        )
     };
     let names = server_names(servers);
     let base = format!("servers {names}\nreal {names}\ninvariants");
@@ -158,7 +176,8 @@ fn configurations(servers: u8) -> Vec<(&'static str, String)> {
         ("logs and disks (lab 2C, 2D)", format!("{base}\nreplicate\ndurable")),
         (
             "membership changes (lab 4)",
-            "servers s1 s2 s3 s4 s5\nreal s1 s2 s3 s4 s5\nvoters s1 s2 s3\ninvariants\nreplicate".to_owned(),
+            "servers s1 s2 s3 s4 s5\nreal s1 s2 s3 s4 s5\nvoters s1 s2 s3\ninvariants\nreplicate"
+                .to_owned(),
         ),
         ("4B: no joint configuration", attack_setup(5, 5, "unsafe-no-joint")),
         ("4B: no committed no-op first", attack_setup(7, 6, "unsafe-no-noop-barrier")),
@@ -166,11 +185,12 @@ fn configurations(servers: u8) -> Vec<(&'static str, String)> {
     ]
 }
 
-/// Returns the index of the configuration for the student's current part. Later configurations would call functions
-/// that are not implemented yet.
+/// Returns the index of the configuration for the student's current part. Later configurations
+/// would call functions that are not implemented yet.
 fn default_configuration(workspace: &Workspace) -> usize {
     let course = Course::load(workspace).ok();
-    let lab = course.as_ref().and_then(|course| course.current()).map_or("", |part| part.lab.as_str());
+    let lab =
+        course.as_ref().and_then(|course| course.current()).map_or("", |part| part.lab.as_str());
     match lab {
         "lab1" | "lab2a" => 0,
         "lab2b" => 1,
@@ -187,7 +207,12 @@ fn trace_run_id(file: &str) -> Option<RunId> {
 }
 
 /// Converts a test run to a script, and prints the accompanying notes.
-fn script_for_run(program: &Binary, test: &str, seed: u64, root: &Path) -> Result<Script, CliError> {
+fn script_for_run(
+    program: &Binary,
+    test: &str,
+    seed: u64,
+    root: &Path,
+) -> Result<Script, CliError> {
     let (script, notes) = convert_run(program, test, seed, root)?;
     notes.iter().for_each(|note| println!("{note}."));
     Ok(script)
@@ -209,9 +234,14 @@ pub fn convert_run(
     let matches: Vec<String> = matches.into_iter().map(|scenario| scenario.name).collect();
     let [name] = &matches[..] else {
         return Err(CliError::usage(match &matches[..] {
-            [] => format!("no Raft test starts with `{test}`: run `cargo labs progress` to list the tests"),
+            [] => format!(
+                "no Raft test starts with `{test}`: run `cargo labs progress` to list the tests"
+            ),
             names => {
-                format!("`{test}` is ambiguous: {}. Use a longer prefix or the full name", names.join(" or "))
+                format!(
+                    "`{test}` is ambiguous: {}. Use a longer prefix or the full name",
+                    names.join(" or ")
+                )
             }
         }));
     };
@@ -223,12 +253,13 @@ pub fn convert_run(
     let script = program.query(command, "convert this run to a script", |line| {
         if let Line::Retold { script } = line { Some(script.clone()) } else { None }
     })?;
-    let notes = script.lines().filter_map(|line| line.strip_prefix("# ")).map(str::to_owned).collect();
+    let notes =
+        script.lines().filter_map(|line| line.strip_prefix("# ")).map(str::to_owned).collect();
     Ok((Script::parse(&script)?, notes))
 }
 
-/// Returns the script of a Raft test that does not depend on the seed. Unseeded tests without a script are
-/// explorations, which consist of thousands of runs.
+/// Returns the script of a Raft test that does not depend on the seed. Unseeded tests without a
+/// script are explorations, which consist of thousands of runs.
 pub fn script_path(test: &str, root: &Path) -> Option<PathBuf> {
     // The files are named after the tests.
     let name = test.splitn(3, '_').last().unwrap_or_default();
@@ -242,8 +273,8 @@ fn read(name: &str, root: &Path) -> Result<Script, CliError> {
     let file = if !Path::new(name).exists() && demo.is_file() { &demo } else { Path::new(name) };
     let text = tracecheck::text::read(file).map_err(|error| {
         CliError::usage(format!(
-            "{name} is neither a script nor a demo: {error}. `cargo labs demo` lists the demos, and `cargo \
-             labs explore` writes scripts"
+            "{name} is neither a script nor a demo: {error}. `cargo labs demo` lists the demos, \
+             and `cargo labs explore` writes scripts"
         ))
     })?;
     Script::parse(&text).map_err(|error| CliError::usage(format!("{name}: {error}")))
@@ -287,21 +318,28 @@ impl Shared {
                 .map(|data| Response::html(page(&data, true))),
             ("GET", "export") => {
                 let script = self.session.last_script();
-                self.session.data(&program, &script, None).map(|data| Response::html(page(&data, false)))
+                self.session
+                    .data(&program, &script, None)
+                    .map(|data| Response::html(page(&data, false)))
             }
             ("GET", "trace") => self.session.trace().map(Response::html),
             ("GET", path) if path.starts_with("code?seen=") => {
                 let seen = path.trim_start_matches("code?seen=").parse().unwrap_or(0);
                 Ok(Response::json(self.wait_for_build(seen).to_string()))
             }
-            ("POST", "play") => request.json::<PlayRequest>().and_then(|PlayRequest { script, known }| {
-                self.session
-                    .play(&program, &script, known)
-                    .map(|result| Response::json(result.json(&json!({}))))
-            }),
-            ("POST", "keep") => request.json::<SaveRequest>().and_then(|SaveRequest { script, name }| {
-                session::save(&self.workspace.root, program.directory(), &name, &script).map(Response::text)
-            }),
+            ("POST", "play") => {
+                request.json::<PlayRequest>().and_then(|PlayRequest { script, known }| {
+                    self.session
+                        .play(&program, &script, known)
+                        .map(|result| Response::json(result.json(&json!({}))))
+                })
+            }
+            ("POST", "keep") => {
+                request.json::<SaveRequest>().and_then(|SaveRequest { script, name }| {
+                    session::save(&self.workspace.root, program.directory(), &name, &script)
+                        .map(Response::text)
+                })
+            }
             _ => return Response::not_found(),
         };
         response.unwrap_or_else(|error| Response::bad_request(error.to_string()))
@@ -310,10 +348,11 @@ impl Shared {
     /// Waits for a build newer than the one the page last saw.
     fn wait_for_build(&self, seen: u64) -> serde_json::Value {
         let current_build = self.current_build.lock().unwrap_or_else(PoisonError::into_inner);
-        let result =
-            self.build_finished.wait_timeout_while(current_build, BUILD_POLL_TIMEOUT, |current_build| {
-                current_build.number == seen
-            });
+        let result = self.build_finished.wait_timeout_while(
+            current_build,
+            BUILD_POLL_TIMEOUT,
+            |current_build| current_build.number == seen,
+        );
         let (current_build, _) = result.unwrap_or_else(PoisonError::into_inner);
         json!({ "build": current_build.number, "error": current_build.error })
     }

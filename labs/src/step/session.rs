@@ -51,9 +51,10 @@ impl Script {
     /// Returns an error if no line declares the servers.
     pub fn parse(text: &str) -> anyhow::Result<Script> {
         let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default().trim());
-        let (head, steps): (Vec<&str>, Vec<&str>) = lines.filter(|line| !line.is_empty()).partition(|line| {
-            line.split_whitespace().next().is_some_and(|verb| SETUP_KEYWORDS.contains(&verb))
-        });
+        let (head, steps): (Vec<&str>, Vec<&str>) =
+            lines.filter(|line| !line.is_empty()).partition(|line| {
+                line.split_whitespace().next().is_some_and(|verb| SETUP_KEYWORDS.contains(&verb))
+            });
         if !head.iter().any(|line| line.starts_with("servers ")) {
             bail!("not a valid script: it needs a line such as `servers s1 s2 s3`");
         }
@@ -92,7 +93,8 @@ struct RunEnding {
     witnesses: Vec<Witness>,
     /// The virtual time at which the run ended.
     t_ns: u64,
-    /// The last lines that servers printed. Nothing else is known about the step in which the run ended.
+    /// The last lines that servers printed. Nothing else is known about the step in which the run
+    /// ended.
     printed: Vec<PrintedLine>,
 }
 
@@ -122,8 +124,12 @@ pub(super) struct Session {
 }
 
 impl Session {
-    pub(super) fn new(parts: Vec<(&'static str, String)>, questions: Value) -> Result<Session, CliError> {
-        let folder = TempDir::with_prefix("raftlab-").context("cannot create a temporary directory")?;
+    pub(super) fn new(
+        parts: Vec<(&'static str, String)>,
+        questions: Value,
+    ) -> Result<Session, CliError> {
+        let folder =
+            TempDir::with_prefix("raftlab-").context("cannot create a temporary directory")?;
         Ok(Session { folder, parts, questions, last_script: Mutex::default() })
     }
 
@@ -158,14 +164,16 @@ impl Session {
         let mut last = self.last_script.lock().unwrap_or_else(PoisonError::into_inner);
         let file = self.folder.path().join("steps.script");
         let trace = self.folder.path().join("trace.jsonl");
-        fs::write(&file, script.text()).with_context(|| format!("cannot write {}", file.display()))?;
+        fs::write(&file, script.text())
+            .with_context(|| format!("cannot write {}", file.display()))?;
         let mut command = program.command("play");
         command.arg("--script").arg(&file).arg("--trace-file").arg(&trace);
         command.args(["--moments-after", &known_count.to_string()]);
         let mut moments = Vec::new();
         let mut result = None;
         let status = program.lines(&mut command, |line| {
-            // These lines are not parsed, because there can be thousands and only the page reads them.
+            // These lines are not parsed, because there can be thousands and only the page reads
+            // them.
             if let Some(moment) =
                 line.strip_prefix(MOMENT_PREFIX).and_then(|rest| rest.split_once("\"state\":"))
             {
@@ -180,7 +188,8 @@ impl Session {
                 _ => {}
             }
         })?;
-        let run = result.unwrap_or_else(|| Err(program.no_answer_error("play these steps", status)))?;
+        let run =
+            result.unwrap_or_else(|| Err(program.no_answer_error("play these steps", status)))?;
         last.clone_from(script);
         let ending = (run.verdict != RunVerdict::Pass).then(|| run_ending(&run, &trace));
         Ok(PlayResult { moments, ending })
@@ -189,19 +198,23 @@ impl Session {
     /// Returns the last run as a `tracecheck view` page.
     pub(super) fn trace(&self) -> Result<String, CliError> {
         let _last = self.last_script.lock().unwrap_or_else(PoisonError::into_inner);
-        let (trace, page) = (self.folder.path().join("trace.jsonl"), self.folder.path().join("trace.html"));
+        let (trace, page) =
+            (self.folder.path().join("trace.jsonl"), self.folder.path().join("trace.html"));
         // Both programs are built together, in the same directory.
-        let program =
-            std::env::current_exe().map(|path| path.with_file_name("tracecheck")).unwrap_or_default();
+        let program = std::env::current_exe()
+            .map(|path| path.with_file_name("tracecheck"))
+            .unwrap_or_default();
         let program = program.with_extension(std::env::consts::EXE_EXTENSION);
-        let output = Command::new(&program).arg("view").arg(&trace).arg("--output").arg(&page).output();
+        let output =
+            Command::new(&program).arg("view").arg(&trace).arg("--output").arg(&page).output();
         output.and_then(|_| fs::read_to_string(&page)).map_err(|error| {
             CliError::failed(format!("cannot show the trace with {}: {error}", program.display()))
         })
     }
 }
 
-/// Removes the file name and line number from an error in a script, because the user has never seen that file.
+/// Removes the file name and line number from an error in a script, because the user has never seen
+/// that file.
 fn strip_location(message: &str, file: &Path) -> String {
     let reason = message.strip_prefix(&format!("{}: ", file.display())).unwrap_or(message);
     if let Some((_, step)) = reason.split_once(" cannot be read: ") {
@@ -229,9 +242,17 @@ fn run_ending(run: &RunLine, trace: &Path) -> RunEnding {
     let Some(violation) = violation else {
         let sentence =
             message.unwrap_or_else(|| report.lines().next().unwrap_or("the run failed").to_owned());
-        return RunEnding { rule: None, sentence, should: None, witnesses: Vec::new(), t_ns, printed };
+        return RunEnding {
+            rule: None,
+            sentence,
+            should: None,
+            witnesses: Vec::new(),
+            t_ns,
+            printed,
+        };
     };
-    let time_of = |at: Stamp| records.iter().find(|record| record.at == at).map_or(0, |record| record.t_ns);
+    let time_of =
+        |at: Stamp| records.iter().find(|record| record.at == at).map_or(0, |record| record.t_ns);
     let witness = |witness: &tracecheck::Witness| Witness {
         t_ns: time_of(witness.at),
         server: witness.at.node.to_string(),
@@ -258,7 +279,8 @@ fn printed_lines(records: &[Record]) -> Vec<PrintedLine> {
         }
         _ => None,
     };
-    let mut lines: Vec<PrintedLine> = records.iter().rev().filter_map(line).take(MAX_PRINTED_LINES).collect();
+    let mut lines: Vec<PrintedLine> =
+        records.iter().rev().filter_map(line).take(MAX_PRINTED_LINES).collect();
     lines.reverse();
     lines
 }
@@ -269,8 +291,14 @@ fn parse_records(text: &str) -> Vec<Record> {
     std::iter::from_fn(next).map_while(Result::ok).map(|(_, record)| record).collect()
 }
 
-/// Saves the steps as a script, which becomes one of the student's own tests. Returns the commands that play it.
-pub(super) fn save(root: &Path, package: &Path, name: &str, script: &Script) -> Result<String, CliError> {
+/// Saves the steps as a script, which becomes one of the student's own tests. Returns the commands
+/// that play it.
+pub(super) fn save(
+    root: &Path,
+    package: &Path,
+    name: &str,
+    script: &Script,
+) -> Result<String, CliError> {
     let is_allowed = |character: char| {
         character.is_ascii_lowercase() || character.is_ascii_digit() || "-_".contains(character)
     };
@@ -288,7 +316,7 @@ pub(super) fn save(root: &Path, package: &Path, name: &str, script: &Script) -> 
     let write_result = fs::create_dir_all(&folder).and_then(|()| fs::write(&file, script.text()));
     write_result.with_context(|| format!("cannot write {shown_path}"))?;
     Ok(format!(
-        "{shown_path}\n\ncargo test -p raft mine_{name}    run it as a test: every step must be possible, and every rule \
-         must hold\ncargo labs step {shown_path}    continue from there"
+        "{shown_path}\n\ncargo test -p raft mine_{name}    run it as a test: every step must be \
+         possible, and every rule must hold\ncargo labs step {shown_path}    continue from there"
     ))
 }

@@ -1,7 +1,8 @@
-//! `cargo labs step lab6`: lets students drive their sharded store in the terminal, one controller message at a time.
+//! `cargo labs step lab6`: lets students drive their sharded store in the terminal, one controller
+//! message at a time.
 //!
-//! As with Raft, a session is a script that is replayed after every step, with the code as it is then. The test program
-//! defines the steps (`kvserver/tests/labs/lab6/script.rs`).
+//! As with Raft, a session is a script that is replayed after every step, with the code as it is
+//! then. The test program defines the steps (`kvserver/tests/labs/lab6/script.rs`).
 
 use crate::error::CliError;
 use crate::targets::{Binary, Workspace};
@@ -20,20 +21,22 @@ const HEADER: &str = "shards";
 /// Returns the steps of a script for the sharded store, or `None` if this is any other file.
 pub(crate) fn read_script(path: &Path) -> Option<Vec<String>> {
     let text = tracecheck::text::read(path).ok()?;
-    let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let mut lines =
+        text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
     lines.next()?.eq_ignore_ascii_case(HEADER).then(|| lines.map(str::to_owned).collect())
 }
 
 /// Builds the test program of lab 6.
 pub(crate) fn build(workspace: &Workspace) -> Result<Binary, CliError> {
     let has_lab = |program: &Binary| {
-        program
-            .list()
-            .is_ok_and(|scenarios| scenarios.iter().any(|scenario| scenario.name.starts_with("lab6")))
+        program.list().is_ok_and(|scenarios| {
+            scenarios.iter().any(|scenario| scenario.name.starts_with("lab6"))
+        })
     };
     workspace.build(&["lab6".to_owned()])?.into_iter().find(has_lab).ok_or_else(|| {
         CliError::usage(
-            "this starter does not include lab 6. Run `cargo labs upgrade` once it has been released",
+            "this starter does not include lab 6. Run `cargo labs upgrade` once it has been \
+             released",
         )
     })
 }
@@ -44,8 +47,9 @@ fn show(program: &Binary, steps: &[String], script: &Path) -> Result<bool, CliEr
         .chain(steps.iter().map(String::as_str))
         .map(|line| format!("{line}\n"))
         .collect();
-    let file_error =
-        |error: std::io::Error| CliError::failed(format!("cannot use {}: {error}", script.display()));
+    let file_error = |error: std::io::Error| {
+        CliError::failed(format!("cannot use {}: {error}", script.display()))
+    };
     std::fs::write(script, text).map_err(file_error)?;
     let trace = script.with_extension("jsonl");
     let run = program.play(script, Some(&trace))?;
@@ -54,7 +58,8 @@ fn show(program: &Binary, steps: &[String], script: &Path) -> Result<bool, CliEr
         return Ok(false);
     }
     let file = BufReader::new(std::fs::File::open(&trace).map_err(file_error)?);
-    let (_, mut reader) = Reader::open(file).map_err(|error| CliError::failed(error.to_string()))?;
+    let (_, mut reader) =
+        Reader::open(file).map_err(|error| CliError::failed(error.to_string()))?;
     let records: Vec<Record> =
         std::iter::from_fn(|| reader.next_record()?.ok()).map(|(_, record)| record).collect();
     let script_line = |record: &Record| match &record.event {
@@ -76,11 +81,13 @@ fn show(program: &Binary, steps: &[String], script: &Path) -> Result<bool, CliEr
 /// Runs a session that begins with these steps, until the input ends.
 pub(super) fn main(workspace: &Workspace, mut steps: Vec<String>) -> Result<ExitCode, CliError> {
     let directory = crate::targets::results_directory(&crate::targets::directory(&workspace.root));
-    std::fs::create_dir_all(&directory).with_context(|| format!("cannot create {}", directory.display()))?;
+    std::fs::create_dir_all(&directory)
+        .with_context(|| format!("cannot create {}", directory.display()))?;
     let script = directory.join("shards.script");
     let mut program = build(workspace)?;
     println!(
-        "Try `put k7 a`, then `join g2 alone`. Type `help` to list the steps, or `undo`, `reload` or `quit`."
+        "Try `put k7 a`, then `join g2 alone`. Type `help` to list the steps, or `undo`, `reload` \
+         or `quit`."
     );
     println!("The steps are saved in {}.", script.display());
     show(&program, &steps, &script)?;
@@ -109,7 +116,9 @@ pub(super) fn main(workspace: &Workspace, mut steps: Vec<String>) -> Result<Exit
         match show(&program, &steps, &script) {
             Ok(true) => {}
             Ok(false) => {
-                println!("\nType `undo` to take back this step, or fix your code and type `reload`.")
+                println!(
+                    "\nType `undo` to take back this step, or fix your code and type `reload`."
+                )
             }
             Err(error) => {
                 // The message for an invalid step ends with the list of steps.
@@ -117,7 +126,8 @@ pub(super) fn main(workspace: &Workspace, mut steps: Vec<String>) -> Result<Exit
                 let prefix = if line.trim() == "help" { "The steps" } else { "invalid step" };
                 println!("{}", &error[error.find(prefix).unwrap_or(0)..]);
                 println!(
-                    "  undo, reload, quit                    take back a step; rebuild your code; end the session"
+                    "  undo, reload, quit                    take back a step; rebuild your code; \
+                     end the session"
                 );
                 steps = before;
             }

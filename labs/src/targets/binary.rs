@@ -1,7 +1,7 @@
 //! Runs built test programs, and reads their results.
 //!
-//! Output from student code is never mistaken for a result. A program that crashed or was stopped is distinguished from
-//! one that finished.
+//! Output from student code is never mistaken for a result. A program that crashed or was stopped
+//! is distinguished from one that finished.
 
 use crate::error::CliError;
 use anyhow::Context;
@@ -13,8 +13,8 @@ use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::Duration;
 
-/// The environment variable that holds a launcher command for test programs, one argument per line. It is set to the
-/// grader's sandbox when an instructor examines a student's code.
+/// The environment variable that holds a launcher command for test programs, one argument per line.
+/// It is set to the grader's sandbox when an instructor examines a student's code.
 const LAUNCHER_VAR: &str = "RAFTLAB_LAUNCHER";
 
 /// A built test program.
@@ -25,11 +25,13 @@ pub struct Binary {
     directory: PathBuf,
     /// Additional environment variables.
     variables: Vec<(&'static str, String)>,
-    /// The command that starts the program, with its leading arguments; empty to start the program directly.
+    /// The command that starts the program, with its leading arguments; empty to start the program
+    /// directly.
     launcher: Vec<OsString>,
     /// Whether the environment contains only `variables`.
     clears_env: bool,
-    /// The socket of the process that manages the servers' cores; `None` if they run inside this program.
+    /// The socket of the process that manages the servers' cores; `None` if they run inside this
+    /// program.
     cores_socket: Option<PathBuf>,
 }
 
@@ -86,8 +88,13 @@ pub enum Termination {
     Stopped,
 }
 
-/// Describes a test program crash that occurred while running `request`. `last_run` describes the last result.
-pub fn describe_crash(request: &Request, last_run: Option<String>, status: impl std::fmt::Display) -> String {
+/// Describes a test program crash that occurred while running `request`. `last_run` describes the
+/// last result.
+pub fn describe_crash(
+    request: &Request,
+    last_run: Option<String>,
+    status: impl std::fmt::Display,
+) -> String {
     let crash_point = match (&request.names[..], request.seeds, last_run) {
         ([name], Seeds::Only(seed), _) => format!("in {name} with seed {seed}"),
         (_, _, None) => "before its first result".to_owned(),
@@ -96,13 +103,13 @@ pub fn describe_crash(request: &Request, last_run: Option<String>, status: impl 
     };
     let advice = if request.jobs == 1 { "" } else { ". Use --jobs 1 to find the scenario" };
     format!(
-        "the test program crashed ({status}) {crash_point}. The code probably overflowed the stack, aborted or \
-         called exit{advice}"
+        "the test program crashed ({status}) {crash_point}. The code probably overflowed the \
+         stack, aborted or called exit{advice}"
     )
 }
 
-/// Splits a line of output into text printed by student code and the program's own message, since both can end up on
-/// the same line.
+/// Splits a line of output into text printed by student code and the program's own message, since
+/// both can end up on the same line.
 fn split(line: &str) -> (&str, Option<Line>) {
     let (printed, json) = line.split_at(line.rfind("{\"type\":\"").unwrap_or(line.len()));
     match serde_json::from_str(json) {
@@ -139,11 +146,18 @@ impl Binary {
     pub fn at(path: PathBuf, directory: PathBuf) -> Binary {
         let launcher = std::env::var_os(LAUNCHER_VAR).unwrap_or_default();
         let launcher = launcher.to_string_lossy().lines().map(OsString::from).collect();
-        Binary { path, directory, variables: Vec::new(), launcher, clears_env: false, cores_socket: None }
+        Binary {
+            path,
+            directory,
+            variables: Vec::new(),
+            launcher,
+            clears_env: false,
+            cores_socket: None,
+        }
     }
 
-    /// Returns a copy that is started through `launcher`, which receives the program and its arguments as extra
-    /// arguments. The program does not inherit the environment.
+    /// Returns a copy that is started through `launcher`, which receives the program and its
+    /// arguments as extra arguments. The program does not inherit the environment.
     #[must_use]
     pub fn with_launcher(&self, launcher: Vec<OsString>) -> Binary {
         Binary { launcher, clears_env: true, ..self.clone() }
@@ -157,15 +171,15 @@ impl Binary {
         binary
     }
 
-    /// Returns a copy that writes traces and results to `folder`. In the grader's sandbox, that is the only writable
-    /// directory.
+    /// Returns a copy that writes traces and results to `folder`. In the grader's sandbox, that is
+    /// the only writable directory.
     #[must_use]
     pub fn with_results(&self, folder: &Path) -> Binary {
         self.with_variable(super::RESULTS_DIR_VAR, &folder.to_string_lossy())
     }
 
-    /// Returns this program configured to run the servers' cores in other processes, reached through this socket
-    /// (`--raftlab cores`).
+    /// Returns this program configured to run the servers' cores in other processes, reached
+    /// through this socket (`--raftlab cores`).
     #[must_use]
     pub fn with_cores_at(&self, socket: &Path) -> Binary {
         Binary { cores_socket: Some(socket.to_owned()), ..self.clone() }
@@ -177,7 +191,8 @@ impl Binary {
     /// Returns an error if the file cannot be renamed.
     pub fn move_aside(&self, name: &str) -> Result<Binary, CliError> {
         let stem = self.path.file_stem().unwrap_or_default().display();
-        let path = self.path.with_file_name(format!("{stem}.{name}{}", std::env::consts::EXE_SUFFIX));
+        let path =
+            self.path.with_file_name(format!("{stem}.{name}{}", std::env::consts::EXE_SUFFIX));
         std::fs::rename(&self.path, &path)
             .with_context(|| format!("cannot rename the test program {}", self.path.display()))?;
         Ok(Binary { path, ..self.clone() })
@@ -189,10 +204,12 @@ impl Binary {
     /// Returns an error if the file cannot be copied.
     pub fn copy_to(&self, path: &Path) -> Result<Binary, CliError> {
         let temp_path = path.with_extension("part");
-        // An older program at `path` may still be running, so it is replaced instead of overwritten.
+        // An older program at `path` may still be running, so it is replaced instead of
+        // overwritten.
         let copy_result =
             std::fs::copy(&self.path, &temp_path).and_then(|_| std::fs::rename(&temp_path, path));
-        copy_result.with_context(|| format!("cannot copy the test program {}", self.path.display()))?;
+        copy_result
+            .with_context(|| format!("cannot copy the test program {}", self.path.display()))?;
         Ok(Binary { path: path.to_owned(), ..self.clone() })
     }
 
@@ -206,16 +223,19 @@ impl Binary {
         &self.directory
     }
 
-    /// Returns the build directory that contains the program. Scenarios write their results there as well.
+    /// Returns the build directory that contains the program. Scenarios write their results there
+    /// as well.
     pub(crate) fn target(&self) -> &Path {
-        let deps = self.path.ancestors().find(|path| path.file_name().is_some_and(|name| name == "deps"));
+        let deps =
+            self.path.ancestors().find(|path| path.file_name().is_some_and(|name| name == "deps"));
         deps.and_then(|deps| deps.parent()?.parent()).unwrap_or(Path::new("target"))
     }
 
     /// Lists the scenarios.
     ///
     /// # Errors
-    /// Returns an error if the program cannot be started, or does not respond like a scenario test program.
+    /// Returns an error if the program cannot be started, or does not respond like a scenario test
+    /// program.
     pub fn list(&self) -> Result<Vec<Listed>, CliError> {
         let output = self.command("list").output().map_err(|error| self.spawn_error(&error))?;
         let text = String::from_utf8_lossy(&output.stdout);
@@ -237,8 +257,8 @@ impl Binary {
         }
     }
 
-    /// Executes the requested runs, and forwards each result as it arrives. If `timeout` is set, stops the program
-    /// when no result arrives within that time, and hides its other output.
+    /// Executes the requested runs, and forwards each result as it arrives. If `timeout` is set,
+    /// stops the program when no result arrives within that time, and hides its other output.
     ///
     /// # Errors
     /// Returns an error if the program cannot be started.
@@ -251,8 +271,8 @@ impl Binary {
         self.run_while(request, timeout, |line| line.map(&mut on_result).is_some())
     }
 
-    /// Executes the requested runs until `on_result` returns false. `on_result` receives each result as it arrives, and
-    /// `None` whenever `poll_interval` elapses without a result.
+    /// Executes the requested runs until `on_result` returns false. `on_result` receives each
+    /// result as it arrives, and `None` whenever `poll_interval` elapses without a result.
     ///
     /// # Errors
     /// Returns an error if the program cannot be started.
@@ -266,7 +286,8 @@ impl Binary {
         if poll_interval.is_some() {
             command.stderr(Stdio::null());
         }
-        let mut child = command.stdout(Stdio::piped()).spawn().map_err(|error| self.spawn_error(&error))?;
+        let mut child =
+            command.stdout(Stdio::piped()).spawn().map_err(|error| self.spawn_error(&error))?;
         let mut has_ended = false;
         let mut last_run = None;
         let lines = read_lines(child.stdout.take());
@@ -308,7 +329,9 @@ impl Binary {
         command.args(["--names", &request.names.join(","), "--jobs", &request.jobs.to_string()]);
         match request.seeds {
             Seeds::UpTo(count) => command.args(["--seeds", &count.to_string()]),
-            Seeds::UntilFailure(count) => command.args(["--until-failure", "--seeds", &count.to_string()]),
+            Seeds::UntilFailure(count) => {
+                command.args(["--until-failure", "--seeds", &count.to_string()])
+            }
             Seeds::RangeUntilFailure(from, to) => {
                 command.args(["--until-failure", "--seed-range", &format!("{from}..{to}")])
             }
@@ -324,8 +347,8 @@ impl Binary {
         command
     }
 
-    /// Runs a command and returns the last response that `extract` finds in its output. `task` describes the command
-    /// in the error that is returned if there is none.
+    /// Runs a command and returns the last response that `extract` finds in its output. `task`
+    /// describes the command in the error that is returned if there is none.
     pub(crate) fn query<T>(
         &self,
         command: Command,
@@ -360,14 +383,16 @@ impl Binary {
         command: &mut Command,
         mut on_line: impl FnMut(&str),
     ) -> Result<ExitStatus, CliError> {
-        let mut child = command.stdout(Stdio::piped()).spawn().map_err(|error| self.spawn_error(&error))?;
+        let mut child =
+            command.stdout(Stdio::piped()).spawn().map_err(|error| self.spawn_error(&error))?;
         read_lines(child.stdout.take()).iter().for_each(|text| on_line(&text));
         child.wait().map_err(|error| self.spawn_error(&error))
     }
 
     /// Returns a process builder for the subcommand `subcommand`, to which arguments can be added.
     pub fn command(&self, subcommand: &str) -> Command {
-        let mut words = self.launcher.iter().map(OsString::as_os_str).chain([self.path.as_os_str()]);
+        let mut words =
+            self.launcher.iter().map(OsString::as_os_str).chain([self.path.as_os_str()]);
         let mut command = Command::new(words.next().unwrap_or_default());
         command.args(words);
         if self.clears_env {
@@ -389,6 +414,9 @@ impl Binary {
 
     /// Creates the error for a program that exited without responding.
     pub(crate) fn no_answer_error(&self, task: &str, status: ExitStatus) -> CliError {
-        CliError::failed(format!("the test program {} failed to {task} ({status})", self.path.display()))
+        CliError::failed(format!(
+            "the test program {} failed to {task} ({status})",
+            self.path.display()
+        ))
     }
 }

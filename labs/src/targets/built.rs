@@ -9,7 +9,8 @@ const MAIN_FILE: &str = "tests/labs/main.rs";
 
 /// Returns the newest test program of each package, ordered from newest to oldest.
 pub(crate) fn newest_binaries(workspace: &Workspace, target: &Path) -> Vec<Binary> {
-    let entries = std::fs::read_dir(target.join("debug").join("deps")).into_iter().flatten().flatten();
+    let entries =
+        std::fs::read_dir(target.join("debug").join("deps")).into_iter().flatten().flatten();
     let mut programs: Vec<(SystemTime, PathBuf, PathBuf)> = entries
         .filter_map(|entry| {
             // Cargo writes the list of a program's sources to a file next to it.
@@ -34,10 +35,12 @@ pub(crate) fn newest_binaries(workspace: &Workspace, target: &Path) -> Vec<Binar
     binaries
 }
 
-/// Infers a program's package from its list of source files. Returns the package's path relative to the workspace root.
+/// Infers a program's package from its list of source files. Returns the package's path relative to
+/// the workspace root.
 fn package(sources: &str) -> Option<String> {
     let normalized = sources.replace('\\', "/");
-    let main =
-        normalized.split_whitespace().find(|word| word.ends_with(MAIN_FILE) && !word.ends_with(':'))?;
+    let main = normalized
+        .split_whitespace()
+        .find(|word| word.ends_with(MAIN_FILE) && !word.ends_with(':'))?;
     Some(main.strip_suffix(MAIN_FILE)?.trim_end_matches('/').to_owned())
 }

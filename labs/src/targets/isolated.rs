@@ -36,8 +36,8 @@ impl Binary {
         self.isolated().map(|(binary, cores)| (binary, Some(cores)))
     }
 
-    /// Returns this program with isolated cores: each server's core runs in a separate process until the returned
-    /// [`Cores`] is dropped.
+    /// Returns this program with isolated cores: each server's core runs in a separate process
+    /// until the returned [`Cores`] is dropped.
     ///
     /// # Errors
     /// Returns the program's error message if this system does not support isolated cores.

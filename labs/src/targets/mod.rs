@@ -1,7 +1,7 @@
 //! The workspace and its test programs.
 //!
-//! Every package with a test target named `labs` has scenarios. These are the same programs that `cargo test` runs, so
-//! the results agree.
+//! Every package with a test target named `labs` has scenarios. These are the same programs that
+//! `cargo test` runs, so the results agree.
 
 mod binary;
 pub(crate) mod built;
@@ -18,7 +18,8 @@ use std::process::{Command, Stdio};
 
 /// The name of test targets with scenarios.
 const TARGET: &str = "labs";
-/// The package with the production server's scenarios. It is built only for a test whose name has the prefix.
+/// The package with the production server's scenarios. It is built only for a test whose name has
+/// the prefix.
 pub const STORE_PACKAGE: &str = "kv-simulation";
 const STORE_TARGET: &str = "simulation";
 pub(crate) const STORE_PREFIX: &str = "store";
@@ -46,9 +47,13 @@ pub struct Workspace {
 
 fn cargo() -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    // `cargo run` describes its package in variables. Some build scripts, such as ring's, run again if those change.
+    // `cargo run` describes its package in variables. Some build scripts, such as ring's, run again
+    // if those change.
     for (name, _) in std::env::vars_os() {
-        if ["CARGO_PKG_", "CARGO_MANIFEST_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
+        if ["CARGO_PKG_", "CARGO_MANIFEST_"]
+            .iter()
+            .any(|prefix| name.to_string_lossy().starts_with(prefix))
+        {
             command.env_remove(name);
         }
     }
@@ -71,7 +76,8 @@ impl Workspace {
         let stderr = String::from_utf8_lossy(&output.stderr);
         if stderr.contains("could not find `Cargo.toml`") {
             return Err(CliError::usage(
-                "no Cargo.toml in this directory or any parent directory: change to the course directory first",
+                "no Cargo.toml in this directory or any parent directory: change to the course \
+                 directory first",
             ));
         }
         eprint!("{stderr}");
@@ -88,7 +94,8 @@ impl Workspace {
         command
     }
 
-    /// Returns the command that builds every test program with scenarios, and prints JSON messages for [`binaries`].
+    /// Returns the command that builds every test program with scenarios, and prints JSON messages
+    /// for [`binaries`].
     ///
     /// # Errors
     /// Returns an error if the workspace has no scenarios.
@@ -98,7 +105,8 @@ impl Workspace {
 
     /// Whether this name selects scenarios of the production server. Starters do not have them.
     pub(crate) fn is_store_test(&self, name: &str) -> bool {
-        name.split('_').next() == Some(STORE_PREFIX) && self.root.join("kvserver/simulation").is_dir()
+        name.split('_').next() == Some(STORE_PREFIX)
+            && self.root.join("kvserver/simulation").is_dir()
     }
 
     fn build_command_for_tests(&self, tests: &[String]) -> Result<Command, CliError> {
@@ -119,13 +127,21 @@ impl Workspace {
         let packages: Vec<&str> = packages.into_iter().collect();
         let target = if packages == [STORE_PACKAGE] { STORE_TARGET } else { TARGET };
         let mut command = self.cargo();
-        command.args(["test", "--no-run", "--test", target, "--message-format=json-render-diagnostics"]);
-        command.args(packages.into_iter().flat_map(|name| ["--package", name])).stdin(Stdio::null());
+        command.args([
+            "test",
+            "--no-run",
+            "--test",
+            target,
+            "--message-format=json-render-diagnostics",
+        ]);
+        command
+            .args(packages.into_iter().flat_map(|name| ["--package", name]))
+            .stdin(Stdio::null());
         command
     }
 
-    /// Builds the test programs that contain these tests or parts, or all of them if the list is empty. Cargo's own
-    /// messages go to standard error.
+    /// Builds the test programs that contain these tests or parts, or all of them if the list is
+    /// empty. Cargo's own messages go to standard error.
     pub fn build(&self, tests: &[String]) -> Result<Vec<Binary>, CliError> {
         self.build_with(tests, &[])
     }
@@ -135,17 +151,20 @@ impl Workspace {
         self.build_with(tests, &["--release".to_owned()])
     }
 
-    /// Builds optimized test programs for long series of runs, keeping the checks that `cargo test` enables. Takes
-    /// minutes.
+    /// Builds optimized test programs for long series of runs, keeping the checks that `cargo test`
+    /// enables. Takes minutes.
     pub(crate) fn build_optimized(&self, tests: &[String]) -> Result<Vec<Binary>, CliError> {
-        let settings = OPTIMIZED_PROFILE.iter().map(|setting| format!("--config=profile.soak.{setting}"));
-        let arguments: Vec<_> = std::iter::once("--profile=soak".to_owned()).chain(settings).collect();
+        let settings =
+            OPTIMIZED_PROFILE.iter().map(|setting| format!("--config=profile.soak.{setting}"));
+        let arguments: Vec<_> =
+            std::iter::once("--profile=soak".to_owned()).chain(settings).collect();
         self.build_with(tests, &arguments)
     }
 
     fn build_with(&self, tests: &[String], arguments: &[String]) -> Result<Vec<Binary>, CliError> {
         let mut command = self.build_command_for_tests(tests)?;
-        let output = command.args(arguments).stderr(Stdio::inherit()).output().map_err(cargo_spawn_error)?;
+        let output =
+            command.args(arguments).stderr(Stdio::inherit()).output().map_err(cargo_spawn_error)?;
         if !output.status.success() {
             return Err(CliError::failed(
                 "the code does not compile, so no tests were run. Fix the errors above first",
@@ -154,25 +173,29 @@ impl Workspace {
         Ok(binaries(&String::from_utf8_lossy(&output.stdout)))
     }
 
-    /// Returns the packages whose scenarios include these tests or parts. Returns all packages with scenarios if the list
-    /// is empty, or if a test is not found in the sources.
+    /// Returns the packages whose scenarios include these tests or parts. Returns all packages with
+    /// scenarios if the list is empty, or if a test is not found in the sources.
     pub(crate) fn packages(&self, tests: &[String]) -> Result<Vec<String>, CliError> {
         let mut command = self.cargo();
         command.args(["metadata", "--no-deps", "--format-version", "1"]).stderr(Stdio::inherit());
         let output = command.output().map_err(cargo_spawn_error)?;
-        let metadata: Value = serde_json::from_slice(&output.stdout).map_err(|_| unreadable_error())?;
+        let metadata: Value =
+            serde_json::from_slice(&output.stdout).map_err(|_| unreadable_error())?;
         let packages = metadata["packages"].as_array().into_iter().flatten();
         let scenario_packages = packages.filter(|package| {
             let mut targets = package["targets"].as_array().into_iter().flatten();
             targets.any(|target| target["name"] == TARGET && target["kind"][0] == "test")
         });
-        let mut names: Vec<String> =
-            scenario_packages.filter_map(|package| package["name"].as_str()).map(str::to_owned).collect();
+        let mut names: Vec<String> = scenario_packages
+            .filter_map(|package| package["name"].as_str())
+            .map(str::to_owned)
+            .collect();
         names.sort();
         let owners: Vec<Vec<String>> =
             tests.iter().map(|test| packages_with_part(&self.root, test)).collect();
-        let is_found =
-            |owners: &Vec<String>| !owners.is_empty() && owners.iter().all(|owner| names.contains(owner));
+        let is_found = |owners: &Vec<String>| {
+            !owners.is_empty() && owners.iter().all(|owner| names.contains(owner))
+        };
         if !tests.is_empty() && owners.iter().all(is_found) {
             names.retain(|name| owners.iter().any(|owners| owners.contains(name)));
         }
@@ -184,7 +207,8 @@ impl Workspace {
 pub fn directory(root: &Path) -> PathBuf {
     let mut command = cargo();
     command.args(["metadata", "--no-deps", "--offline", "--format-version", "1"]).current_dir(root);
-    let output = command.stderr(Stdio::null()).output().map(|output| output.stdout).unwrap_or_default();
+    let output =
+        command.stderr(Stdio::null()).output().map(|output| output.stdout).unwrap_or_default();
     let metadata: Value = serde_json::from_slice(&output).unwrap_or_default();
     metadata["target_directory"].as_str().map_or_else(|| root.join("target"), PathBuf::from)
 }

@@ -1,10 +1,11 @@
 //! `labs/kit.toml`: the hash of every file in a starter at the time it was handed out.
 //!
-//! `cargo labs upgrade` compares these hashes with the current files to find the student's edits, without needing the
-//! old starter. Rejected: a git merge, because it would leave beginners to resolve conflicts.
+//! `cargo labs upgrade` compares these hashes with the current files to find the student's edits,
+//! without needing the old starter. Rejected: a git merge, because it would leave beginners to
+//! resolve conflicts.
 //!
-//! The record lists every file of the starter except itself and the crates in `vendor/`, whose checksums cargo
-//! maintains.
+//! The record lists every file of the starter except itself and the crates in `vendor/`, whose
+//! checksums cargo maintains.
 
 use crate::files::Files;
 use anyhow::{anyhow, bail};
@@ -45,7 +46,8 @@ pub fn hash(bytes: &[u8]) -> String {
 impl KitRecord {
     /// Creates the record of these files, which include the solutions of the parts in `solved`.
     pub fn from_files(files: &Files, solved: Vec<String>) -> KitRecord {
-        let recorded = files.iter().filter(|(path, _)| *path != PATH && !path.starts_with(VENDOR_DIR));
+        let recorded =
+            files.iter().filter(|(path, _)| *path != PATH && !path.starts_with(VENDOR_DIR));
         let files = recorded.map(|(path, bytes)| (path.clone(), hash(bytes))).collect();
         KitRecord { format: FORMAT_VERSION, solved, files }
     }
@@ -55,7 +57,8 @@ impl KitRecord {
     /// # Errors
     /// On error, returns a phrase to follow the file name, for example "cannot be read: …".
     pub fn parse(text: &str) -> anyhow::Result<KitRecord> {
-        let format = text.parse::<DocumentMut>().ok().and_then(|record| record.get("format")?.as_integer());
+        let format =
+            text.parse::<DocumentMut>().ok().and_then(|record| record.get("format")?.as_integer());
         if format.is_some_and(|format| format > FORMAT_VERSION) {
             bail!("has a newer format than this version of `cargo labs` supports");
         }
@@ -65,6 +68,9 @@ impl KitRecord {
 
     /// Serializes the record.
     pub fn to_text(&self) -> String {
-        format!("{HEADER}{}", toml_edit::ser::to_string(self).expect("strings and numbers always serialize"))
+        format!(
+            "{HEADER}{}",
+            toml_edit::ser::to_string(self).expect("strings and numbers always serialize")
+        )
     }
 }

@@ -1,7 +1,7 @@
 //! `cargo labs upgrade`: upgrades a student's tree to a newer kit, in one commit.
 //!
-//! No work is lost. Everything that is replaced is in the previous commit, and uncommitted changes are never replaced.
-//! If the commit fails, all files are restored.
+//! No work is lost. Everything that is replaced is in the previous commit, and uncommitted changes
+//! are never replaced. If the commit fails, all files are restored.
 
 pub mod kit_record;
 pub mod plan;
@@ -28,7 +28,8 @@ pub fn main(arguments: &UpgradeArguments) -> Result<ExitCode, CliError> {
     let root = Workspace::current()?.root;
     let record = std::fs::read_to_string(root.join(kit_record::PATH)).map_err(|_| {
         CliError::usage(format!(
-            "cannot upgrade this tree: {} is missing, so the tree either is not a starter or is too old to upgrade",
+            "cannot upgrade this tree: {} is missing, so the tree either is not a starter or is \
+             too old to upgrade",
             kit_record::PATH
         ))
     })?;
@@ -38,8 +39,9 @@ pub fn main(arguments: &UpgradeArguments) -> Result<ExitCode, CliError> {
         .map_err(|error| CliError::usage(format!("{} {error:#}", arguments.starter)))?;
     let current = read_tree(&root, &record, &new.files).map_err(|error| {
         CliError::usage(format!(
-            "this tree {error:#}. The new starter may have a newer upgrade command. To use it, run this from the \
-             current directory: cargo run --manifest-path {}/Cargo.toml --package labs -- upgrade {0}",
+            "this tree {error:#}. The new starter may have a newer upgrade command. To use it, run \
+             this from the current directory: cargo run --manifest-path {}/Cargo.toml --package \
+             labs -- upgrade {0}",
             arguments.starter
         ))
     })?;
@@ -53,8 +55,8 @@ pub fn main(arguments: &UpgradeArguments) -> Result<ExitCode, CliError> {
         CliError::usage(if git.run(&["--version"]).is_err() {
             "upgrading requires git, which could not be started: install git and try again"
         } else {
-            "this tree has no git commit to restore replaced files from. Run `git init`, `git add --all` and `git \
-             commit -m start` here first"
+            "this tree has no git commit to restore replaced files from. Run `git init`, `git add \
+             --all` and `git commit -m start` here first"
         })
     })?;
     reject_uncommitted(&git, &current.files, &plan)?;
@@ -64,8 +66,8 @@ pub fn main(arguments: &UpgradeArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the directory of the new starter. If it has to be cloned, the clone is deleted when the returned [`TempDir`]
-/// is dropped.
+/// Returns the directory of the new starter. If it has to be cloned, the clone is deleted when the
+/// returned [`TempDir`] is dropped.
 fn fetch_starter(starter: &str) -> Result<(Option<TempDir>, PathBuf), CliError> {
     let path = Path::new(starter);
     // A bare repository is also a directory, but it has no working tree to read.
@@ -89,14 +91,15 @@ fn fetch_starter(starter: &str) -> Result<(Option<TempDir>, PathBuf), CliError> 
     Ok((Some(clone), path))
 }
 
-/// Reads the files of this tree that belong to the old or the new kit. `record` is the contents of the tree's own
-/// record.
+/// Reads the files of this tree that belong to the old or the new kit. `record` is the contents of
+/// the tree's own record.
 fn read_tree(root: &Path, record: &str, new: &Files) -> anyhow::Result<Starter> {
     let old = KitRecord::parse(record)
         .map_err(|error| anyhow!("cannot be upgraded: its {} {error}", kit_record::PATH))?;
     let crates = files::paths_below(&root.join(kit_record::VENDOR_DIR)).unwrap_or_default();
     let crates = crates.into_iter().map(|path| format!("{}{path}", kit_record::VENDOR_DIR));
-    let paths: BTreeSet<String> = old.files.keys().chain(new.keys()).cloned().chain(crates).collect();
+    let paths: BTreeSet<String> =
+        old.files.keys().chain(new.keys()).cloned().chain(crates).collect();
     Starter::from_files(files::read(root, paths)?)
 }
 
@@ -105,15 +108,17 @@ fn reject_uncommitted(git: &Git, current: &Files, plan: &Plan) -> Result<(), Cli
     let git_paths = |arguments: &[&str]| git.paths(arguments).map(BTreeSet::from_iter);
     let tracked = git_paths(&["ls-files", "-z"])?;
     let changed = git_paths(&["diff", "--name-only", "--relative", "-z", "HEAD"])?;
-    let is_uncommitted =
-        |path: &&String| current.contains_key(*path) && (!tracked.contains(*path) || changed.contains(*path));
-    let uncommitted: Vec<&str> = plan.changes.keys().filter(is_uncommitted).map(String::as_str).collect();
+    let is_uncommitted = |path: &&String| {
+        current.contains_key(*path) && (!tracked.contains(*path) || changed.contains(*path))
+    };
+    let uncommitted: Vec<&str> =
+        plan.changes.keys().filter(is_uncommitted).map(String::as_str).collect();
     if uncommitted.is_empty() {
         return Ok(());
     }
     Err(CliError::usage(format!(
-        "nothing was changed, because the upgrade would replace uncommitted changes ({}). Commit them \
-         first: git add --all && git commit -m \"Before the upgrade\"",
+        "nothing was changed, because the upgrade would replace uncommitted changes ({}). Commit \
+         them first: git add --all && git commit -m \"Before the upgrade\"",
         text::list(&uncommitted)
     )))
 }
@@ -123,7 +128,8 @@ fn commit(root: &Path, git: &Git, current: &Files, plan: &Plan) -> Result<(), Cl
     let paths: Vec<&str> = plan.changes.keys().map(String::as_str).collect();
     let has_identity = git.run(&["var", "GIT_COMMITTER_IDENT"]).is_ok();
     let git = if has_identity { git.clone() } else { git.clone().as_kit() };
-    let stage = || git.run_with_paths(&["update-index", "--add", "--remove", "-z", "--stdin"], &paths);
+    let stage =
+        || git.run_with_paths(&["update-index", "--add", "--remove", "-z", "--stdin"], &paths);
     let commit_result = write(root, plan.changes.iter().map(|(path, text)| (path, text.as_ref())))
         .and_then(|()| stage())
         .and_then(|_| {
@@ -132,12 +138,14 @@ fn commit(root: &Path, git: &Git, current: &Files, plan: &Plan) -> Result<(), Cl
             git.run_with_paths(&[&commit[..], &pathspec_args[..]].concat(), &paths)
         });
     let Err(error) = commit_result else { return Ok(()) };
-    let rollback =
-        write(root, plan.changes.keys().map(|path| (path, current.get(path)))).and_then(|()| stage());
+    let rollback = write(root, plan.changes.keys().map(|path| (path, current.get(path))))
+        .and_then(|()| stage());
     Err(CliError::failed(match rollback {
         Ok(_) => format!("nothing was changed: {error:#}"),
         Err(undo_error) => {
-            format!("{error:#}. The changes could not be undone ({undo_error:#}): run `git restore .`")
+            format!(
+                "{error:#}. The changes could not be undone ({undo_error:#}): run `git restore .`"
+            )
         }
     }))
 }
@@ -157,8 +165,8 @@ fn write<'a>(
                 {
                     bail!("cannot delete {}: {error}", path.display());
                 }
-                // Also removes folders that are now empty. The loop ends at the first non-empty folder, which cannot be
-                // removed.
+                // Also removes folders that are now empty. The loop ends at the first non-empty
+                // folder, which cannot be removed.
                 let mut folders = path.ancestors().skip(1);
                 while folders.next().is_some_and(|folder| std::fs::remove_dir(folder).is_ok()) {}
             }

@@ -1,9 +1,9 @@
-//! Plans an upgrade: decides whether each file changes, based on the old kit's record, the new starter and the files in
-//! this tree.
+//! Plans an upgrade: decides whether each file changes, based on the old kit's record, the new
+//! starter and the files in this tree.
 //!
-//! A student's file is written only if the student has not edited it or has requested the released solution. A kit file
-//! is written only if it differs between the old and the new kit. A second upgrade to the same starter therefore
-//! changes nothing.
+//! A student's file is written only if the student has not edited it or has requested the released
+//! solution. A kit file is written only if it differs between the old and the new kit. A second
+//! upgrade to the same starter therefore changes nothing.
 
 use super::kit_record::{self, KitRecord};
 use crate::files::Files;
@@ -33,12 +33,14 @@ impl Starter {
     /// On error, returns a phrase to follow the starter's name, for example "is not a starter: …".
     pub fn from_files(files: Files) -> anyhow::Result<Starter> {
         let read_text = |path: &str| {
-            let bytes = files.get(path).with_context(|| format!("is not a starter: it has no {path}"))?;
+            let bytes =
+                files.get(path).with_context(|| format!("is not a starter: it has no {path}"))?;
             anyhow::Ok(String::from_utf8_lossy(bytes).into_owned())
         };
         let record = KitRecord::parse(&read_text(kit_record::PATH)?)
             .map_err(|error| anyhow!("cannot be used: its {} {error}", kit_record::PATH))?;
-        let list = StudentFiles::parse(&read_text(student_files::PATH)?).context("cannot be used")?;
+        let list =
+            StudentFiles::parse(&read_text(student_files::PATH)?).context("cannot be used")?;
         Ok(Starter { files, record, list })
     }
 
@@ -80,8 +82,8 @@ enum Decision {
     Overwrite,
 }
 
-/// Plans the upgrade of the tree `local` to the starter `new`. For the parts in `requested`, the released solution
-/// replaces the student's files.
+/// Plans the upgrade of the tree `local` to the starter `new`. For the parts in `requested`, the
+/// released solution replaces the student's files.
 ///
 /// # Errors
 /// Returns an error if the solution of a requested part is not released.
@@ -92,8 +94,10 @@ pub fn plan(local: &Starter, new: &Starter, requested: &[String]) -> anyhow::Res
         new.record.solved.iter().filter(|lab| !local.record.solved.contains(lab)).collect();
     // Solutions are installed only on request, even in files that were never edited.
     let solution_files = new.files_of(|lab| new_solutions.contains(&lab));
-    let student_files: BTreeSet<&str> = new.list.files().into_iter().chain(local.list.files()).collect();
-    // Computed from the current files, because the starter may have been edited after it was created.
+    let student_files: BTreeSet<&str> =
+        new.list.files().into_iter().chain(local.list.files()).collect();
+    // Computed from the current files, because the starter may have been edited after it was
+    // created.
     let record = KitRecord::from_files(&new.files, new.record.solved.clone());
     let mut plan = Plan::default();
     let paths: BTreeSet<&String> =
@@ -110,7 +114,8 @@ pub fn plan(local: &Starter, new: &Starter, requested: &[String]) -> anyhow::Res
             plan.adopted_solutions.push(path.clone());
             Decision::Write
         } else if student_files.contains(path.as_str()) {
-            let is_replaceable = current.is_none() || !(is_edited || solution_files.contains(path.as_str()));
+            let is_replaceable =
+                current.is_none() || !(is_edited || solution_files.contains(path.as_str()));
             if is_replaceable && incoming.is_some() { Decision::Write } else { Decision::Keep }
         } else {
             decide_for_kit(path, old_hash, new_hash, is_edited && current.is_some())
@@ -131,14 +136,20 @@ pub fn plan(local: &Starter, new: &Starter, requested: &[String]) -> anyhow::Res
     }
     let is_new = |lab: &String| local.list.parts.iter().all(|part| part.lab != *lab);
     plan.parts = new.list.parts.iter().map(|part| part.lab.clone()).filter(is_new).collect();
-    plan.solutions = new_solutions.into_iter().filter(|lab| !requested.contains(lab)).cloned().collect();
+    plan.solutions =
+        new_solutions.into_iter().filter(|lab| !requested.contains(lab)).cloned().collect();
     plan.missing_items = find_missing_items(local, new, &plan);
     Ok(plan)
 }
 
-/// Decides what to do with a kit file that differs from the new kit. `old` and `new` are its hashes in the old and the
-/// new kit.
-fn decide_for_kit(path: &str, old: Option<&String>, new: Option<&String>, is_edited: bool) -> Decision {
+/// Decides what to do with a kit file that differs from the new kit. `old` and `new` are its hashes
+/// in the old and the new kit.
+fn decide_for_kit(
+    path: &str,
+    old: Option<&String>,
+    new: Option<&String>,
+    is_edited: bool,
+) -> Decision {
     match (old, new) {
         _ if path.starts_with(kit_record::VENDOR_DIR) => Decision::Write,
         // The file has never been part of a kit, so it is the student's own.
@@ -166,14 +177,23 @@ fn check_released(new: &Starter, requested: &[String]) -> anyhow::Result<()> {
 }
 
 /// Finds items that the new kit needs but the student's files lack.
-fn find_missing_items(local: &Starter, new: &Starter, plan: &Plan) -> BTreeMap<String, Vec<String>> {
+fn find_missing_items(
+    local: &Starter,
+    new: &Starter,
+    plan: &Plan,
+) -> BTreeMap<String, Vec<String>> {
     let interface_of = |files: &Files, path: &str| {
-        files.get(path).and_then(|bytes| signatures::interface(&String::from_utf8_lossy(bytes)).ok())
+        files
+            .get(path)
+            .and_then(|bytes| signatures::interface(&String::from_utf8_lossy(bytes)).ok())
     };
-    let unchanged_files = new.list.files().into_iter().filter(|path| !plan.changes.contains_key(*path));
+    let unchanged_files =
+        new.list.files().into_iter().filter(|path| !plan.changes.contains_key(*path));
     let entries = unchanged_files.filter_map(|path| {
-        let missing =
-            signatures::missing(&interface_of(&new.files, path)?, &interface_of(&local.files, path)?);
+        let missing = signatures::missing(
+            &interface_of(&new.files, path)?,
+            &interface_of(&local.files, path)?,
+        );
         (!missing.is_empty()).then(|| (path.to_owned(), missing))
     });
     entries.collect()

@@ -7,9 +7,14 @@ use textwrap::{Options, fill};
 /// The maximum number of files to list in one sentence.
 const MAX_LISTED: usize = 4;
 
-/// Describes an upgrade from the commit `before` to the commit `after`. `new` is the new starter's list of student
-/// files.
-pub(super) fn describe_upgrade(plan: &Plan, new: &StudentFiles, before: &str, after: &str) -> String {
+/// Describes an upgrade from the commit `before` to the commit `after`. `new` is the new starter's
+/// list of student files.
+pub(super) fn describe_upgrade(
+    plan: &Plan,
+    new: &StudentFiles,
+    before: &str,
+    after: &str,
+) -> String {
     let files = if plan.changes.len() == 1 { "file" } else { "files" };
     let note = if plan.adopted_solutions.is_empty() { "Your own files are unchanged." } else { "" };
     let mut blocks = vec![paragraph(&format!(
@@ -26,13 +31,14 @@ pub(super) fn describe_upgrade(plan: &Plan, new: &StudentFiles, before: &str, af
         ),
         (
             &plan.replaced_files,
-            "You had edited these kit files, and the upgrade replaced them. To restore your version:",
+            "You had edited these kit files, and the upgrade replaced them. To restore your \
+             version:",
         ),
     ] {
         if !paths.is_empty() {
-            let restore = paths
-                .iter()
-                .map(|path| format!("  git restore --source {before} -- {}\n", scenario::shell_word(path)));
+            let restore = paths.iter().map(|path| {
+                format!("  git restore --source {before} -- {}\n", scenario::shell_word(path))
+            });
             blocks.push(paragraph(message) + &restore.collect::<String>());
         }
     }
@@ -52,8 +58,8 @@ fn notes(plan: &Plan) -> Vec<String> {
     let mut blocks = Vec::new();
     if !plan.kept_edits.is_empty() {
         let paths = plan.kept_edits.iter().map(|path| format!("  {path}\n")).collect::<String>();
-        let message = "You have edited these kit files. Your versions were kept, but your work will be graded with \
-            the original files:";
+        let message = "You have edited these kit files. Your versions were kept, but your work \
+                       will be graded with the original files:";
         blocks.push(paragraph(message) + &paths);
     }
     for (path, messages) in &plan.missing_items {
@@ -64,8 +70,8 @@ fn notes(plan: &Plan) -> Vec<String> {
     }
     if let Some(first) = plan.solutions.first() {
         blocks.push(paragraph(&format!(
-            "The solution to {} is available. Your files were not changed. To replace your work on {first} with the \
-             solution, run the same command with --take {first}.",
+            "The solution to {} is available. Your files were not changed. To replace your work on \
+             {first} with the solution, run the same command with --take {first}.",
             plan.solutions.join(", ")
         )));
     }

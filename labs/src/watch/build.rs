@@ -20,7 +20,8 @@ pub(crate) fn build(workspace: &Workspace, tests: &[String]) -> Result<Build, Cl
     let mut command = workspace.cargo();
     command.args(["test", "--no-run", "--test", "labs", "--message-format=json", "--quiet"]);
     command.args(workspace.packages(tests)?.iter().flat_map(|name| ["--package", name]));
-    let output = command.stdin(Stdio::null()).stderr(Stdio::piped()).output().map_err(cargo_spawn_error)?;
+    let output =
+        command.stdin(Stdio::null()).stderr(Stdio::piped()).output().map_err(cargo_spawn_error)?;
     let messages = String::from_utf8_lossy(&output.stdout);
     if output.status.success() {
         return Ok(Build::Succeeded(binaries(&messages)));
@@ -30,9 +31,11 @@ pub(crate) fn build(workspace: &Workspace, tests: &[String]) -> Result<Build, Cl
     Ok(Build::Failed(if errors.is_empty() { stderr.trim_end().to_owned() } else { errors }))
 }
 
-/// Extracts the errors from cargo's JSON messages: the first in full, the others as a location and one line.
+/// Extracts the errors from cargo's JSON messages: the first in full, the others as a location and
+/// one line.
 pub fn errors(messages: &str) -> String {
-    // The compiler reports an error in a library twice: once for the library and once for its tests.
+    // The compiler reports an error in a library twice: once for the library and once for its
+    // tests.
     let mut errors: Vec<(String, String)> = Vec::new();
     for line in messages.lines() {
         let message = serde_json::from_str::<Value>(line).unwrap_or_default()["message"].take();
@@ -64,7 +67,8 @@ pub fn errors(messages: &str) -> String {
 fn one_line(error: &Value) -> String {
     let spans = error["spans"].as_array();
     let primary = spans.into_iter().flatten().find(|span| span["is_primary"] == true);
-    let location = primary
-        .map(|span| format!("{}:{}: ", span["file_name"].as_str().unwrap_or_default(), span["line_start"]));
+    let location = primary.map(|span| {
+        format!("{}:{}: ", span["file_name"].as_str().unwrap_or_default(), span["line_start"])
+    });
     format!("{}{}", location.unwrap_or_default(), error["message"].as_str().unwrap_or_default())
 }

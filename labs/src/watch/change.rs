@@ -41,7 +41,9 @@ impl Changes {
                 (Passed, Passed) => continue,
                 (_, Passed) => &mut changes.passing,
                 (Passed, _) => &mut changes.failing,
-                (Failed(Some(old_cause)), Failed(Some(now))) if old_cause != now => &mut changes.other_cause,
+                (Failed(Some(old_cause)), Failed(Some(now))) if old_cause != now => {
+                    &mut changes.other_cause
+                }
                 (NotWritten, Failed(_)) if before.contains_key(name) => &mut changes.progressed,
                 _ => continue,
             };
@@ -58,11 +60,12 @@ impl Changes {
             (&self.other_cause, "fails for a different reason", "fail for a different reason"),
             (&self.progressed, "gets further, but still fails", "get further, but still fail"),
         ];
-        let lines =
-            lines.into_iter().filter(|(names, ..)| !names.is_empty()).map(|(names, singular, plural)| {
+        let lines = lines.into_iter().filter(|(names, ..)| !names.is_empty()).map(
+            |(names, singular, plural)| {
                 let verb = if names.len() == 1 { singular } else { plural };
                 format!("{} {verb}: {}", names.len(), list(names.iter().map(String::as_str)))
-            });
+            },
+        );
         let mut lines: Vec<String> = lines.collect();
         if lines.is_empty() {
             lines.push("No change: the same tests pass and fail as before.".to_owned());

@@ -1,7 +1,9 @@
-//! `cargo labs watch`: on every save, builds the code, reruns a part or a test, and shows what changed.
+//! `cargo labs watch`: on every save, builds the code, reruns a part or a test, and shows what
+//! changed.
 //!
-//! A save during a test run aborts that run and starts the next one. The output consists of complete lines in order, so
-//! that it works in any terminal, in a file and with a screen reader. Runs until the user stops it.
+//! A save during a test run aborts that run and starts the next one. The output consists of
+//! complete lines in order, so that it works in any terminal, in a file and with a screen reader.
+//! Runs until the user stops it.
 
 pub(crate) mod build;
 mod change;
@@ -41,14 +43,18 @@ pub fn main(arguments: &WatchArguments) -> Result<ExitCode, CliError> {
     let filters = match &arguments.tests[..] {
         [] => {
             let part = course.current().or(course.parts.last());
-            let part =
-                part.ok_or_else(|| CliError::usage("this course has no parts; specify a test to watch"))?;
+            let part = part.ok_or_else(|| {
+                CliError::usage("this course has no parts; specify a test to watch")
+            })?;
             vec![part.lab.clone()]
         }
         tests => tests.to_vec(),
     };
     run::check_labs(&workspace, &filters)?;
-    println!("Watching {}. The tests run again on every save. Press Ctrl-C to stop.", filters.join(" and "));
+    println!(
+        "Watching {}. The tests run again on every save. Press Ctrl-C to stop.",
+        filters.join(" and ")
+    );
     println!("The first build may take a minute or two.");
     let sources = Sources::scan(&workspace.root);
     let results = previous_results(&course);
@@ -118,7 +124,8 @@ impl Watch {
         let termination =
             selection.suite.binary.run_while(&request, Some(sources::POLL_INTERVAL), |line| {
                 if let Some(line) = line
-                    && let Some(row) = rows.iter_mut().find(|row| row.scenario.name == line.scenario)
+                    && let Some(row) =
+                        rows.iter_mut().find(|row| row.scenario.name == line.scenario)
                 {
                     row.runs.push(line);
                 }
@@ -139,31 +146,41 @@ impl Watch {
         let passed = results.values().filter(|result| **result == TestResult::Passed).count();
         let is_first_run = !results.keys().any(|name| self.results.contains_key(name));
         let differences = if is_first_run { String::new() } else { changes.describe() };
-        println!("\n{differences}{}: {passed} of {} tests pass.", self.filters.join(" and "), rows.len());
+        println!(
+            "\n{differences}{}: {passed} of {} tests pass.",
+            self.filters.join(" and "),
+            rows.len()
+        );
         let failures: Vec<&RunLine> = rows.iter().filter_map(|row| row.failures().next()).collect();
-        // In order of interest: a test that has just broken, one that fails for a different reason or gets further, and
-        // then any whose failure is not just a stub.
+        // In order of interest: a test that has just broken, one that fails for a different reason
+        // or gets further, and then any whose failure is not just a stub.
         let by_priority = [&changes.failing, &changes.other_cause, &changes.progressed];
         let changed_failure = by_priority
             .into_iter()
             .find_map(|names| failures.iter().find(|run| names.contains(&run.scenario)))
-            .or_else(|| failures.iter().find(|run| results[&run.scenario] != TestResult::NotWritten));
+            .or_else(|| {
+                failures.iter().find(|run| results[&run.scenario] != TestResult::NotWritten)
+            });
         match changed_failure.or(failures.first()) {
             Some(failure) => self.print_failure(failure),
-            None if passed == rows.len() => println!("\nFor your next task:\n  cargo labs progress"),
+            None if passed == rows.len() => {
+                println!("\nFor your next task:\n  cargo labs progress")
+            }
             None => {}
         }
         self.results.extend(results);
     }
 
-    /// Prints the report for a failing run, or a single line if the same report was printed last time.
+    /// Prints the report for a failing run, or a single line if the same report was printed last
+    /// time.
     fn print_failure(&mut self, run: &RunLine) {
         let failure = (run.scenario.clone(), run.key.clone());
         let name = &run.scenario;
         let seed = run.seed;
         if self.last_report.as_ref() == Some(&failure) {
             println!(
-                "\n{name} still fails for the same reason. To replay it:\n  cargo labs replay {name} {seed}"
+                "\n{name} still fails for the same reason. To replay it:\n  cargo labs replay \
+                 {name} {seed}"
             );
         } else {
             println!("\n{}", run::wrap_report(run.report.as_deref().unwrap_or_default()));
@@ -182,8 +199,8 @@ fn result_of(row: &Row) -> TestResult {
     }
 }
 
-/// Returns the unimplemented function that ended this run, if any, in the form that `cargo labs hint` accepts. The
-/// stub's message contains the part, the function and the task.
+/// Returns the unimplemented function that ended this run, if any, in the form that
+/// `cargo labs hint` accepts. The stub's message contains the part, the function and the task.
 fn missing_function(run: &RunLine) -> Option<String> {
     let cause = run.cause.as_ref().filter(|cause| cause.kind == CauseKind::NotImplemented)?;
     let mut words = cause.sentence.split(": ");

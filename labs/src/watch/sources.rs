@@ -1,8 +1,8 @@
 //! Detects changes to the sources of a workspace.
 //!
-//! Polls the modification time of every file three times a second, which takes a few milliseconds each time. This works
-//! in containers, on network drives and with every editor. Rejected: file system events, because they are not delivered
-//! in all of these setups.
+//! Polls the modification time of every file three times a second, which takes a few milliseconds
+//! each time. This works in containers, on network drives and with every editor. Rejected: file
+//! system events, because they are not delivered in all of these setups.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -10,7 +10,8 @@ use std::time::{Duration, Instant, SystemTime};
 
 /// The polling interval.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(300);
-/// The extensions of files that affect the test build. Cargo.lock is excluded, because cargo itself writes it.
+/// The extensions of files that affect the test build. Cargo.lock is excluded, because cargo itself
+/// writes it.
 const EXTENSIONS: [&str; 3] = ["rs", "toml", "script"];
 /// Folders that contain no sources of this workspace.
 const IGNORED_DIRS: [&str; 3] = ["target", "vendor", "node_modules"];
@@ -32,8 +33,8 @@ impl Sources {
         Sources { root: root.to_owned(), stamps: stamps(root), last_check: Instant::now() }
     }
 
-    /// Returns whether a file has been saved, added or removed since the recorded state. Returns false without checking
-    /// if the last check was less than `POLL_INTERVAL` ago.
+    /// Returns whether a file has been saved, added or removed since the recorded state. Returns
+    /// false without checking if the last check was less than `POLL_INTERVAL` ago.
     pub fn have_changed(&mut self) -> bool {
         if self.last_check.elapsed() < POLL_INTERVAL {
             return false;
@@ -42,8 +43,8 @@ impl Sources {
         stamps(&self.root) != self.stamps
     }
 
-    /// Waits until the files stop changing, because editors may save in several steps, and records their state. Returns
-    /// the changed paths, relative to the root.
+    /// Waits until the files stop changing, because editors may save in several steps, and records
+    /// their state. Returns the changed paths, relative to the root.
     pub fn settle(&mut self) -> Vec<String> {
         let mut now = stamps(&self.root);
         loop {
@@ -57,7 +58,8 @@ impl Sources {
         let before = std::mem::replace(&mut self.stamps, now);
         let paths = before.keys().chain(self.stamps.keys());
         let changed = paths.filter(|path| before.get(*path) != self.stamps.get(*path));
-        let names = changed.map(|path| path.strip_prefix(&self.root).unwrap_or(path).display().to_string());
+        let names =
+            changed.map(|path| path.strip_prefix(&self.root).unwrap_or(path).display().to_string());
         names.collect::<BTreeSet<_>>().into_iter().collect()
     }
 }
@@ -77,7 +79,10 @@ fn stamps(root: &Path) -> Stamps {
             // Symbolic links to folders are not followed, because they may form a loop.
             if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
                 folders.push(path);
-            } else if path.extension().and_then(|extension| extension.to_str()).is_some_and(is_source)
+            } else if path
+                .extension()
+                .and_then(|extension| extension.to_str())
+                .is_some_and(is_source)
                 && let Ok(file) = std::fs::metadata(&path)
             {
                 stamps.insert(path, (file.modified().ok(), file.len()));

@@ -1,11 +1,12 @@
-//! Files that only the starter contains: README, AGENTS.md, and settings for clippy, editors, containers and CI.
-//! Settings that exist in the course's own tree are copied from there.
+//! Files that only the starter contains: README, AGENTS.md, and settings for clippy, editors,
+//! containers and CI. Settings that exist in the course's own tree are copied from there.
 
 use clap::ValueEnum;
 use labs::files::Files;
 use labs::student_files::Part;
 
-/// How much AGENTS.md permits coding assistants to do. Each level includes the previous ones. Nothing enforces it.
+/// How much AGENTS.md permits coding assistants to do. Each level includes the previous ones.
+/// Nothing enforces it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Assistants {
     /// Answer with questions and references.
@@ -41,7 +42,8 @@ const SETTINGS: [(&str, &str); 6] = [
     (".github/workflows/labs.yml", include_str!("added/labs.yml")),
 ];
 
-/// Adds these files to a starter that contains `parts`, of which the first `solved` include their solution.
+/// Adds these files to a starter that contains `parts`, of which the first `solved` include their
+/// solution.
 pub(crate) fn add(files: &mut Files, parts: &[Part], solved: usize, assistants: Assistants) {
     let labs: Vec<&str> = parts.iter().map(|part| part.lab.as_str()).collect();
     let lists: Vec<String> =
@@ -69,15 +71,16 @@ fn readme(files: &Files, parts: &[Part], solved: usize) -> String {
         Some(_) => (
             "fails as expected: nothing is implemented yet",
             format!(
-                "The second command fails with the line `not implemented: {lab}: …`, which names the first \
-                 function to implement. Continue with [the book's first chapter]({FIRST_CHAPTER})."
+                "The second command fails with the line `not implemented: {lab}: …`, which names \
+                 the first function to implement. Continue with [the book's first \
+                 chapter]({FIRST_CHAPTER})."
             ),
         ),
         None => (
             "passes: this tree contains its solution",
             format!(
-                "Both commands succeed, because this tree contains all solutions. Continue with [the book's \
-                 first chapter]({FIRST_CHAPTER})."
+                "Both commands succeed, because this tree contains all solutions. Continue with \
+                 [the book's first chapter]({FIRST_CHAPTER})."
             ),
         ),
     };

@@ -19,7 +19,8 @@ pub struct Cli {
 /// The command to run.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Create the repository that students start from: this workspace, with stubs instead of the solution.
+    /// Create the repository that students start from: this workspace, with stubs instead of the
+    /// solution.
     #[command(after_help = "Examples:\n  cargo labs starter --out ../starter\n  \
                       cargo labs starter --out ../starter --through lab2b --solved lab1 --vendor\n  \
                       cargo labs starter --out ../starter --style open")]
@@ -34,7 +35,8 @@ pub struct StarterArguments {
     /// Output directory; must be empty or not yet exist.
     #[arg(long, value_name = "DIR")]
     pub out: PathBuf,
-    /// Include only the parts up to this one, such as lab2b; students get the others with `cargo labs upgrade`.
+    /// Include only the parts up to this one, such as lab2b; students get the others with
+    /// `cargo labs upgrade`.
     #[arg(long, value_name = "PART")]
     pub through: Option<String>,
     /// Include the solutions to all parts up to this one, such as lab2a.

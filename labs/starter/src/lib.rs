@@ -1,8 +1,8 @@
 //! Creates the students' version of this workspace, with stubs instead of the solution.
 //!
-//! Selects and changes its files ([`generate`]), writes the repository ([`publish`]), and verifies it ([`check`]). This
-//! crate stays in the course's own tree: `cargo labs` starts it as a separate program, so students neither get nor
-//! build it.
+//! Selects and changes its files ([`generate`]), writes the repository ([`publish`]), and verifies
+//! it ([`check`]). This crate stays in the course's own tree: `cargo labs` starts it as a separate
+//! program, so students neither get nor build it.
 //!
 //! Invariant: files that the modules here do not mention are copied byte for byte.
 
@@ -33,8 +33,8 @@ pub const ALLOW_IN_FILE: &str =
 pub const ALLOW_IN_CRATE: &str = "// Stubs leave much of this crate unused.
 #![allow(dead_code, unused_imports)]
 ";
-/// Inserted at the root of every crate that contains student code. The kit's own crates may call the functions that
-/// this lint reports.
+/// Inserted at the root of every crate that contains student code. The kit's own crates may call
+/// the functions that this lint reports.
 pub const WARN_IN_CRATE: &str = "// Warns about functions that make runs unrepeatable or survive a simulated crash. clippy.toml gives the reasons.
 #![warn(clippy::disallowed_methods)]
 ";
@@ -54,13 +54,15 @@ pub enum Style {
 pub struct Handout<'a> {
     /// The last part to include; `None` for all parts.
     pub through: Option<&'a str>,
-    /// The last part whose solution is included (along with all earlier solutions); `None` for no solutions.
+    /// The last part whose solution is included (along with all earlier solutions); `None` for no
+    /// solutions.
     pub solved: Option<&'a str>,
     /// How much of Raft's core is included.
     pub style: Style,
     /// How much AGENTS.md permits coding assistants to do.
     pub assistants: added::Assistants,
-    /// Returns the new body of a region, given the region and its solution. Bodies include their braces.
+    /// Returns the new body of a region, given the region and its solution. Bodies include their
+    /// braces.
     pub new_body: fn(&Region, &str) -> String,
 }
 
@@ -83,11 +85,16 @@ impl Default for Handout<'_> {
 /// Returns an error if a part does not exist, or if markers or lists are invalid.
 pub fn generate(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Files> {
     let mut list = StudentFiles::load(root)?;
-    let count_up_to = |last: Option<&str>| last.map(|lab| anyhow::Ok(list.position(lab)? + 1)).transpose();
+    let count_up_to =
+        |last: Option<&str>| last.map(|lab| anyhow::Ok(list.position(lab)? + 1)).transpose();
     let released_count = count_up_to(handout.through)?.unwrap_or(list.parts.len());
     let solved = count_up_to(handout.solved)?.unwrap_or(0);
-    if let (true, Some(last), Some(lab)) = (solved > released_count, handout.through, handout.solved) {
-        bail!("cannot include the solution to {lab}, because only the parts up to {last} are included");
+    if let (true, Some(last), Some(lab)) =
+        (solved > released_count, handout.through, handout.solved)
+    {
+        bail!(
+            "cannot include the solution to {lab}, because only the parts up to {last} are included"
+        );
     }
     let is_solved_core =
         |part: &Part| part.files.iter().any(|file| file.starts_with(student_files::CORE_DIR));
@@ -95,19 +102,21 @@ pub fn generate(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Files> {
         (handout.style, list.parts[..solved].iter().find(|part| is_solved_core(part)))
     {
         bail!(
-            "cannot include a solution to {} in the open style, where students design the Raft core themselves; \
-             create a guided starter for students who need one",
+            "cannot include a solution to {} in the open style, where students design the Raft \
+             core themselves; create a guided starter for students who need one",
             part.lab
         );
     }
     let course = labs::kit_files::read(root)?;
-    let regions = regions_by_file(&course, &list).map_err(|problems| anyhow!(problems.join("\n       ")))?;
+    let regions =
+        regions_by_file(&course, &list).map_err(|problems| anyhow!(problems.join("\n       ")))?;
     let mut files = selection::select(&course);
     // The root file of each crate that contains student code, and whether the crate has stubs.
     let mut crates: BTreeMap<String, bool> = BTreeMap::new();
     for (path, regions) in &regions {
         let text = String::from_utf8_lossy(&course[path]);
-        let is_unsolved = |region: &&Region| list.position(&region.lab).is_ok_and(|part| part >= solved);
+        let is_unsolved =
+            |region: &&Region| list.position(&region.lab).is_ok_and(|part| part >= solved);
         let unsolved_regions: Vec<&Region> = regions.iter().filter(is_unsolved).collect();
         let has_stubs = !unsolved_regions.is_empty();
         if has_stubs {
@@ -155,15 +164,18 @@ pub fn regions_by_file(
 ) -> Result<BTreeMap<String, Vec<Region>>, Vec<String>> {
     let mut regions_by_path = BTreeMap::new();
     let mut problems = Vec::new();
-    for (path, bytes) in course.iter().filter(|(path, _)| path.contains("/src/") && path.ends_with(".rs")) {
+    for (path, bytes) in
+        course.iter().filter(|(path, _)| path.contains("/src/") && path.ends_with(".rs"))
+    {
         match regions::find(&String::from_utf8_lossy(bytes)) {
             Ok(regions) if regions.is_empty() => {}
             Ok(regions) => {
-                let unlisted_regions = regions.iter().filter(|region| !list.owns(&region.lab, path));
+                let unlisted_regions =
+                    regions.iter().filter(|region| !list.owns(&region.lab, path));
                 problems.extend(unlisted_regions.map(|Region { lab, line, .. }| {
                     format!(
-                        "{path}:{line}: this file has a {lab} region, but {} does not list it for {lab}; list it, \
-                         or move the function",
+                        "{path}:{line}: this file has a {lab} region, but {} does not list it for \
+                         {lab}; list it, or move the function",
                         student_files::PATH
                     )
                 }));
@@ -174,27 +186,35 @@ pub fn regions_by_file(
     }
     let list_path = student_files::PATH;
     for (lab, file) in list.all().flat_map(|part| part.files.iter().map(|file| (&part.lab, file))) {
-        let has_region =
-            regions_by_path.get(file).is_some_and(|regions| regions.iter().any(|region| region.lab == *lab));
+        let has_region = regions_by_path
+            .get(file)
+            .is_some_and(|regions| regions.iter().any(|region| region.lab == *lab));
         let is_reported = problems.iter().any(|message| message.starts_with(&format!("{file}:")));
         if !course.contains_key(file) {
             problems.push(format!("{list_path}: {file} is listed for {lab}, but does not exist"));
         } else if !has_region && !is_reported {
-            problems
-                .push(format!("{file}: {list_path} lists this file for {lab}, but it has no {lab} region"));
+            problems.push(format!(
+                "{file}: {list_path} lists this file for {lab}, but it has no {lab} region"
+            ));
         }
     }
     if problems.is_empty() { Ok(regions_by_path) } else { Err(problems) }
 }
 
-/// Inserts lines below the documentation at the top of a source file, formatted as rustfmt would format them.
+/// Inserts lines below the documentation at the top of a source file, formatted as rustfmt would
+/// format them.
 fn insert_below_docs(text: &str, lines: &str) -> String {
     let docs: usize =
         text.split_inclusive('\n').take_while(|line| line.starts_with("//!")).map(str::len).sum();
     let (docs, rest) = text.split_at(docs);
     // Attributes are not separated by blank lines.
     let rest = if rest.starts_with("\n#![") { &rest[1..] } else { rest };
-    // Deleting the lines leaves one blank line below the documentation, or none if there is no documentation.
-    let blank = if docs.is_empty() || rest.starts_with('\n') || rest.starts_with("#![") { "" } else { "\n" };
+    // Deleting the lines leaves one blank line below the documentation, or none if there is no
+    // documentation.
+    let blank = if docs.is_empty() || rest.starts_with('\n') || rest.starts_with("#![") {
+        ""
+    } else {
+        "\n"
+    };
     format!("{docs}{lines}{blank}{rest}")
 }

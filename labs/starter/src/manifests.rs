@@ -9,8 +9,8 @@ const MANIFEST: &str = "Cargo.toml";
 const LOCK_FILE: &str = "Cargo.lock";
 const CONFIG: &str = ".cargo/config.toml";
 
-/// Removes references to unneeded files, crates and dependencies from the manifests and aliases in `files`. `course`
-/// contains every file in the course.
+/// Removes references to unneeded files, crates and dependencies from the manifests and aliases in
+/// `files`. `course` contains every file in the course.
 pub(crate) fn trim(files: &mut Files, course: &Files) -> anyhow::Result<()> {
     let packages: Vec<String> = files
         .keys()
@@ -33,7 +33,8 @@ pub(crate) fn trim(files: &mut Files, course: &Files) -> anyhow::Result<()> {
     if let Some(members) = workspace.get_mut("members").and_then(Item::as_array_mut) {
         members.retain(|member| {
             let directory = member.as_str().unwrap_or_default();
-            let is_kept = directory.ends_with('*') || packages.iter().any(|package| package == directory);
+            let is_kept =
+                directory.ends_with('*') || packages.iter().any(|package| package == directory);
             if !is_kept {
                 removed.insert(directory.to_owned());
             }
@@ -55,26 +56,34 @@ pub(crate) fn trim(files: &mut Files, course: &Files) -> anyhow::Result<()> {
 }
 
 /// Returns the third-party crates in the course's lock file that these dependencies do not need.
-fn unused_crates(course: &Files, dependencies: BTreeSet<String>) -> anyhow::Result<BTreeSet<String>> {
+fn unused_crates(
+    course: &Files,
+    dependencies: BTreeSet<String>,
+) -> anyhow::Result<BTreeSet<String>> {
     if !course.contains_key(LOCK_FILE) {
         return Ok(BTreeSet::new());
     }
     let lock = parse_manifest(course, LOCK_FILE)?;
     let packages = lock.get("package").and_then(Item::as_array_of_tables).into_iter().flatten();
-    let mut unused: Vec<&Table> = packages.filter(|package| package.contains_key("source")).collect();
+    let mut unused: Vec<&Table> =
+        packages.filter(|package| package.contains_key("source")).collect();
     let name_of = |package: &Table| package["name"].as_str().unwrap_or_default().to_owned();
     let mut needed: Vec<String> = dependencies.into_iter().collect();
     while let Some(next) = needed.pop() {
         for package in unused.extract_if(.., |package| name_of(package) == next) {
-            let entries = package.get("dependencies").and_then(Item::as_array).into_iter().flatten();
+            let entries =
+                package.get("dependencies").and_then(Item::as_array).into_iter().flatten();
             // An entry is a name, followed by a version if there are several.
-            needed.extend(entries.filter_map(|entry| Some(entry.as_str()?.split(' ').next()?.to_owned())));
+            needed.extend(
+                entries.filter_map(|entry| Some(entry.as_str()?.split(' ').next()?.to_owned())),
+            );
         }
     }
     Ok(unused.into_iter().map(name_of).collect())
 }
 
-/// Removes the profile settings for these packages, because cargo would warn about them on every command.
+/// Removes the profile settings for these packages, because cargo would warn about them on every
+/// command.
 fn remove_profiles(manifest: &mut DocumentMut, names: &BTreeSet<String>) {
     let profiles = manifest.get_mut("profile").and_then(Item::as_table_mut);
     for (_, profile) in profiles.into_iter().flat_map(Table::iter_mut) {
@@ -86,7 +95,9 @@ fn remove_profiles(manifest: &mut DocumentMut, names: &BTreeSet<String>) {
 /// Removes tests, examples and benchmarks whose source is not included.
 fn remove_missing_targets(manifest: &mut DocumentMut, package: &str, files: &Files) {
     for (kind, folder) in [("test", "tests"), ("example", "examples"), ("bench", "benches")] {
-        let Some(targets) = manifest.get_mut(kind).and_then(Item::as_array_of_tables_mut) else { continue };
+        let Some(targets) = manifest.get_mut(kind).and_then(Item::as_array_of_tables_mut) else {
+            continue;
+        };
         targets.retain(|target| {
             let get_str = |key: &str| target.get(key).and_then(Item::as_str);
             let name = get_str("name").unwrap_or_default();
@@ -112,7 +123,8 @@ fn remove_unused_dev_dependencies(manifest: &mut DocumentMut, package: &str, fil
     let tests: String = tests.map(|(_, bytes)| String::from_utf8_lossy(bytes)).collect();
     let is_used = |name: &str| tests.contains(&format!("{}::", name.replace('-', "_")));
     let trim = |table: &mut dyn TableLike| {
-        let Some(dependencies) = table.get_mut("dev-dependencies").and_then(Item::as_table_mut) else {
+        let Some(dependencies) = table.get_mut("dev-dependencies").and_then(Item::as_table_mut)
+        else {
             return;
         };
         dependencies.retain(|name, _| is_used(name));
@@ -146,7 +158,8 @@ fn remove_aliases(files: &mut Files, names: &BTreeSet<String>) -> anyhow::Result
     }
     let mut config = parse_manifest(files, CONFIG)?;
     if let Some(aliases) = config.get_mut("alias").and_then(Item::as_table_mut) {
-        let runs_removed_crate = |alias: &str| alias.split_whitespace().any(|word| names.contains(word));
+        let runs_removed_crate =
+            |alias: &str| alias.split_whitespace().any(|word| names.contains(word));
         aliases.retain(|_, alias| !alias.as_str().is_some_and(runs_removed_crate));
     }
     files.insert(CONFIG.to_owned(), config.to_string().into_bytes());

@@ -1,7 +1,7 @@
 //! The open style: students get only the interface of Raft's core, and design the rest.
 //!
-//! - Choice: it is derived from the guided starter. A single student file replaces the server that the labs build, and
-//!   everything that refers to that server's functions is removed.
+//! - Choice: it is derived from the guided starter. A single student file replaces the server that
+//!   the labs build, and everything that refers to that server's functions is removed.
 //! - Reason: the code around the core only uses its interface, so nothing else has to change.
 //! - Rejected: a second kit.
 
@@ -35,13 +35,15 @@ pub fn convert(files: &mut Files) -> anyhow::Result<StudentFiles> {
     let open = guided_list.for_open_style();
     let list = toml_edit::ser::to_string_pretty(&open)?;
     files.insert(student_files::PATH.to_owned(), format!("{LIST_HEADER}{list}").into_bytes());
-    let core: Vec<&str> = guided_list.all().flat_map(|part| &part.files).map(String::as_str).collect();
+    let core: Vec<&str> =
+        guided_list.all().flat_map(|part| &part.files).map(String::as_str).collect();
     let core: Vec<&str> = core.into_iter().filter(|file| file.starts_with(CORE_DIR)).collect();
     let functions = functions(files, &core)?;
     convert_handouts(files, &guided_list, &core, &functions)?;
     let server = [format!("{CORE_DIR}{SERVER}.rs"), format!("{CORE_DIR}{SERVER}/")];
     files.retain(|path, _| {
-        !core.contains(&path.as_str()) && !server.iter().any(|server| path.starts_with(server.as_str()))
+        !core.contains(&path.as_str())
+            && !server.iter().any(|server| path.starts_with(server.as_str()))
     });
     edit_file(files, &format!("{CORE_DIR}mod.rs"), |text| {
         text.contains(&format!("\nmod {SERVER};\n")).then(|| text.replace(SERVER, OWN_SERVER))
@@ -57,14 +59,16 @@ fn own_core() -> anyhow::Result<String> {
     Ok(insert_below_docs(&stubs, ALLOW_IN_FILE))
 }
 
-/// Returns the functions in these files that students write in the guided style, except those whose names are ordinary
-/// words.
+/// Returns the functions in these files that students write in the guided style, except those whose
+/// names are ordinary words.
 fn functions(files: &Files, core: &[&str]) -> anyhow::Result<Vec<String>> {
     let mut functions = Vec::new();
     for path in core {
-        let regions =
-            regions::find(&text(files, path)?).map_err(|error| anyhow!("{path}: {}", error.message))?;
-        functions.extend(regions.into_iter().map(|region| region.function).filter(|name| name.contains('_')));
+        let regions = regions::find(&text(files, path)?)
+            .map_err(|error| anyhow!("{path}: {}", error.message))?;
+        functions.extend(
+            regions.into_iter().map(|region| region.function).filter(|name| name.contains('_')),
+        );
     }
     Ok(functions)
 }
@@ -81,24 +85,27 @@ fn convert_handouts(
         files.remove(&format!("{HINTS_DIR}{lab}.toml"));
         edit_file(files, &format!("{BOOK_DIR}{lab}.md"), |text| {
             let task = between(text, "\n**You write** ", "\n\n")?;
-            let text = text.replace(task, &format!("\n**You write** `{OWN_CORE}`, to {DESIGN_LINK}."));
-            GUIDED_SECTIONS
-                .iter()
-                .try_fold(text, |text, heading| Some(text.replace(between(&text, heading, "\n## ")?, "")))
+            let text =
+                text.replace(task, &format!("\n**You write** `{OWN_CORE}`, to {DESIGN_LINK}."));
+            GUIDED_SECTIONS.iter().try_fold(text, |text, heading| {
+                Some(text.replace(between(&text, heading, "\n## ")?, ""))
+            })
         })?;
     }
     // The chapter's last step is about Raft's read functions.
     edit_file(files, &format!("{BOOK_DIR}lab3a.md"), |text| {
         Some(text.replace(between(text, "\n### 6. Read without writing\n", "\n## ")?, ""))
     })?;
-    // These files map each line of Figure 2 to its function, and list the functions to check when a rule is violated.
+    // These files map each line of Figure 2 to its function, and list the functions to check when a
+    // rule is violated.
     files.remove(&format!("{BOOK_DIR}figure2.md"));
     files.remove(&format!("{HINTS_DIR}rules.toml"));
     edit_file(files, &format!("{BOOK_DIR}SUMMARY.md"), |text| {
         Some(text.replace(between(text, "\n- [Figure 2, line by line]", "\n")?, ""))
     })?;
     let first = regions::find(TEMPLATE).map_err(|error| anyhow!(error.message))?.swap_remove(0);
-    let line = 1 + own_core()?.lines().take_while(|line| !line.contains("not_implemented!")).count();
+    let line =
+        1 + own_core()?.lines().take_while(|line| !line.contains("not_implemented!")).count();
     let message = format!(
         "not implemented: {}: {}: {} ({OWN_CORE}:{line})",
         first.lab, first.function, first.description
@@ -134,17 +141,22 @@ fn without_hints_on(functions: &[String], text: &str) -> anyhow::Result<String> 
 }
 
 fn text(files: &Files, path: &str) -> anyhow::Result<String> {
-    let bytes =
-        files.get(path).with_context(|| format!("the open style requires {path}, which does not exist"))?;
+    let bytes = files
+        .get(path)
+        .with_context(|| format!("the open style requires {path}, which does not exist"))?;
     Ok(String::from_utf8_lossy(bytes).into_owned())
 }
 
 /// Edits a file. `edit` returns `None` if it cannot find the text to replace.
-fn edit_file(files: &mut Files, path: &str, edit: impl FnOnce(&str) -> Option<String>) -> anyhow::Result<()> {
+fn edit_file(
+    files: &mut Files,
+    path: &str,
+    edit: impl FnOnce(&str) -> Option<String>,
+) -> anyhow::Result<()> {
     let edit = edit(&text(files, path)?).with_context(|| {
         format!(
             "cannot adapt {path} to the open style, because the text to replace was not found; see \
-            labs/starter/src/open.rs"
+             labs/starter/src/open.rs"
         )
     })?;
     files.insert(path.to_owned(), edit.into_bytes());

@@ -1,4 +1,5 @@
-//! `cargo labs starter`: writes the starter as a git repository with one commit, optionally with all dependencies.
+//! `cargo labs starter`: writes the starter as a git repository with one commit, optionally with
+//! all dependencies.
 //!
 //! Invariant: the same sources and options produce identical bytes, including the commit hash.
 
@@ -32,8 +33,8 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
     };
     let files = generate(&workspace.root, &handout).map_err(CliError::usage)?;
     let solved = solved_parts(&workspace.root, &handout).map_err(CliError::usage)?;
-    let (count, repository) =
-        write(&workspace.root, out, &files, solved, arguments.vendor).map_err(|error| {
+    let (count, repository) = write(&workspace.root, out, &files, solved, arguments.vendor)
+        .map_err(|error| {
             CliError::failed(format!(
                 "{error:#}. The directory {} is incomplete; delete it and try again",
                 out.display()
@@ -44,11 +45,15 @@ pub fn main(arguments: &StarterArguments) -> Result<ExitCode, CliError> {
     }
     let vendor_note = if arguments.vendor { ", with all dependencies" } else { "" };
     println!(
-        "Created the starter in {}: {count} files{vendor_note}. Its README.md explains the first steps.",
+        "Created the starter in {}: {count} files{vendor_note}. Its README.md explains the first \
+         steps.",
         out.display()
     );
     if let Some(part) = &arguments.solved {
-        println!("It contains solutions. When you publish it, tell the grader: cargo grade release {part}");
+        println!(
+            "It contains solutions. When you publish it, tell the grader: cargo grade release \
+             {part}"
+        );
     }
     println!("{repository}");
     Ok(ExitCode::SUCCESS)
@@ -63,11 +68,14 @@ fn reject_nonempty(directory: &Path) -> Result<(), CliError> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
         Err(error) => format!("cannot be used: {error}"),
     };
-    Err(CliError::usage(format!("{} {message}; choose an empty or new directory", directory.display())))
+    Err(CliError::usage(format!(
+        "{} {message}; choose an empty or new directory",
+        directory.display()
+    )))
 }
 
-/// Rejects a directory in the course's own tree, where git and Cargo would mix up the two. The build directory is
-/// allowed.
+/// Rejects a directory in the course's own tree, where git and Cargo would mix up the two. The
+/// build directory is allowed.
 fn reject_inside_course(root: &Path, out: &Path) -> Result<(), CliError> {
     let canonicalize = |path: &Path| path.canonicalize().ok();
     let absolute = std::path::absolute(out).unwrap_or_else(|_| out.to_owned());
@@ -78,8 +86,8 @@ fn reject_inside_course(root: &Path, out: &Path) -> Result<(), CliError> {
         return Ok(());
     }
     Err(CliError::usage(format!(
-        "{} is inside the course's own tree and would become part of it; choose a directory outside it, such as \
-         ../starter",
+        "{} is inside the course's own tree and would become part of it; choose a directory \
+         outside it, such as ../starter",
         out.display()
     )))
 }
@@ -92,8 +100,8 @@ fn solved_parts(root: &Path, handout: &Handout<'_>) -> anyhow::Result<Vec<String
     Ok(list.parts.into_iter().take(count).map(|part| part.lab).collect())
 }
 
-/// Writes the files, their record and, if requested, the dependencies; then commits everything. Returns the number of
-/// files, excluding dependencies, and a status message about the repository.
+/// Writes the files, their record and, if requested, the dependencies; then commits everything.
+/// Returns the number of files, excluding dependencies, and a status message about the repository.
 fn write(
     course: &Path,
     out: &Path,
@@ -103,8 +111,8 @@ fn write(
 ) -> anyhow::Result<(usize, String)> {
     files::write(files, out)?;
     let starter = Workspace { root: out.to_owned(), target_directory: None };
-    // The lock file still lists dependencies of the course's own tree. Cargo would otherwise remove them on the first
-    // build.
+    // The lock file still lists dependencies of the course's own tree. Cargo would otherwise remove
+    // them on the first build.
     let mut cargo_command = starter.cargo();
     cargo_command
         .args(["metadata", "--offline", "--format-version", "1"])
@@ -123,12 +131,13 @@ fn write(
     Ok((kit_files.len() + 1, commit(course, out, &paths)))
 }
 
-/// Creates a repository with one commit containing these files. Returns a message that describes it, or explains why it
-/// could not be created.
+/// Creates a repository with one commit containing these files. Returns a message that describes
+/// it, or explains why it could not be created.
 fn commit(course: &Path, out: &Path, paths: &[String]) -> String {
     let paths: Vec<&str> = paths.iter().map(String::as_str).collect();
     // Using the date of the course's last commit makes the starter's commit reproducible.
-    let date = Git::at(course).run(&["log", "-1", "--format=%ct"]).ok().and_then(|date| date.parse().ok());
+    let date =
+        Git::at(course).run(&["log", "-1", "--format=%ct"]).ok().and_then(|date| date.parse().ok());
     let git = Git::at(out).as_kit().with_date(date.unwrap_or(FALLBACK_DATE));
     let enclosing_repository = git.run(&["rev-parse", "--show-toplevel"]).ok();
     let commit_result = git
@@ -139,12 +148,13 @@ fn commit(course: &Path, out: &Path, paths: &[String]) -> String {
     match (commit_result, enclosing_repository) {
         (Ok(_), None) => "It is a git repository with one commit.".to_owned(),
         (Ok(_), Some(enclosing_repository)) => format!(
-            "It is a git repository with one commit.\nnote: it is inside another repository, {enclosing_repository}, which \
-             will not include its files; move it elsewhere before you publish it."
+            "It is a git repository with one commit.\nnote: it is inside another repository, \
+             {enclosing_repository}, which will not include its files; move it elsewhere before \
+             you publish it."
         ),
         (Err(error), _) => format!(
-            "note: it is not a git repository yet, because {error:#}. Students need one to upgrade: run `git \
-             init`, `git add --all` and `git commit` there."
+            "note: it is not a git repository yet, because {error:#}. Students need one to \
+             upgrade: run `git init`, `git add --all` and `git commit` there."
         ),
     }
 }

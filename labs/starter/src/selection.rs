@@ -1,7 +1,8 @@
 //! Selects the course files that students get.
 //!
-//! Students get what they need to run and read. Files for instructors stay in the course's own tree, as does everything
-//! that only kit developers need: the kit's own tests, examples and benchmarks, this package, and their documentation.
+//! Students get what they need to run and read. Files for instructors stay in the course's own
+//! tree, as does everything that only kit developers need: the kit's own tests, examples and
+//! benchmarks, this package, and their documentation.
 
 use labs::files::Files;
 
@@ -52,7 +53,8 @@ fn is_for_developers(path: &str) -> bool {
     let Some(graded_path) = path.strip_prefix(GRADED_TESTS) else {
         return ["tests/", "benches/", "examples/"].iter().any(|folder| path.starts_with(folder));
     };
-    graded_path.ends_with(".golden") || graded_path.split('/').any(|part| part == "kit" || part == "kit.rs")
+    graded_path.ends_with(".golden")
+        || graded_path.split('/').any(|part| part == "kit" || part == "kit.rs")
 }
 
 /// Turns links to pages that stay in the course's own tree into plain text.
@@ -62,7 +64,8 @@ pub(crate) fn remove_dead_links(starter: &mut Files, course: &Files) {
         let mut text = String::from_utf8_lossy(bytes).into_owned();
         let separators: Vec<usize> = text.rmatch_indices("](").map(|(index, _)| index).collect();
         for separator in separators {
-            let (Some(start), Some(length)) = (text[..separator].rfind('['), text[separator..].find(')'))
+            let (Some(start), Some(length)) =
+                (text[..separator].rfind('['), text[separator..].find(')'))
             else {
                 continue;
             };

@@ -1,7 +1,7 @@
 //! Parts that are not included yet.
 //!
-//! - Choice: their stubs are included, but their tests are not. Until a newer starter adds the part, its files belong
-//!   to the kit.
+//! - Choice: their stubs are included, but their tests are not. Until a newer starter adds the
+//!   part, its files belong to the kit.
 //! - Reason: the kit calls the stubs, and would not compile without them.
 //! - Rejected: Cargo features in the kit.
 
@@ -20,7 +20,8 @@ const LATER_PARTS_NOTE: &str = "
 # A newer starter adds these parts. Until then, their functions are stubs, and their scenarios are missing.
 ";
 
-/// Removes the tests of these parts, and records in the list of students' files that the parts come later.
+/// Removes the tests of these parts, and records in the list of students' files that the parts come
+/// later.
 pub(crate) fn withhold_tests(files: &mut Files, parts: &[Part]) -> anyhow::Result<()> {
     if parts.is_empty() {
         return Ok(());
@@ -37,10 +38,13 @@ pub(crate) fn withhold_tests(files: &mut Files, parts: &[Part]) -> anyhow::Resul
                 continue;
             }
             // A part can have tests in addition to its scenarios, which are removed as well.
-            let mut text = text.replace(&format!("{lab}::with_process_tests(Vec::new())"), "Vec::new()");
+            let mut text =
+                text.replace(&format!("{lab}::with_process_tests(Vec::new())"), "Vec::new()");
             if !text.contains(REASON) {
-                let dead_code = if text.contains("#![allow(dead_code") { "" } else { "dead_code, " };
-                let lines = format!("{REASON}\n#![allow({dead_code}unused_imports, unused_macros)]\n");
+                let dead_code =
+                    if text.contains("#![allow(dead_code") { "" } else { "dead_code, " };
+                let lines =
+                    format!("{REASON}\n#![allow({dead_code}unused_imports, unused_macros)]\n");
                 text = insert_below_docs(&text, &lines);
             }
             *bytes = text.into_bytes();
@@ -57,8 +61,8 @@ pub(crate) fn withhold_tests(files: &mut Files, parts: &[Part]) -> anyhow::Resul
 fn module_without_scenarios(lab: &str) -> String {
     format!(
         "//! The scenarios of {lab} are not included yet. A newer starter adds them (`cargo labs \
-         upgrade`).\n\n/// Returns no scenarios yet.\npub(crate) fn scenarios() -> Vec<scenario::Scenario> \
-         {{\n    Vec::new()\n}}\n"
+         upgrade`).\n\n/// Returns no scenarios yet.\npub(crate) fn scenarios() -> \
+         Vec<scenario::Scenario> {{\n    Vec::new()\n}}\n"
     )
 }
 
@@ -67,8 +71,9 @@ fn remove_unused_scripts(files: &mut Files) {
     let sources = files.iter().filter(|(path, _)| path.ends_with(".rs"));
     let sources: String = sources.map(|(_, bytes)| String::from_utf8_lossy(bytes)).collect();
     files.retain(|path, _| {
-        let script =
-            path.rsplit_once("/tests/labs/scripts/").and_then(|(_, file)| file.strip_suffix(".script"));
+        let script = path
+            .rsplit_once("/tests/labs/scripts/")
+            .and_then(|(_, file)| file.strip_suffix(".script"));
         script.is_none_or(|name| sources.contains(&format!("\"{name}\"")))
     });
 }

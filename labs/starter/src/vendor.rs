@@ -1,7 +1,8 @@
 //! `cargo labs starter --vendor`: stores the labs' dependencies in a folder of the starter.
 //!
-//! Cargo vendors crates for every platform, including many that the course does not support. For crates that none of
-//! our platforms needs, only the manifest is kept, because cargo always reads it. That saves two thirds of the space.
+//! Cargo vendors crates for every platform, including many that the course does not support. For
+//! crates that none of our platforms needs, only the manifest is kept, because cargo always reads
+//! it. That saves two thirds of the space.
 
 use anyhow::{Context, anyhow, bail};
 use labs::files::{self, Files};
@@ -31,10 +32,12 @@ replace-with = \"vendored\"
 [source.vendored]
 directory = \"vendor\"
 ";
-/// A .gitattributes line that stops git from converting line endings, which would break cargo's checksums.
+/// A .gitattributes line that stops git from converting line endings, which would break cargo's
+/// checksums.
 const KEEP_LINE_ENDINGS: &str = "/vendor/** -text\n";
 
-/// Downloads the dependencies into the starter, and configures cargo to use only the vendored copies.
+/// Downloads the dependencies into the starter, and configures cargo to use only the vendored
+/// copies.
 pub(crate) fn add(starter: &Workspace) -> anyhow::Result<()> {
     let mut vendor = starter.cargo();
     vendor.args(["vendor", "--quiet", "--versioned-dirs", "vendor"]).stdin(Stdio::null());
@@ -43,27 +46,39 @@ pub(crate) fn add(starter: &Workspace) -> anyhow::Result<()> {
         let stderr = String::from_utf8_lossy(&output.stderr);
         bail!("cannot download the dependencies (network access is required): {}", stderr.trim());
     }
-    for (path, lines) in [(".cargo/config.toml", VENDOR_CONFIG), (".gitattributes", KEEP_LINE_ENDINGS)] {
+    for (path, lines) in
+        [(".cargo/config.toml", VENDOR_CONFIG), (".gitattributes", KEEP_LINE_ENDINGS)]
+    {
         let text = std::fs::read_to_string(starter.root.join(path)).unwrap_or_default() + lines;
         files::write(&Files::from([(path.to_owned(), text.into_bytes())]), &starter.root)?;
     }
     let needed = needed_crates(starter)?;
-    let entries =
-        std::fs::read_dir(starter.root.join(kit_record::VENDOR_DIR)).context("cannot read vendor")?;
-    for entry in entries.flatten().filter(|entry| !needed.contains(&*entry.file_name().to_string_lossy())) {
+    let entries = std::fs::read_dir(starter.root.join(kit_record::VENDOR_DIR))
+        .context("cannot read vendor")?;
+    for entry in
+        entries.flatten().filter(|entry| !needed.contains(&*entry.file_name().to_string_lossy()))
+    {
         let path = entry.path();
         keep_manifest_only(&path).with_context(|| format!("cannot empty {}", path.display()))?;
     }
     Ok(())
 }
 
-/// Returns the folders of the crates that at least one of our platforms needs. Each platform is queried separately: for
-/// several at once, cargo also lists dependencies that only apply to a combination of them.
+/// Returns the folders of the crates that at least one of our platforms needs. Each platform is
+/// queried separately: for several at once, cargo also lists dependencies that only apply to a
+/// combination of them.
 fn needed_crates(starter: &Workspace) -> anyhow::Result<BTreeSet<String>> {
     let mut needed = BTreeSet::new();
     for platform in PLATFORMS {
         let mut metadata = starter.cargo();
-        metadata.args(["metadata", "--offline", "--format-version", "1", "--filter-platform", platform]);
+        metadata.args([
+            "metadata",
+            "--offline",
+            "--format-version",
+            "1",
+            "--filter-platform",
+            platform,
+        ]);
         let output = metadata.stdin(Stdio::null()).output().map_err(cargo_spawn_error)?;
         let stderr = String::from_utf8_lossy(&output.stderr);
         let metadata: Value = serde_json::from_slice(&output.stdout)
@@ -85,5 +100,8 @@ fn keep_manifest_only(directory: &Path) -> std::io::Result<()> {
     std::fs::create_dir_all(directory.join("src"))?;
     std::fs::write(directory.join("Cargo.toml"), manifest)?;
     std::fs::write(directory.join("src/lib.rs"), "")?;
-    std::fs::write(checksum_path, json!({ "files": {}, "package": checksums["package"] }).to_string())
+    std::fs::write(
+        checksum_path,
+        json!({ "files": {}, "package": checksums["package"] }).to_string(),
+    )
 }

@@ -20,7 +20,11 @@ fn main() -> std::process::ExitCode {
 /// Returns the exit code, standard output and standard error.
 fn starter(arguments: &[&str], directory: &Path) -> (Option<i32>, String, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_starter"));
-    command.arg("starter").args(arguments).current_dir(directory).env("GIT_CONFIG_GLOBAL", "no-such-file");
+    command
+        .arg("starter")
+        .args(arguments)
+        .current_dir(directory)
+        .env("GIT_CONFIG_GLOBAL", "no-such-file");
     let output = command.output().expect("the command starts");
     let to_text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     (output.status.code(), to_text(&output.stdout), to_text(&output.stderr))
@@ -32,15 +36,16 @@ fn a_starter_is_one_commit_that_can_be_upgraded() {
     let parent = tempfile::tempdir().expect("a directory");
     let commits = ["one", "two"].map(|name| {
         let out = parent.path().join(name);
-        let arguments = ["--solved", "lab2a", "--out", out.to_str().expect("the path is valid UTF-8")];
+        let arguments =
+            ["--solved", "lab2a", "--out", out.to_str().expect("the path is valid UTF-8")];
         let (code, stdout, stderr) = starter(&arguments, course.path());
         assert!(code == Some(0), "{stdout}{stderr}");
         assert!(stdout.ends_with("It is a git repository with one commit.\n"), "{stdout}{stderr}");
         assert!(stdout.contains("\n  class/\n") && stdout.contains("\n  seeds.json\n"), "{stdout}");
         let git = Git::at(&out);
         assert_eq!(git.run(&["status", "--porcelain"]).expect("git runs"), "");
-        let starter =
-            Starter::from_files(files::read_published(&out).expect("files")).expect("`upgrade` accepts it");
+        let starter = Starter::from_files(files::read_published(&out).expect("files"))
+            .expect("`upgrade` accepts it");
         assert_eq!(starter.record.solved, ["lab2a"]);
         git.run(&["rev-parse", "HEAD"]).expect("a commit")
     });
@@ -52,7 +57,11 @@ fn invalid_output_directories_are_rejected() {
     for (out, message) in [
         (".", "error: . is not empty and will not be overwritten; choose an empty or new"),
         ("file", "error: file cannot be used: "),
-        ("new", "error: new is inside the course's own tree and would become part of it; choose a directory"),
+        (
+            "new",
+            "error: new is inside the course's own tree and would become part of it; choose a \
+             directory",
+        ),
     ] {
         let (code, _, stderr) = starter(&["--out", out], course.path());
         assert!(code == Some(2), "{out}: {stderr}");

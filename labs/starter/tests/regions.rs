@@ -92,7 +92,11 @@ fn given() {
 #[test]
 fn descriptions_are_escaped_and_wrapped() {
     let text = "// region lab2a: say \"{}\" and \\n\nfn a() {}\n";
-    assert!(with_stubs(text).contains(r#"("lab2a: a: say \"{}\" and \\n")"#), "{}", with_stubs(text));
+    assert!(
+        with_stubs(text).contains(r#"("lab2a: a: say \"{}\" and \\n")"#),
+        "{}",
+        with_stubs(text)
+    );
     let long_marker = format!("// region lab2a: {}\nfn a() {{}}\n", "word ".repeat(30));
     assert!(
         with_stubs(&long_marker).contains("not_implemented!(\n        \"lab2a: a: word"),
@@ -115,7 +119,8 @@ fn line_endings_and_comments_are_preserved() {
 fn selected_regions_can_be_replaced() {
     let text = "// region lab2a: one\nfn one() { 1; }\n// region lab2b: two\nfn two() { 2; }\n";
     let regions = find(text).expect("both markers are valid");
-    let lab2b_regions: Vec<&Region> = regions.iter().filter(|region| region.lab == "lab2b").collect();
+    let lab2b_regions: Vec<&Region> =
+        regions.iter().filter(|region| region.lab == "lab2b").collect();
     let out = replace_bodies(text, lab2b_regions, |region, _| stub(region));
     assert!(out.contains("fn one() { 1; }") && out.contains("lab2b: two: two"), "{out}");
 }
@@ -138,18 +143,29 @@ fn a_body_has_only_one_marker() {
     let two_markers = "// region lab2a: one\n// region lab2b: two\nfn a() {}\n";
     assert_eq!(
         error(two_markers),
-        (2, "`a` already belongs to the region on line 1; a function can have only one marker".to_owned())
+        (
+            2,
+            "`a` already belongs to the region on line 1; a function can have only one marker"
+                .to_owned()
+        )
     );
-    let nested_markers = "// region lab2a: one\nfn a() {\n    // region lab2a: two\n    fn b() {}\n}\n";
+    let nested_markers =
+        "// region lab2a: one\nfn a() {\n    // region lab2a: two\n    fn b() {}\n}\n";
     assert_eq!(
         error(nested_markers),
-        (3, "`b` already belongs to the region on line 1; a function can have only one marker".to_owned())
+        (
+            3,
+            "`b` already belongs to the region on line 1; a function can have only one marker"
+                .to_owned()
+        )
     );
 }
 
 #[test]
 fn a_marker_needs_a_lab_and_a_description() {
-    for text in ["// region\nfn a() {}\n", "// region lab2a\nfn a() {}\n", "// region lab2a:\nfn a() {}\n"] {
+    for text in
+        ["// region\nfn a() {}\n", "// region lab2a\nfn a() {}\n", "// region lab2a:\nfn a() {}\n"]
+    {
         let expected = "invalid marker; expected `// region lab2a: What the student has to write.`";
         assert_eq!(error(text), (1, expected.to_owned()));
     }

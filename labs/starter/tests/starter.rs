@@ -7,14 +7,17 @@ use labs::student_files::{CORE_DIR, OWN_CORE, Part, StudentFiles};
 use labs::targets::Workspace;
 use mutants::regions;
 use starter::added::Assistants;
-use starter::{ALLOW_IN_CRATE, ALLOW_IN_FILE, Handout, Style, WARN_IN_CRATE, generate, invalid_markers};
+use starter::{
+    ALLOW_IN_CRATE, ALLOW_IN_FILE, Handout, Style, WARN_IN_CRATE, generate, invalid_markers,
+};
 use std::path::Path;
 use tempfile::TempDir;
 
-const ELECTION: &str =
-    "//! Elections.\n\nuse std::fmt;\n\n// region lab2a: vote once a term\nfn vote() -> u8 {\n    1\n}\n";
+const ELECTION: &str = "//! Elections.\n\nuse std::fmt;\n\n// region lab2a: vote once a term\nfn \
+                        vote() -> u8 {\n    1\n}\n";
 const LOG: &str = "// region lab2b: append\nfn append() {\n    2;\n}\n";
-const LIST: &str = "[[part]]\nlab = \"lab2a\"\nfiles = [\"raft/src/election.rs\"]\n\n[[part]]\nlab = \"lab2b\"\n\
+const LIST: &str = "[[part]]\nlab = \"lab2a\"\nfiles = [\"raft/src/election.rs\"]\n\n[[part]]\nlab \
+                    = \"lab2b\"\n\
                     files = [\"raft/src/log.rs\"]\n";
 
 fn solved_handout(last: &str) -> Handout<'_> {
@@ -24,7 +27,9 @@ fn solved_handout(last: &str) -> Handout<'_> {
 /// Creates a valid workspace, then adds or replaces the files in `changes`.
 pub(crate) fn workspace(changes: &[(&str, &str)]) -> TempDir {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let manifest = "[workspace]\nmembers = [\n    # ours\n    \"raft\",\n    \"grading\",\n]\n\n[profile.dev.package.grading]\nopt-level = 0\n[profile.dev.package.raft]\nopt-level = 2\n\n[workspace.dependencies]\n\
+    let manifest = "[workspace]\nmembers = [\n    # ours\n    \"raft\",\n    \"grading\",\n]\n\n\
+                    [profile.dev.package.grading]\nopt-level = 0\n[profile.dev.package.raft]\n\
+                    opt-level = 2\n\n[workspace.dependencies]\n\
                     raft = { path = \"raft\" }\ngrading = { path = \"grading\" }\n";
     let defaults = [
         ("Cargo.toml", manifest),
@@ -56,7 +61,8 @@ pub(crate) fn workspace(changes: &[(&str, &str)]) -> TempDir {
     ];
     for (path, text) in defaults.iter().chain(changes) {
         let path = directory.path().join(path);
-        std::fs::create_dir_all(path.parent().expect("it is below the workspace")).expect("a directory");
+        std::fs::create_dir_all(path.parent().expect("it is below the workspace"))
+            .expect("a directory");
         std::fs::write(path, text).expect("a file");
     }
     directory
@@ -101,7 +107,10 @@ fn a_starter_contains_the_right_files() {
     assert_eq!(paths, expected);
     let manifest = text(&files, "Cargo.toml");
     assert!(manifest.contains("package.raft]"), "{manifest}");
-    assert!(!manifest.contains("grading") && manifest.contains("# ours\n    \"raft\",\n]"), "{manifest}");
+    assert!(
+        !manifest.contains("grading") && manifest.contains("# ours\n    \"raft\",\n]"),
+        "{manifest}"
+    );
     assert_eq!(text(&files, ".cargo/config.toml"), "[alias]\nlabs = \"run --package labs --\"\n");
     let readme = text(&files, "README.md");
     assert!(readme.contains("cargo test -p raft lab2a_01      # fails as expected"), "{readme}");
@@ -122,8 +131,8 @@ fn stubs_replace_the_solution_and_nothing_else_changes() {
         text(&files, "raft/src/lib.rs"),
         format!("//! Raft.\n{ALLOW_IN_CRATE}{WARN_IN_CRATE}\nmod election;\nmod node;\n")
     );
-    // With the two lines removed, the file is still rustfmt-clean: no blank line at the top, and no consecutive blank
-    // lines.
+    // With the two lines removed, the file is still rustfmt-clean: no blank line at the top, and no
+    // consecutive blank lines.
     for path in ["raft/src/election.rs", "raft/src/log.rs"] {
         let stripped_text = text(&files, path).replace(ALLOW_IN_FILE, "");
         assert!(
@@ -145,8 +154,9 @@ fn solutions_can_be_included_part_by_part() {
         text(&files, "raft/src/lib.rs"),
         format!("//! Raft.\n{WARN_IN_CRATE}\nmod election;\nmod node;\n")
     );
-    let error =
-        generate(workspace.path(), &solved_handout("lab9")).expect_err("the part does not exist").to_string();
+    let error = generate(workspace.path(), &solved_handout("lab9"))
+        .expect_err("the part does not exist")
+        .to_string();
     assert_eq!(error, "unknown part `lab9`; known parts: lab2a, lab2b");
 }
 
@@ -155,12 +165,20 @@ fn solutions_can_be_included_part_by_part() {
 fn the_readme_matches_the_included_parts() {
     let workspace = workspace(&[]);
     for (last, command) in [
-        ("lab2a", "cargo test -p raft lab2b_01      # fails as expected: nothing is implemented yet\n"),
+        (
+            "lab2a",
+            "cargo test -p raft lab2b_01      # fails as expected: nothing is implemented yet\n",
+        ),
         ("lab2b", "cargo test -p raft lab2b_01      # passes: this tree contains its solution\n"),
     ] {
-        let readme =
-            text(&generate(workspace.path(), &solved_handout(last)).expect("a good workspace"), "README.md");
-        assert!(readme.contains(command) && readme.contains("- Lab 2A (solution included): `"), "{readme}");
+        let readme = text(
+            &generate(workspace.path(), &solved_handout(last)).expect("a good workspace"),
+            "README.md",
+        );
+        assert!(
+            readme.contains(command) && readme.contains("- Lab 2A (solution included): `"),
+            "{readme}"
+        );
         assert!(!readme.contains('@'), "{readme}");
     }
 }
@@ -192,19 +210,26 @@ fn later_parts_have_stubs_but_no_tests() {
             .contains("\n#![allow(dead_code, unused_imports, unused_macros)]\n")
     );
     assert!(text(&files, "raft/src/log.rs").contains("not_implemented"));
-    let list = StudentFiles::parse(&text(&files, "labs/student-files.toml")).expect("the list is valid");
-    let lab_names = |parts: &[Part]| parts.iter().map(|part| part.lab.clone()).collect::<Vec<_>>().join(" ");
-    assert_eq!((lab_names(&list.parts), lab_names(&list.later)), ("lab2a".to_owned(), "lab2b".to_owned()));
+    let list =
+        StudentFiles::parse(&text(&files, "labs/student-files.toml")).expect("the list is valid");
+    let lab_names =
+        |parts: &[Part]| parts.iter().map(|part| part.lab.clone()).collect::<Vec<_>>().join(" ");
+    assert_eq!(
+        (lab_names(&list.parts), lab_names(&list.later)),
+        ("lab2a".to_owned(), "lab2b".to_owned())
+    );
     // Student-facing pages mention only files that are in the starter.
     for path in ["README.md", "AGENTS.md", ".github/workflows/labs.yml"] {
         let text = text(&files, path);
         assert!(!text.contains("raft/src/log.rs"), "{path}: {text}");
     }
-    let invalid_handout = Handout { through: Some("lab2a"), solved: Some("lab2b"), ..Handout::default() };
+    let invalid_handout =
+        Handout { through: Some("lab2a"), solved: Some("lab2b"), ..Handout::default() };
     let error = generate(workspace.path(), &invalid_handout)
         .expect_err("this solution cannot be included")
         .to_string();
-    let expected = "cannot include the solution to lab2b, because only the parts up to lab2a are included";
+    let expected =
+        "cannot include the solution to lab2b, because only the parts up to lab2a are included";
     assert_eq!(error, expected);
 }
 
@@ -217,7 +242,10 @@ fn assistants_must_not_edit_students_files() {
         text(&generate(workspace.path(), &handout).expect("a good workspace"), "AGENTS.md")
     });
     for text in &texts {
-        assert!(text.contains("- Lab 2A: `raft/src/election.rs`\n- Lab 2B: `raft/src/log.rs`\n"), "{text}");
+        assert!(
+            text.contains("- Lab 2A: `raft/src/election.rs`\n- Lab 2B: `raft/src/log.rs`\n"),
+            "{text}"
+        );
         assert!(!text.contains("@FILES@") && !text.contains("@ASKED@"), "{text}");
     }
     assert!(texts[0] != texts[1] && texts[1] != texts[2] && texts[0] != texts[2]);
@@ -230,7 +258,8 @@ fn leaks_are_found() {
     let line = "let votes = self.votes.iter().filter(|vote| vote.granted).count();";
     let election = ELECTION.replace("    1\n", &format!("    {line}\n"));
     let mutant = format!(
-        "[[edit]]\nto = \"\"\"\n{line}\n  let majority = (self.voters.len() + 1) / 2 - 1; // one short\n\"\"\"\n"
+        "[[edit]]\nto = \"\"\"\n{line}\n  let majority = (self.voters.len() + 1) / 2 - 1; // one \
+         short\n\"\"\"\n"
     );
     let workspace = workspace(&[
         ("raft/src/election.rs", &election),
@@ -246,7 +275,9 @@ fn leaks_are_found() {
     let leaks = leaks::find(&course, &starter).expect("good markers");
     assert_eq!(leaks.len(), 2, "{leaks:?}");
     assert!(
-        leaks[0].starts_with("labs/book/src/start.md:3: contains a line from grading/mutants/01.toml: "),
+        leaks[0].starts_with(
+            "labs/book/src/start.md:3: contains a line from grading/mutants/01.toml: "
+        ),
         "{leaks:?}"
     );
     assert!(leaks[1].starts_with("raft/src/node.rs:4: contains a line from "), "{leaks:?}");
@@ -255,21 +286,21 @@ fn leaks_are_found() {
 /// Each invalid change to the workspace, and its error message.
 #[test]
 fn invalid_markers_and_lists_are_rejected() {
-    let no_region =
-        "raft/src/log.rs: labs/student-files.toml lists this file for lab2b, but it has no lab2b region";
+    let no_region = "raft/src/log.rs: labs/student-files.toml lists this file for lab2b, but it \
+                     has no lab2b region";
     let cases: [(&str, &str, &str); 5] = [
         ("raft/src/log.rs", "fn append() {}\n", no_region),
         (
             "raft/src/node.rs",
             "// region lab2a: x\nfn x() {}\n",
-            "raft/src/node.rs:1: this file has a lab2a region, but labs/student-files.toml does not list \
-             it for lab2a; list it, or move the function",
+            "raft/src/node.rs:1: this file has a lab2a region, but labs/student-files.toml does \
+             not list it for lab2a; list it, or move the function",
         ),
         (
             "raft/src/node.rs",
             "\n// region lab2a: x\nstruct X;\n",
-            "raft/src/node.rs:2: no function directly below this marker; put the marker above the function whose \
-             body is the solution, or among its attributes",
+            "raft/src/node.rs:2: no function directly below this marker; put the marker above the \
+             function whose body is the solution, or among its attributes",
         ),
         (
             "labs/student-files.toml",
@@ -279,28 +310,40 @@ fn invalid_markers_and_lists_are_rejected() {
         (
             "raft/src/log.rs",
             "// region lab2b:\nfn a() {}\n",
-            "raft/src/log.rs:1: invalid marker; expected `// region lab2a: What the student has to write.`",
+            "raft/src/log.rs:1: invalid marker; expected `// region lab2a: What the student has to \
+             write.`",
         ),
     ];
     for (path, contents, message) in cases {
         let workspace = workspace(&[(path, contents)]);
-        assert_eq!(invalid_markers(workspace.path()).expect("the workspace is readable"), [message]);
-        let error = generate(workspace.path(), &Handout::default()).expect_err("a marker is invalid");
+        assert_eq!(
+            invalid_markers(workspace.path()).expect("the workspace is readable"),
+            [message]
+        );
+        let error =
+            generate(workspace.path(), &Handout::default()).expect_err("a marker is invalid");
         assert_eq!(error.to_string(), message);
     }
 }
 
 #[test]
 fn the_list_of_files_is_checked() {
-    let parse = |text: &str| StudentFiles::parse(text).expect_err("the list is invalid").to_string();
+    let parse =
+        |text: &str| StudentFiles::parse(text).expect_err("the list is invalid").to_string();
     let duplicate_part =
         parse("[[part]]\nlab = \"lab2a\"\nfiles = []\n[[part]]\nlab = \"lab2a\"\nfiles = []\n");
-    assert_eq!(duplicate_part, "labs/student-files.toml: duplicate part lab2a: use one table per part");
+    assert_eq!(
+        duplicate_part,
+        "labs/student-files.toml: duplicate part lab2a: use one table per part"
+    );
     for path in ["../secret.rs", "/etc/passwd", "raft\\\\src\\\\x.rs"] {
         let message = parse(&format!("[[part]]\nlab = \"lab2a\"\nfiles = [\"{path}\"]\n"));
         assert!(message.ends_with("with `/` as the separator"), "{message}");
     }
-    assert!(parse("[[part]]\nlabs = \"lab2a\"\n").starts_with("labs/student-files.toml: TOML parse error"));
+    assert!(
+        parse("[[part]]\nlabs = \"lab2a\"\n")
+            .starts_with("labs/student-files.toml: TOML parse error")
+    );
 }
 
 #[test]
@@ -317,7 +360,10 @@ fn links_to_excluded_pages_become_plain_text() {
     ]);
     let files = generate(workspace.path(), &solved_handout("lab2a")).expect("a good workspace");
     assert_eq!(text(&files, "COMPATIBILITY.md"), "Answers, [start](labs/book/src/start.md).");
-    assert_eq!(text(&files, "labs/book/src/start.md"), "See the design or [Raft](https://raft.github.io).");
+    assert_eq!(
+        text(&files, "labs/book/src/start.md"),
+        "See the design or [Raft](https://raft.github.io)."
+    );
 }
 
 #[test]
@@ -335,7 +381,8 @@ fn this_workspace_is_valid() {
     assert_eq!(invalid_markers(root).expect("the workspace is readable"), [""; 0]);
 }
 
-/// Students who design the Raft core themselves get its interface, and no mention of the guided functions.
+/// Students who design the Raft core themselves get its interface, and no mention of the guided
+/// functions.
 #[test]
 fn the_open_style_has_only_the_interface() {
     let root = course_root();
@@ -357,8 +404,9 @@ fn the_open_style_has_only_the_interface() {
     );
     let course = StudentFiles::load(root).expect("the list is readable");
     let course = course.files().into_iter().filter(is_core);
-    let functions =
-        course.flat_map(|path| regions::find(&text(&guided_starter, path)).expect("the markers are valid"));
+    let functions = course.flat_map(|path| {
+        regions::find(&text(&guided_starter, path)).expect("the markers are valid")
+    });
     let functions: Vec<String> =
         functions.map(|region| region.function).filter(|name| name.contains('_')).collect();
     assert!(functions.len() > 40, "{functions:?}");
@@ -374,26 +422,31 @@ fn the_open_style_has_only_the_interface() {
     assert!(error.starts_with("cannot include a solution to lab2a in the open style"), "{error}");
 }
 
-/// The workflow tests the parts that `cargo labs progress --implemented` prints, so a first push must have none.
+/// The workflow tests the parts that `cargo labs progress --implemented` prints, so a first push
+/// must have none.
 #[test]
 fn the_workflow_tests_only_implemented_parts() {
     let root = course_root();
     let implemented_parts = |files: &Files| {
         let folder = tempfile::tempdir().expect("a temporary directory");
         files::write(files, folder.path()).expect("the folder is writable");
-        let course = Course::load(&Workspace { root: folder.path().to_owned(), target_directory: None })
-            .expect("a starter");
+        let course =
+            Course::load(&Workspace { root: folder.path().to_owned(), target_directory: None })
+                .expect("a starter");
         course.implemented().collect::<Vec<_>>().join(" ")
     };
     let mut guided_starter = generate(root, &solved_handout("lab2a")).expect("a good workspace");
     assert!(
-        text(&guided_starter, ".github/workflows/labs.yml").contains("$(cargo labs progress --implemented)")
+        text(&guided_starter, ".github/workflows/labs.yml")
+            .contains("$(cargo labs progress --implemented)")
     );
     assert_eq!(implemented_parts(&guided_starter), "");
-    guided_starter.extend(files::read(root, ["raft/wal/src/recover.rs".to_owned()]).expect("the solution"));
+    guided_starter
+        .extend(files::read(root, ["raft/wal/src/recover.rs".to_owned()]).expect("the solution"));
     assert_eq!(implemented_parts(&guided_starter), "lab5");
 
-    let mut open = generate(root, &Handout { style: Style::Open, ..Handout::default() }).expect("a starter");
+    let mut open =
+        generate(root, &Handout { style: Style::Open, ..Handout::default() }).expect("a starter");
     assert_eq!(implemented_parts(&open), "");
     let stubs = text(&open, OWN_CORE);
     let implemented_core = stubs.replace("\"lab2a: ", "\"");

@@ -5,7 +5,8 @@ use std::process::Command;
 
 /// Returns the exit code and standard error.
 fn labs(arguments: &[&str], directory: &Path) -> (Option<i32>, String) {
-    let output = Command::new(env!("CARGO_BIN_EXE_labs")).args(arguments).current_dir(directory).output();
+    let output =
+        Command::new(env!("CARGO_BIN_EXE_labs")).args(arguments).current_dir(directory).output();
     let output = output.expect("the command starts");
     assert!(output.stdout.is_empty() || output.status.success());
     (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
@@ -15,19 +16,31 @@ fn labs(arguments: &[&str], directory: &Path) -> (Option<i32>, String) {
 fn invalid_numbers_are_rejected() {
     let current_dir = Path::new(".");
     for (arguments, expected) in [
-        (&["run", "--seeds", "0"][..], "expected a whole number, 1 or greater, for example --seeds 10"),
+        (
+            &["run", "--seeds", "0"][..],
+            "expected a whole number, 1 or greater, for example --seeds 10",
+        ),
         (&["run", "--seeds", "-3"], "--seeds"),
         (&["run", "--jobs", "0"], "expected a whole number, 1 or greater, for example --jobs 2"),
         (&["run", "--seed", "x"], "expected a whole number, 0 or greater, for example 7"),
-        (&["replay", "lab2a_01_first_leader", "x"], "expected a whole number, 0 or greater, for example 7"),
+        (
+            &["replay", "lab2a_01_first_leader", "x"],
+            "expected a whole number, 0 or greater, for example 7",
+        ),
         (&["run", "--seed", "1", "--seeds", "2"], "cannot be used with '--seeds <N>'"),
-        (&["replay", "lab2a_01_first_leader"], "missing seed: specify one, for example `cargo labs replay"),
+        (
+            &["replay", "lab2a_01_first_leader"],
+            "missing seed: specify one, for example `cargo labs replay",
+        ),
         (&["run", "--format", "xml"], "possible values: human, json"),
         (&["rum"], "a similar subcommand exists: 'run'"),
     ] {
         let (code, stderr) = labs(arguments, current_dir);
         assert!(code == Some(2), "{arguments:?}: {stderr}");
-        assert!(stderr.starts_with("error: ") && stderr.contains(expected), "{arguments:?}: {stderr}");
+        assert!(
+            stderr.starts_with("error: ") && stderr.contains(expected),
+            "{arguments:?}: {stderr}"
+        );
     }
 }
 
@@ -41,11 +54,17 @@ fn unwritable_paths_are_rejected() {
             &["replay", "x", "1", "--trace", "."],
             "error: --trace expects a file, but . is a directory: add a file name",
         ),
-        (&["replay", "x", "1", "--trace", "gone/x.jsonl"], "error: cannot write the trace to gone/x.jsonl: "),
+        (
+            &["replay", "x", "1", "--trace", "gone/x.jsonl"],
+            "error: cannot write the trace to gone/x.jsonl: ",
+        ),
     ] {
         let (code, stderr) = labs(arguments, directory.path());
         assert!(code == Some(2), "{arguments:?}: {stderr}");
-        assert!(stderr.starts_with(expected) && stderr.lines().count() == 1, "{arguments:?}: {stderr}");
+        assert!(
+            stderr.starts_with(expected) && stderr.lines().count() == 1,
+            "{arguments:?}: {stderr}"
+        );
     }
 }
 
@@ -60,8 +79,8 @@ fn commands_outside_a_workspace_fail() {
         &["check-starter"],
     ] {
         let (code, stderr) = labs(arguments, directory.path());
-        let expected = "error: no Cargo.toml in this directory or any parent directory: change to the course \
-             directory first\n";
+        let expected = "error: no Cargo.toml in this directory or any parent directory: change to \
+                        the course directory first\n";
         assert_eq!((code, stderr.as_str()), (Some(2), expected), "{arguments:?}");
     }
 }
@@ -69,8 +88,9 @@ fn commands_outside_a_workspace_fail() {
 /// Examples in help texts must work.
 #[test]
 fn examples_in_help_texts_use_existing_scenarios() {
-    let source =
-        std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../raft/tests/labs/lab2a.rs"));
+    let source = std::fs::read_to_string(
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../raft/tests/labs/lab2a.rs"),
+    );
     let source = source.expect("the scenarios of lab 2A");
     for (command, usage, examples) in [
         ("run", "Usage: cargo labs run [OPTIONS] [LAB]...", 1),
@@ -79,10 +99,12 @@ fn examples_in_help_texts_use_existing_scenarios() {
         ("stress", "Usage: cargo labs stress [OPTIONS] <TEST>...", 1),
     ] {
         let output = Command::new(env!("CARGO_BIN_EXE_labs")).args([command, "--help"]).output();
-        let help = String::from_utf8_lossy(&output.expect("the command starts").stdout).into_owned();
+        let help =
+            String::from_utf8_lossy(&output.expect("the command starts").stdout).into_owned();
         assert!(help.contains(usage), "{help}");
         let after = help.split_once("Example").map_or("", |(_, after)| after);
-        let names: Vec<&str> = after.split_whitespace().filter(|word| word.starts_with("lab2a_")).collect();
+        let names: Vec<&str> =
+            after.split_whitespace().filter(|word| word.starts_with("lab2a_")).collect();
         assert_eq!(names.len(), examples, "{help}");
         for name in names {
             // The examples for these commands use full names.
@@ -104,8 +126,12 @@ fn help_is_grouped_and_fits_a_terminal() {
             "{} is not in any group:\n{help}",
             subcommand.get_name()
         );
-        let help =
-            subcommand.clone().bin_name("cargo labs x").max_term_width(80).render_long_help().to_string();
+        let help = subcommand
+            .clone()
+            .bin_name("cargo labs x")
+            .max_term_width(80)
+            .render_long_help()
+            .to_string();
         let long_lines: Vec<&str> = help.lines().filter(|line| line.chars().count() > 80).collect();
         assert!(long_lines.is_empty(), "{}: {long_lines:?}", subcommand.get_name());
     }
@@ -122,11 +148,12 @@ fn help_is_grouped_and_fits_a_terminal() {
 fn starters_cannot_create_starters() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     std::fs::write(directory.path().join("Cargo.toml"), "[workspace]\n").expect("a file");
-    for arguments in [&["starter", "--out", "new"][..], &["starter", "--help"], &["check-starter"]] {
+    for arguments in [&["starter", "--out", "new"][..], &["starter", "--help"], &["check-starter"]]
+    {
         let (code, stderr) = labs(arguments, directory.path());
         let expected = format!(
-            "error: `cargo labs {}` is only available in the instructors' repository, but this tree is a \
-             starter\n",
+            "error: `cargo labs {}` is only available in the instructors' repository, but this \
+             tree is a starter\n",
             arguments[0]
         );
         assert_eq!((code, stderr), (Some(2), expected), "{arguments:?}");
@@ -149,15 +176,20 @@ fn a_crash_is_reported_with_advice() {
         describe_crash(&parallel, last.clone(), "signal: 6")
             .contains(") some time after lab2a_01 with seed 3. ")
     );
-    assert!(describe_crash(&parallel, None, "signal: 6").ends_with("Use --jobs 1 to find the scenario"));
+    assert!(
+        describe_crash(&parallel, None, "signal: 6").ends_with("Use --jobs 1 to find the scenario")
+    );
     // With one job, the crash must have happened in the next run.
     let sequential = describe_crash(&Request { jobs: 1, ..parallel }, last, "signal: 6");
-    assert!(sequential.contains(") right after lab2a_01 with seed 3. ") && !sequential.contains("--jobs"));
+    assert!(
+        sequential.contains(") right after lab2a_01 with seed 3. ")
+            && !sequential.contains("--jobs")
+    );
     // `replay` has no --jobs option.
     assert_eq!(
         describe_crash(&make_request(&["lab2a_01"], Seeds::Only(7), 1), None, "signal: 6"),
-        "the test program crashed (signal: 6) in lab2a_01 with seed 7. The code probably overflowed the \
-         stack, aborted or called exit"
+        "the test program crashed (signal: 6) in lab2a_01 with seed 7. The code probably \
+         overflowed the stack, aborted or called exit"
     );
 }
 

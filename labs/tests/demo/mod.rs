@@ -22,12 +22,19 @@ fn only_the_faulty_implementation_breaks_the_rule() {
             .expect("the trace matches the script");
         let broken = faulty.broken_rule.as_ref().expect("a rule is broken");
         assert_eq!(broken.violation.rule.id, story.rule, "{}", files.name);
-        assert_eq!(faulty.verdicts.failed().count(), 1, "{}: not exactly one broken rule", files.name);
-        let correct = Recording::read(files.correct, &story, None).expect("the trace matches the script");
+        assert_eq!(
+            faulty.verdicts.failed().count(),
+            1,
+            "{}: not exactly one broken rule",
+            files.name
+        );
+        let correct =
+            Recording::read(files.correct, &story, None).expect("the trace matches the script");
         assert_eq!(correct.verdicts.failed().next(), None, "{}", files.name);
         let verdict = correct.verdicts.get(&story.rule);
         assert!(matches!(verdict, Some(Verdict::Pass(1..))), "{}: {verdict:?}", files.name);
-        // The script continues past the rule violation, so that the correct implementation has something to show.
+        // The script continues past the rule violation, so that the correct implementation has
+        // something to show.
         assert_eq!(correct.lines.len(), story.lines().count() + 1);
         assert!(broken.line < correct.lines.len() - 1, "{}", files.name);
         assert_ne!(faulty.lines[broken.line], correct.lines[broken.line], "{}", files.name);
@@ -63,8 +70,14 @@ fn demo_text_matches_the_golden_file() {
         std::fs::write(&path, &actual).expect("it can be written");
     }
     let expected = std::fs::read_to_string(&path).expect("the expected text");
-    let first_difference = actual.lines().zip(expected.lines()).position(|(left, right)| left != right);
-    assert_eq!(actual, expected, "first difference in line {:?}", first_difference.map(|index| index + 1));
+    let first_difference =
+        actual.lines().zip(expected.lines()).position(|(left, right)| left != right);
+    assert_eq!(
+        actual,
+        expected,
+        "first difference in line {:?}",
+        first_difference.map(|index| index + 1)
+    );
 }
 
 #[test]
@@ -100,11 +113,23 @@ fn recordings_of_other_scripts_are_rejected() {
     let [other, figure8, ..] = STORIES;
     let truncated_trace = &figure8.correct[..figure8.correct.len() - 400];
     let cases = [
-        (StoryFiles { faulty: figure8.correct, ..figure8 }, "the faulty implementation does not break L3"),
-        (StoryFiles { correct: figure8.faulty, ..figure8 }, "the correct implementation breaks a rule"),
-        (StoryFiles { faulty: other.faulty, ..figure8 }, "the faulty implementation does not break L3"),
+        (
+            StoryFiles { faulty: figure8.correct, ..figure8 },
+            "the faulty implementation does not break L3",
+        ),
+        (
+            StoryFiles { correct: figure8.faulty, ..figure8 },
+            "the correct implementation breaks a rule",
+        ),
+        (
+            StoryFiles { faulty: other.faulty, ..figure8 },
+            "the faulty implementation does not break L3",
+        ),
         (StoryFiles { correct: truncated_trace, ..figure8 }, "is cut off"),
-        (StoryFiles { script: "# title\n# rule: L3\n", ..figure8 }, "the script header has no `wrong`"),
+        (
+            StoryFiles { script: "# title\n# rule: L3\n", ..figure8 },
+            "the script header has no `wrong`",
+        ),
         (StoryFiles { script: "", ..figure8 }, "the script has no title"),
     ];
     for (files, expected) in cases {
@@ -124,7 +149,8 @@ fn recordings_of_other_scripts_are_rejected() {
 
 #[test]
 fn demos_refer_to_existing_tests_and_mutants() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the crate is in the workspace");
+    let root =
+        Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the crate is in the workspace");
     let tests = ["lab2a", "lab2b", "lab2c", "lab2d", "lab4b"]
         .map(|lab| root.join(format!("raft/tests/labs/{lab}.rs")));
     let tests = tests.map(|path| std::fs::read_to_string(path).expect("the scenarios")).concat();
@@ -142,8 +168,10 @@ fn demos_refer_to_existing_tests_and_mutants() {
         .map(|entry| entry.expect("an entry").file_name().to_string_lossy().into_owned())
         .collect();
     let kinds = ["right.jsonl", "script", "wrong.jsonl"];
-    let mut expected: Vec<String> =
-        STORIES.iter().flat_map(|files| kinds.map(|kind| format!("{}.{kind}", files.name))).collect();
+    let mut expected: Vec<String> = STORIES
+        .iter()
+        .flat_map(|files| kinds.map(|kind| format!("{}.{kind}", files.name)))
+        .collect();
     demos_on_disk.sort();
     expected.sort();
     assert_eq!(demos_on_disk, expected, "a demo without recordings, or one that is not listed");
@@ -153,22 +181,30 @@ fn demos_refer_to_existing_tests_and_mutants() {
 fn the_demo_command_runs_end_to_end() {
     let run_demo = |arguments: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_labs"));
-        let output = command.arg("demo").args(arguments).stdin(Stdio::null()).output().expect("it starts");
+        let output =
+            command.arg("demo").args(arguments).stdin(Stdio::null()).output().expect("it starts");
         let to_text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         (output.status.code(), to_text(&output.stdout), to_text(&output.stderr))
     };
     let (code, listing, _) = run_demo(&[]);
-    let lists_all = STORIES.iter().all(|files| listing.contains(&format!("\n  {:<17}", files.name)));
+    let lists_all =
+        STORIES.iter().all(|files| listing.contains(&format!("\n  {:<17}", files.name)));
     assert!(code == Some(0) && lists_all, "{listing}");
     let (code, stdout, _) = run_demo(&["figure8"]);
     let figure8 = STORIES.iter().find(|files| files.name == "figure8").expect("the story");
     assert_eq!((code, stdout), (Some(0), text(figure8, false)), "waits for a key, or uses colours");
     let (code, _, stderr) = run_demo(&["figure9"]);
-    assert_eq!((code, stderr.as_str()), (Some(2), "error: unknown demo `figure9`; did you mean figure8?\n"));
+    assert_eq!(
+        (code, stderr.as_str()),
+        (Some(2), "error: unknown demo `figure9`; did you mean figure8?\n")
+    );
     let (code, _, stderr) = run_demo(&["x"]);
-    let expected = "error: unknown demo `x`; known demos: one-way-cut, figure8, lost-vote, snapshot, \
-        no-joint, no-noop-barrier and early-vote\n";
+    let expected = "error: unknown demo `x`; known demos: one-way-cut, figure8, lost-vote, \
+                    snapshot, no-joint, no-noop-barrier and early-vote\n";
     assert_eq!((code, stderr.as_str()), (Some(2), expected));
     let (code, _, stderr) = run_demo(&["figure8", "--auto", "-1"]);
-    assert!(code == Some(2) && stderr.contains("expected a whole number of milliseconds"), "{stderr}");
+    assert!(
+        code == Some(2) && stderr.contains("expected a whole number of milliseconds"),
+        "{stderr}"
+    );
 }

@@ -1,6 +1,8 @@
 //! The report of `cargo labs doctor` on good machines, bad ones, and this one.
 
-use labs::doctor::{Facts, Guarantee, Health, Location, Memory, Setting, Terminal, diagnose, render};
+use labs::doctor::{
+    Facts, Guarantee, Health, Location, Memory, Setting, Terminal, diagnose, render,
+};
 use scenario::line::{GuaranteeLine, Line};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -45,8 +47,13 @@ fn setting(name: &str, value: &str) -> Setting {
 
 /// Returns the severity and the text of the line with this name.
 fn diagnosis_line(facts: &Facts, name: &str) -> (Health, String) {
-    let line = diagnose(facts).into_iter().find(|line| line.name == name).expect("there is such a line");
-    assert_eq!(line.health == Health::Ok, line.remedy.is_none(), "a problem without a remedy: {line:?}");
+    let line =
+        diagnose(facts).into_iter().find(|line| line.name == name).expect("there is such a line");
+    assert_eq!(
+        line.health == Health::Ok,
+        line.remedy.is_none(),
+        "a problem without a remedy: {line:?}"
+    );
     let remedy = line.remedy.unwrap_or_default();
     assert!(remedy.is_empty() || remedy.ends_with('.'), "{remedy}");
     (line.health, format!("{} {remedy}", line.message).trim().to_owned())
@@ -83,7 +90,10 @@ fn other_systems_get_a_list_of_limitations_and_linux_setup_advice() {
         let facts = Facts { os: Some(os), ..healthy_facts() };
         let (health, text) = diagnosis_line(&facts, "system");
         assert_eq!((health, diagnose(&facts)[0].name), (Health::Warn, "system"));
-        assert!(text.contains(name) && text.contains("infinite loops") && text.contains(remedy), "{text}");
+        assert!(
+            text.contains(name) && text.contains("infinite loops") && text.contains(remedy),
+            "{text}"
+        );
     }
 }
 
@@ -122,14 +132,18 @@ The labs cannot run here until 2 problems are fixed. 5 warnings.
 
 #[test]
 fn old_compilers_fail_and_unknown_ones_warn() {
-    let diagnose_rustc =
-        |rustc: &str| diagnosis_line(&Facts { rustc: Some(rustc.to_owned()), ..healthy_facts() }, "rust");
+    let diagnose_rustc = |rustc: &str| {
+        diagnosis_line(&Facts { rustc: Some(rustc.to_owned()), ..healthy_facts() }, "rust")
+    };
     assert_eq!(diagnose_rustc("rustc 1.88.0 (x)").0, Health::Ok);
     assert_eq!(diagnose_rustc("rustc 2.0.0 (x)").0, Health::Ok);
     assert_eq!(diagnose_rustc("rustc 1.100.0-nightly (x)").0, Health::Ok);
     let (health, text) = diagnose_rustc("rustc 1.87.0 (x)");
     assert_eq!(health, Health::Fail);
-    assert!(text.contains("is too old; the course needs 1.88 or later") && text.contains("`rustup update`"));
+    assert!(
+        text.contains("is too old; the course needs 1.88 or later")
+            && text.contains("`rustup update`")
+    );
     assert_eq!(diagnose_rustc("rustc of my own").0, Health::Warn);
     let cargo = diagnosis_line(&Facts { cargo: None, ..healthy_facts() }, "rust");
     assert_eq!((cargo.0, cargo.1.contains("cargo is not in the PATH")), (Health::Fail, true));
@@ -138,29 +152,43 @@ fn old_compilers_fail_and_unknown_ones_warn() {
 #[test]
 fn flagged_code_is_reported_with_its_location() {
     let finding = "raft/src/core/election.rs:3:1: `unsafe` can change any memory".to_owned();
-    let (health, text) =
-        diagnosis_line(&Facts { held_for_review: vec![finding.clone()], ..healthy_facts() }, "your code");
+    let (health, text) = diagnosis_line(
+        &Facts { held_for_review: vec![finding.clone()], ..healthy_facts() },
+        "your code",
+    );
     assert_eq!((health, text.contains(&finding)), (Health::Warn, true));
 }
 
 #[test]
 fn insufficient_resources_warn_or_fail() {
-    let diagnose_disk =
-        |free| diagnosis_line(&Facts { disk: Some((PathBuf::from("t"), free)), ..healthy_facts() }, "disk").0;
+    let diagnose_disk = |free| {
+        diagnosis_line(&Facts { disk: Some((PathBuf::from("t"), free)), ..healthy_facts() }, "disk")
+            .0
+    };
     assert_eq!(
         [diagnose_disk(5 * GIB), diagnose_disk(GIB), diagnose_disk(GIB / 4)],
         [Health::Ok, Health::Warn, Health::Fail]
     );
     let memory = |available| Some(Memory { total: 4 * GIB, available });
-    let memory =
-        |available| diagnosis_line(&Facts { memory: memory(available), ..healthy_facts() }, "memory");
+    let memory = |available| {
+        diagnosis_line(&Facts { memory: memory(available), ..healthy_facts() }, "memory")
+    };
     assert_eq!(memory(3 * GIB).0, Health::Ok);
-    assert!(memory(GIB).1.starts_with("1.0 GiB of 4.0 GiB available: the first build may be very slow"));
-    assert_eq!(diagnosis_line(&Facts { cores: Some(1), ..healthy_facts() }, "processors").0, Health::Warn);
+    assert!(
+        memory(GIB).1.starts_with("1.0 GiB of 4.0 GiB available: the first build may be very slow")
+    );
+    assert_eq!(
+        diagnosis_line(&Facts { cores: Some(1), ..healthy_facts() }, "processors").0,
+        Health::Warn
+    );
     let narrow_terminal = Some(Terminal { columns: Some(60), colors: false });
-    let (health, text) = diagnosis_line(&Facts { terminal: narrow_terminal, ..healthy_facts() }, "terminal");
+    let (health, text) =
+        diagnosis_line(&Facts { terminal: narrow_terminal, ..healthy_facts() }, "terminal");
     assert!(health == Health::Warn && text.contains("60 columns, without colours"), "{text}");
-    let broken = Facts { location: Location::BrokenCourse("it names no part".to_owned()), ..healthy_facts() };
+    let broken = Facts {
+        location: Location::BrokenCourse("it names no part".to_owned()),
+        ..healthy_facts()
+    };
     assert_eq!(diagnosis_line(&broken, "course").0, Health::Fail);
     let other_workspace = Facts { location: Location::OtherWorkspace, ..healthy_facts() };
     assert_eq!(diagnosis_line(&other_workspace, "course").0, Health::Fail);
@@ -196,23 +224,30 @@ fn missing_guarantees_are_listed() {
     let line = GuaranteeLine { protected: false, hash_order: false, threads: false, ..line };
     let json = Line::Guarantee(line.clone()).to_json();
     assert!(json.starts_with("{\"type\":\"guarantee\",\"protected\":false,"), "{json}");
-    let (health, text) =
-        diagnosis_line(&Facts { guarantee: Guarantee::Known(line), ..healthy_facts() }, "guarantee");
+    let (health, text) = diagnosis_line(
+        &Facts { guarantee: Guarantee::Known(line), ..healthy_facts() },
+        "guarantee",
+    );
     assert_eq!(health, Health::Warn);
     assert!(
         text.ends_with(
-            "do not use these in your code on this machine: the iteration order of hash maps, threads."
+            "do not use these in your code on this machine: the iteration order of hash maps, \
+             threads."
         ),
         "{text}"
     );
     let no_response = |fresh| Guarantee::NoResponse { fresh };
-    for unknown in [Guarantee::NotBuilt, Guarantee::BuildFailed, no_response(true), no_response(false)] {
+    for unknown in
+        [Guarantee::NotBuilt, Guarantee::BuildFailed, no_response(true), no_response(false)]
+    {
         let facts = Facts { guarantee: unknown, ..healthy_facts() };
         let (health, text) = diagnosis_line(&facts, "guarantee");
         assert!(health == Health::Warn && text.starts_with("Unknown: "), "{text}");
         // After a build, the remedy must not suggest building again.
-        let needs_build =
-            matches!(&facts.guarantee, Guarantee::NotBuilt | Guarantee::NoResponse { fresh: false });
+        let needs_build = matches!(
+            &facts.guarantee,
+            Guarantee::NotBuilt | Guarantee::NoResponse { fresh: false }
+        );
         assert_eq!(text.contains("doctor --build"), needs_build, "{text}");
     }
 }
@@ -247,17 +282,27 @@ fn the_doctor_command_runs_end_to_end() {
     write("src/lib.rs", "");
     write("labs/student-files.toml", "[[part]]\nlab = \"lab1\"\nfiles = [\"src/lib.rs\"]\n");
     let (code, text) = run_doctor(&[]);
-    assert!(text.contains("Found a course with lab1.") && text.contains("needs 1.2 or later"), "{text}");
+    assert!(
+        text.contains("Found a course with lab1.") && text.contains("needs 1.2 or later"),
+        "{text}"
+    );
     assert!(text.contains("the test program has not been built yet"), "{text}");
     assert_eq!(code, Some(0), "{text}");
     write(".cargo/config.toml", "[build]\nrustflags = [\"-C\", \"panic=abort\"]\n");
     let (code, text) = run_doctor(&[]);
-    assert!(code == Some(1) && text.contains("build.rustflags is set to `-C panic=abort`"), "{text}");
+    assert!(
+        code == Some(1) && text.contains("build.rustflags is set to `-C panic=abort`"),
+        "{text}"
+    );
     // The environment overrides the file.
     let (code, text) = run_doctor(&[("RUSTFLAGS", "-C target-cpu=native")]);
     assert!(code == Some(0) && text.contains("RUSTFLAGS: set, but"), "{text}");
-    let (code, text) = run_doctor(&[("CARGO_ENCODED_RUSTFLAGS", "-C\u{1f}panic=abort"), ("RUSTFLAGS", "-g")]);
-    assert!(code == Some(1) && text.contains("CARGO_ENCODED_RUSTFLAGS is set to `-C panic=abort`"), "{text}");
+    let (code, text) =
+        run_doctor(&[("CARGO_ENCODED_RUSTFLAGS", "-C\u{1f}panic=abort"), ("RUSTFLAGS", "-g")]);
+    assert!(
+        code == Some(1) && text.contains("CARGO_ENCODED_RUSTFLAGS is set to `-C panic=abort`"),
+        "{text}"
+    );
     write("Cargo.toml", "[workspace\n");
     let (code, text) = run_doctor(&[]);
     assert!(code == Some(1) && text.contains("The course cannot be read"), "{text}");
@@ -280,7 +325,8 @@ fn the_newest_test_program_is_queried() {
         let path = deps.join(name);
         let script = format!("#!/bin/sh\n[ \"$1 $2\" = '--raftlab guarantee' ] && echo '{line}'\n");
         crate::write_file(&deps, name, &script);
-        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).expect("it can be run");
+        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755))
+            .expect("it can be run");
         crate::write_file(&deps, &format!("{name}.d"), &format!("{}: {sources}\n", path.display()));
     };
     let text = || String::from_utf8_lossy(&doctor(root, &[]).stdout).into_owned();

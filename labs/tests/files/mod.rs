@@ -1,4 +1,5 @@
-//! Tests which files belong to the kit. Starters are created from them, so they must include nothing private.
+//! Tests which files belong to the kit. Starters are created from them, so they must include
+//! nothing private.
 
 use labs::files::{self, Files};
 use labs::git::Git;
@@ -9,7 +10,8 @@ use std::path::Path;
 const KIT: [(&str, &str); 16] = [
     (
         "Cargo.toml",
-        "[workspace]\nmembers = ['raft', 'projects/*']\n[workspace.dependencies]\nwal.path = 'wal'\n",
+        "[workspace]\nmembers = ['raft', 'projects/*']\n[workspace.dependencies]\nwal.path = \
+         'wal'\n",
     ),
     ("book/lab0.md", ""),
     ("data/day 1/input.csv", ""),
@@ -44,7 +46,8 @@ const PRIVATE: [(&str, &str); 8] = [
 ];
 
 fn workspace() -> tempfile::TempDir {
-    let directory = tempfile::Builder::new().prefix("course [2026] ").tempdir().expect("a directory");
+    let directory =
+        tempfile::Builder::new().prefix("course [2026] ").tempdir().expect("a directory");
     let texts = KIT.into_iter().chain(PRIVATE.map(|(path, _)| (path, "")));
     let files: Files = texts.map(|(path, text)| (path.to_owned(), text.into())).collect();
     files::write(&files, directory.path()).expect("the directory is writable");
@@ -64,7 +67,11 @@ pub(crate) fn private_files_are_left_out_whatever_git_knows() {
         let kit = kit_files::read(root).expect("the kit is readable");
         assert_eq!(Vec::from_iter(kit.keys()), KIT.map(|(path, _)| path), "after git {command}");
         let left_out = kit_files::left_out(root, &kit).expect("the kit is readable");
-        assert_eq!(Vec::from_iter(left_out), PRIVATE.map(|(_, entry)| entry), "after git {command}");
+        assert_eq!(
+            Vec::from_iter(left_out),
+            PRIVATE.map(|(_, entry)| entry),
+            "after git {command}"
+        );
     }
 }
 
@@ -77,14 +84,18 @@ pub(crate) fn ignored_files_are_excluded() {
     assert_eq!(paths(directory.path()).expect("the files"), KIT.map(|(path, _)| path));
 }
 
-/// Git refuses to read a repository that is corrupt or owned by another user, so there is no way to tell which files
-/// are ignored.
+/// Git refuses to read a repository that is corrupt or owned by another user, so there is no way to
+/// tell which files are ignored.
 pub(crate) fn an_unreadable_checkout_is_an_error() {
     testkit::program("git");
     let directory = workspace();
     fs::write(directory.path().join(".git"), "gitdir: nowhere\n").expect("a file");
-    let message = format!("{:#}", paths(directory.path()).expect_err("git cannot read this repository"));
-    assert!(message.contains("git ls-files failed: fatal: ") && message.contains("nowhere"), "{message}");
+    let message =
+        format!("{:#}", paths(directory.path()).expect_err("git cannot read this repository"));
+    assert!(
+        message.contains("git ls-files failed: fatal: ") && message.contains("nowhere"),
+        "{message}"
+    );
 }
 
 pub(crate) fn no_source_text_adds_a_file_that_it_does_not_name() {
@@ -108,10 +119,15 @@ pub(crate) fn no_source_text_adds_a_file_that_it_does_not_name() {
     ];
     let directory = workspace();
     for seed in 0..200 {
-        let word =
-            |index: u8| WORDS[xxhash_rust::xxh3::xxh3_64_with_seed(&[index], seed) as usize % WORDS.len()];
+        let word = |index: u8| {
+            WORDS[xxhash_rust::xxh3::xxh3_64_with_seed(&[index], seed) as usize % WORDS.len()]
+        };
         let text: String = (0..=u8::MAX).map(word).collect();
         fs::write(directory.path().join("wal/src/lib.rs"), &text).expect("a file");
-        assert_eq!(paths(directory.path()).expect("the files"), KIT.map(|(path, _)| path), "{text}");
+        assert_eq!(
+            paths(directory.path()).expect("the files"),
+            KIT.map(|(path, _)| path),
+            "{text}"
+        );
     }
 }

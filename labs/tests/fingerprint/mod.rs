@@ -3,17 +3,21 @@
 use labs::files::Files;
 use labs::fingerprint::{code, hash_files, kit, packages, significant_lines, tokens};
 
-const SOURCE: &str = "//! A module.\n/// Votes.\npub fn vote(term: u64) -> bool { term > 1 } // why\n";
+const SOURCE: &str =
+    "//! A module.\n/// Votes.\npub fn vote(term: u64) -> bool { term > 1 } // why\n";
 
 fn files(path: &str, text: &str) -> Files {
-    Files::from([("raft/src/core/mod.rs".to_owned(), b"mod x;".to_vec()), (path.to_owned(), text.into())])
+    Files::from([
+        ("raft/src/core/mod.rs".to_owned(), b"mod x;".to_vec()),
+        (path.to_owned(), text.into()),
+    ])
 }
 
 #[test]
 fn comments_documentation_and_layout_do_not_change_the_fingerprint() {
     let tokens_of = |text: &str| tokens(text).expect("Rust");
-    let equivalent =
-        "#![doc = \"Another.\"]\n\n/** Long. */ pub fn vote(term: u64)\n-> bool {\n    /* so */ term > 1\n}";
+    let equivalent = "#![doc = \"Another.\"]\n\n/** Long. */ pub fn vote(term: u64)\n-> bool \
+                      {\n    /* so */ term > 1\n}";
     assert_eq!(tokens_of(SOURCE), tokens_of(equivalent));
     for other in [
         SOURCE.replace("> 1", ">= 1"),
@@ -24,7 +28,10 @@ fn comments_documentation_and_layout_do_not_change_the_fingerprint() {
     ] {
         assert_ne!(tokens_of(SOURCE), tokens_of(&other), "{other}");
     }
-    assert_eq!(significant_lines("# why\nservers s1\n\n  # more\nreal s1  \n"), "servers s1\nreal s1\n");
+    assert_eq!(
+        significant_lines("# why\nservers s1\n\n  # more\nreal s1  \n"),
+        "servers s1\nreal s1\n"
+    );
 }
 
 #[test]
@@ -45,7 +52,9 @@ fn only_inputs_of_the_test_programs_change_the_fingerprint() {
         code(&files).expect("a fingerprint")
     };
     let baseline = code("README.md", "");
-    for path in ["labs/src/run.rs", "labs/hints/lab1.toml", "raft/tool/src/main.rs", "raft/src/x.md"] {
+    for path in
+        ["labs/src/run.rs", "labs/hints/lab1.toml", "raft/tool/src/main.rs", "raft/src/x.md"]
+    {
         assert_eq!(code(path, SOURCE), baseline, "{path}");
     }
     let scripts = "raft/tests/labs/scripts/a.script";
@@ -62,7 +71,11 @@ fn only_inputs_of_the_test_programs_change_the_fingerprint() {
     ] {
         assert_ne!(code(path, "a = 1\n"), baseline, "{path}");
     }
-    assert_ne!(code("raft/src/a.rs", SOURCE), code("raft/src/b.rs", SOURCE), "a file's name counts");
+    assert_ne!(
+        code("raft/src/a.rs", SOURCE),
+        code("raft/src/b.rs", SOURCE),
+        "a file's name counts"
+    );
     assert_eq!(code(scripts, "# a\nreal s1\n"), code(scripts, "# b\nreal s1\n"));
 }
 
@@ -70,7 +83,10 @@ fn only_inputs_of_the_test_programs_change_the_fingerprint() {
 #[test]
 fn fingerprints_are_stable() {
     let sources = files("raft/tests/labs/lab2a.rs", SOURCE);
-    assert_eq!(hash_files(&sources, |_| true).expect("valid Rust"), "0f6c194dcffd514cae5792a4bf32373e");
+    assert_eq!(
+        hash_files(&sources, |_| true).expect("valid Rust"),
+        "0f6c194dcffd514cae5792a4bf32373e"
+    );
     assert_eq!(kit(&sources).expect("valid Rust"), "c467f466385b3dd717d37686ec0c23a1");
 }
 
@@ -84,8 +100,8 @@ fn packages_with_scenarios_are_found() {
 
 #[test]
 fn invalid_sources_are_reported_by_name() {
-    let error =
-        hash_files(&files("raft/src/a.rs", "fn vote( {"), |_| true).expect_err("the source is invalid");
+    let error = hash_files(&files("raft/src/a.rs", "fn vote( {"), |_| true)
+        .expect_err("the source is invalid");
     let message = format!("{error:#}");
     assert!(message.starts_with("raft/src/a.rs is not valid Rust: "), "{message}");
 }

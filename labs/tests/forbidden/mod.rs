@@ -1,4 +1,5 @@
-//! Tests of `labs::forbidden`: constructs are found however they are written, and similar legitimate code is accepted.
+//! Tests of `labs::forbidden`: constructs are found however they are written, and similar
+//! legitimate code is accepted.
 
 use labs::forbidden::{find_forbidden, find_suspicious, held_for_review};
 
@@ -27,10 +28,8 @@ fn findings_have_a_location_an_effect_and_an_alternative() {
     let text = "fn vote() {\n    let old = std::fs::read(\"votes\");\n}\n";
     assert_eq!(
         findings(text),
-        [
-            "2:15: `std::fs::read` accesses files, which outlive crashes and runs; to make data durable, use Raft's \
-             `Effect::Write` or the server's disk"
-        ]
+        ["2:15: `std::fs::read` accesses files, which outlive crashes and runs; to make data \
+             durable, use Raft's `Effect::Write` or the server's disk"]
     );
 }
 
@@ -46,7 +45,8 @@ fn imports_aliases_and_macros_are_resolved() {
         "fn f() { if true {} ::std::fs::remove_dir_all(\"x\"); }",
         "mod inner { use super::s; fn f() { s::fs::read(\"x\"); } } use std as s;",
         "macro_rules! read { ($x:expr) => { std::fs::read($x) } }",
-        "macro_rules! pick { ($a:ident $b:ident) => { $a::$b::read(\"x\") } } fn f() { pick!(std fs); }",
+        "macro_rules! pick { ($a:ident $b:ident) => { $a::$b::read(\"x\") } } fn f() \
+         { pick!(std fs); }",
         "#[derive(Deserialize)] struct S { #[serde(default = \"std::fs::read\")] x: u8 }",
     ] {
         assert_forbidden(text, "std::fs");
@@ -54,7 +54,10 @@ fn imports_aliases_and_macros_are_resolved() {
     assert_forbidden("pub(crate) use std as s;", "re-exported as a whole");
     assert_forbidden("use std::io; fn f() { io::stdout().write(b\"{}\"); }", "std::io::stdout");
     assert_forbidden("use std::io::*; fn f() { stdout().write(b\"{}\"); }", "std::io::stdout");
-    assert_forbidden("use core::include_str as text; const T: &str = text!(\"x\");", "includes another file");
+    assert_forbidden(
+        "use core::include_str as text; const T: &str = text!(\"x\");",
+        "includes another file",
+    );
 }
 
 #[test]
@@ -96,7 +99,8 @@ fn similar_legitimate_code_is_accepted() {
     for text in [
         "// std::fs::read, unsafe, static\n/* extern */ /// thread_local!\nfn f() {}",
         "const SAID: &str = \"unsafe std::fs::read\"; fn f(x: &'static str) -> &'static str { x }",
-        "struct S { process: u8, env: u8, thread: u8 } impl S { fn env(&self) -> u8 { self.env() + self.process } }",
+        "struct S { process: u8, env: u8, thread: u8 } impl S { fn env(&self) -> u8 \
+         { self.env() + self.process } }",
         "fn process(x: u8) {} fn f() { process(1); let fs = 2; let env = fs; g(env..fs) }",
         "mod env { pub fn var() {} } fn f() { env::var() }",
         "use super::env; fn f() { env::var() }",
@@ -104,11 +108,14 @@ fn similar_legitimate_code_is_accepted() {
         "macro_rules! env { () => { 1 } } fn f() { env!(); }",
         "fn f() { println!(\"{}\", 1); eprintln!(); assert!(true); }",
         "static NAMES: [&str; 2] = [\"a\", \"b\"]; static MOST: u64 = 3;",
-        "use std::sync::{Arc, Mutex}; use std::io::{self, Read}; use std::task; use std::time::Duration;",
-        "use tokio::sync::watch; fn f() { tokio::spawn(async {}); tokio::select! { _ = g() => {} } }",
+        "use std::sync::{Arc, Mutex}; use std::io::{self, Read}; use std::task; use \
+         std::time::Duration;",
+        "use tokio::sync::watch; fn f() { tokio::spawn(async {}); tokio::select! { _ = g() => {} } \
+         }",
         "use labrpc::*; use labrpc::schema::Event; fn f() { encode(&1); }",
         "fn f(x: &&str, y: &dyn Iterator<Item = u8>) -> Box<dyn Future<Output = u8>> { g() }",
-        "trait Name { fn name(&self); } impl<T: Debug> Name for T { fn name(&self) {} } fn f(x: &dyn Name) {}",
+        "trait Name { fn name(&self); } impl<T: Debug> Name for T { fn name(&self) {} } fn f(x: \
+         &dyn Name) {}",
         "macro_rules! max { ($t:ty) => { <$t>::MAX } } fn f(process: u8) { max!(u8); }",
         "macro_rules! new { ($t:ident) => { $t::new() } } fn f() { new!(Core); }",
         "fn f<'a>(x: &'a Vec<&'a str>) -> impl Iterator<Item = u8> + use<'a> { g(x) }",
@@ -122,12 +129,18 @@ fn similar_legitimate_code_is_accepted() {
 #[test]
 fn test_code_may_contain_anything() {
     for text in [
-        "fn f() {} #[cfg(test)] mod tests { use std::fs; #[test] fn t() { std::thread::spawn(|| ()); unsafe {} } }",
-        "/// Reads.\n#[cfg(test)] #[allow(unused)] pub(crate) fn read<T>() -> Vec<T> where T: X { std::fs::read(\"x\") }",
-        "#[cfg(test)] use std::{fs, process}; struct S; #[cfg(test)] mod tests; #[cfg(test)] static A: AtomicU8 = B;",
-        "impl Core { #[cfg(test)] async fn dump(&self) { tokio::fs::write(\"x\", std::env::var(\"X\")) } fn f() {} }",
-        "fn f() { #[cfg(test)] { std::fs::write(\"x\", \"\"); } #[cfg(test)] let x = std::fs::read(\"x\"); g() }",
-        "#[cfg(all(test, unix))] impl Drop for Core { fn drop(&mut self) { std::process::exit(1) } }",
+        "fn f() {} #[cfg(test)] mod tests { use std::fs; #[test] fn t() { std::thread::spawn(|| \
+         ()); unsafe {} } }",
+        "/// Reads.\n#[cfg(test)] #[allow(unused)] pub(crate) fn read<T>() -> Vec<T> where T: X \
+         { std::fs::read(\"x\") }",
+        "#[cfg(test)] use std::{fs, process}; struct S; #[cfg(test)] mod tests; #[cfg(test)] \
+         static A: AtomicU8 = B;",
+        "impl Core { #[cfg(test)] async fn dump(&self) \
+         { tokio::fs::write(\"x\", std::env::var(\"X\")) } fn f() {} }",
+        "fn f() { #[cfg(test)] { std::fs::write(\"x\", \"\"); } #[cfg(test)] let x = \
+         std::fs::read(\"x\"); g() }",
+        "#[cfg(all(test, unix))] impl Drop for Core { fn drop(&mut self) { std::process::exit(1) } \
+         }",
         "#[cfg(any(all(unix, test), test))] unsafe impl Send for Core {}",
     ] {
         assert_accepted(text);
@@ -152,7 +165,8 @@ fn all_code_in_graded_builds_is_checked() {
         "struct S { #[cfg(test)] a: fn(u8), b: std::fs::File }",
         "fn f() { #[cfg(test)] unsafe {} std::fs::read(\"x\"); }",
         // A macro may drop the attribute.
-        "macro_rules! all { (#[$a:meta] $($t:tt)*) => { $($t)* } } all! { #[cfg(test)] mod f { use std::fs; } }",
+        "macro_rules! all { (#[$a:meta] $($t:tt)*) => { $($t)* } } all! { #[cfg(test)] mod f \
+         { use std::fs; } }",
         "macro_rules! file { () => { #[cfg(test)] fn a() {} fn b() { std::fs::read(\"x\"); } } }",
         "macro_rules! all { () => { keep! { #[cfg(test)] use std::fs; } } }",
         "fn f() { keep! { #[cfg(test)] use std::fs; } }",
@@ -178,7 +192,10 @@ fn unusual_legitimate_code_is_only_flagged() {
 fn only_listed_student_files_are_checked() {
     let tree = tempfile::tempdir().expect("a folder can be made");
     let write = |path: &str, text: &str| crate::write_file(tree.path(), path, text);
-    write("labs/student-files.toml", "[[part]]\nlab = \"lab2a\"\nfiles = [\"raft/src/core/election.rs\"]\n");
+    write(
+        "labs/student-files.toml",
+        "[[part]]\nlab = \"lab2a\"\nfiles = [\"raft/src/core/election.rs\"]\n",
+    );
     write("raft/src/core/election.rs", "fn vote() {}\n\nuse std::fs;\n");
     write("raft/src/driver.rs", "use std::fs;\n");
     let messages = held_for_review(tree.path());

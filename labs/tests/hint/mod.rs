@@ -34,12 +34,14 @@ fn texts(folder: &Path, extension: &str) -> Vec<(PathBuf, String)> {
 
 /// Returns the names of all scenarios, found in their sources.
 fn scenarios(root: &Path) -> BTreeSet<String> {
-    let sources = ["raft/tests/labs", "kvserver/tests/labs"].map(|folder| texts(&root.join(folder), ".rs"));
+    let sources =
+        ["raft/tests/labs", "kvserver/tests/labs"].map(|folder| texts(&root.join(folder), ".rs"));
     let quoted = sources.iter().flatten().flat_map(|(_, text)| text.split('"').skip(1));
     let is_name = |word: &&str| {
         let mut parts = word.split('_');
         let lab = parts.next().is_some_and(|part| part.starts_with("lab") && part.len() > 3);
-        let has_number = parts.next().is_some_and(|part| part.len() == 2 && part.parse::<u8>().is_ok());
+        let has_number =
+            parts.next().is_some_and(|part| part.len() == 2 && part.parse::<u8>().is_ok());
         lab && has_number && parts.next().is_some() && !word.contains(' ')
     };
     quoted.filter(is_name).map(str::to_owned).collect()
@@ -56,7 +58,10 @@ fn hints_are_complete_and_up_to_date() {
     let scenarios = scenarios(&root);
     for part in &list.parts {
         let chapter = hint_files::read_part_hints(&root, &part.lab).expect("hints");
-        let texts = part.files.iter().map(|file| fs::read_to_string(root.join(file)).expect("a listed file"));
+        let texts = part
+            .files
+            .iter()
+            .map(|file| fs::read_to_string(root.join(file)).expect("a listed file"));
         let functions = texts.flat_map(|text| marked_functions(&text, &part.lab));
         let names_of =
             |hints: &[Hints]| hints.iter().map(|hints| hints.name.clone()).collect::<BTreeSet<_>>();
@@ -76,15 +81,23 @@ fn hints_are_complete_and_up_to_date() {
         let tests = scenarios.iter().filter(|name| name.starts_with(&prefix));
         assert_complete("tests", &chapter.tests, tests.cloned().collect());
     }
-    let rules: Vec<String> =
-        hint_files::read_rule_hints(&root).expect("hints").into_iter().map(|hint| hint.name).collect();
-    assert_eq!(rules, tracecheck::rules().iter().map(|rule| rule.id.to_owned()).collect::<Vec<_>>());
+    let rules: Vec<String> = hint_files::read_rule_hints(&root)
+        .expect("hints")
+        .into_iter()
+        .map(|hint| hint.name)
+        .collect();
+    assert_eq!(
+        rules,
+        tracecheck::rules().iter().map(|rule| rule.id.to_owned()).collect::<Vec<_>>()
+    );
 }
 
 /// Returns the functions in the steps of a book chapter, in order.
 fn steps(chapter: &str) -> Vec<&str> {
-    let steps =
-        chapter.split("\n## ").find(|section| section.starts_with("In small steps")).unwrap_or_default();
+    let steps = chapter
+        .split("\n## ")
+        .find(|section| section.starts_with("In small steps"))
+        .unwrap_or_default();
     let items = steps.lines().filter_map(|line| line.strip_prefix("- `")?.split_once(':'));
     items.flat_map(|(names, _)| names.split('`').step_by(2)).collect()
 }
@@ -92,16 +105,19 @@ fn steps(chapter: &str) -> Vec<&str> {
 /// The book and `cargo labs hint` must agree on the order of tasks.
 #[test]
 fn function_order_matches_the_book() {
-    let book = "# Lab\n\n- `x`: no\n\n## In small steps\n\n### 1\n\n- `a`, `b`: one\n- `c` and `d`: two\n\n## Then\n\n- `y`: no\n";
+    let book = "# Lab\n\n- `x`: no\n\n## In small steps\n\n### 1\n\n- `a`, `b`: one\n- `c` and \
+                `d`: two\n\n## Then\n\n- `y`: no\n";
     assert_eq!(steps(book), ["a", "b", "c", "d"]);
     let root = workspace().root;
     for part in StudentFiles::load(&root).expect("the list of students' files").parts {
         // A lab added by an instructor might not have a chapter.
-        let Ok(book) = fs::read_to_string(root.join(format!("labs/book/src/{}.md", part.lab))) else {
+        let Ok(book) = fs::read_to_string(root.join(format!("labs/book/src/{}.md", part.lab)))
+        else {
             continue;
         };
         let hinted_names = hint_files::read_part_hints(&root, &part.lab).expect("hints").functions;
-        let hinted_names: Vec<&str> = hinted_names.iter().map(|hints| hints.name.as_str()).collect();
+        let hinted_names: Vec<&str> =
+            hinted_names.iter().map(|hints| hints.name.as_str()).collect();
         let mut mentioned_names: Vec<&str> = Vec::new();
         for step in steps(&book) {
             // A step can revisit a function, even one from an earlier part.
@@ -122,18 +138,26 @@ const CODE_MARKERS: [&str; 14] =
     ["{", "}", "()", "::", "->", "=>", "==", "!=", "+=", "&&", "||", "let mut ", " self.", " = "];
 
 /// Returns whether `quoted` is something other than a known name, file or command.
-fn is_unknown_reference(quoted: &str, root: &Path, sources: &str, scenarios: &BTreeSet<String>) -> bool {
+fn is_unknown_reference(
+    quoted: &str,
+    root: &Path,
+    sources: &str,
+    scenarios: &BTreeSet<String>,
+) -> bool {
     if let Some(command) = quoted.strip_prefix("cargo labs ") {
         let name = command.split_whitespace().next().unwrap_or_default();
         return help::command().find_subcommand(name).is_none();
     }
     if let Some(command) = quoted.strip_prefix("cargo tracecheck ") {
-        return !["explain", "log", "check", "linearizable"].iter().any(|known| command.starts_with(known));
+        return !["explain", "log", "check", "linearizable"]
+            .iter()
+            .any(|known| command.starts_with(known));
     }
     if quoted.contains('/') {
         return !root.join(quoted).is_file();
     }
-    let is_identifier = quoted.chars().all(|character| character.is_alphanumeric() || character == '_');
+    let is_identifier =
+        quoted.chars().all(|character| character.is_alphanumeric() || character == '_');
     !is_identifier || !(scenarios.contains(quoted) || sources.contains(quoted))
 }
 
@@ -168,7 +192,9 @@ fn hints_are_prose_of_reasonable_length() {
     for part in StudentFiles::load(&root).expect("the list of students' files").parts {
         let chapter = hint_files::read_part_hints(&root, &part.lab).expect("hints");
         for hints in chapter.functions.iter().chain(&chapter.tests) {
-            for (text, (min, max)) in levels(hints).into_iter().zip([(40, 260), (80, 360), (30, 600)]) {
+            for (text, (min, max)) in
+                levels(hints).into_iter().zip([(40, 260), (80, 360), (30, 600)])
+            {
                 check(&hints.name, text, min, max);
             }
             if !hints.question.contains('?') {
@@ -187,7 +213,8 @@ fn hints_are_found_by_name() {
     let workspace = workspace();
     let course = Course::load(&workspace).expect("a course");
     let book = HintBook::read(&workspace.root, &course).expect("hints");
-    let topic_name = |query: &str| book.find(query).map(|topic| topic.name()).map_err(|error| error.message);
+    let topic_name =
+        |query: &str| book.find(query).map(|topic| topic.name()).map_err(|error| error.message);
     assert_eq!(topic_name("on_vote").as_deref(), Ok("on_vote"));
     assert_eq!(topic_name("lab2a_02").as_deref(), Ok("lab2a_02_votes_once"));
     assert_eq!(topic_name("e3").as_deref(), Ok("E3"));
@@ -198,7 +225,9 @@ fn hints_are_found_by_name() {
         "2 functions are named `read`: lab1:read, lab3a:read. Choose one of them"
     );
     assert!(
-        topic_name("lab2a_1").unwrap_err().starts_with("10 tests start with `lab2a_1`: lab2a_10_step_down, ")
+        topic_name("lab2a_1")
+            .unwrap_err()
+            .starts_with("10 tests start with `lab2a_1`: lab2a_10_step_down, ")
     );
     assert_eq!(
         topic_name("on_vot").unwrap_err(),
@@ -218,12 +247,14 @@ fn hints_fit_a_terminal_and_show_the_next_command() {
             let text = render(&topic, level);
             assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
             assert!(text.contains(&format!("Hint {level} of 3: ")), "{text}");
-            let next = format!("Next hint:\n  cargo labs hint {} --level {}\n", topic.name(), level + 1);
+            let next =
+                format!("Next hint:\n  cargo labs hint {} --level {}\n", topic.name(), level + 1);
             assert_eq!(text.ends_with(&next), level < 3, "{text}");
         }
     }
     let part = &course.parts[1];
-    let topic =
-        book.topic_of_task(&NextTask::Write(part, &part.functions[0])).expect("a hint for every function");
+    let topic = book
+        .topic_of_task(&NextTask::Write(part, &part.functions[0]))
+        .expect("a hint for every function");
     assert!(matches!(topic, Topic::Function { .. }) && render(&topic, 1).contains("Task: "));
 }

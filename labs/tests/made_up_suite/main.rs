@@ -1,7 +1,8 @@
-//! Tests of the commands that run scenarios, on a generated suite: `soak`, `stress`, `shrink`, `replay` and `watch`.
+//! Tests of the commands that run scenarios, on a generated suite: `soak`, `stress`, `shrink`,
+//! `replay` and `watch`.
 //!
-//! This program has two roles. Started directly, it is the test suite. Started by a command with `RAFTLAB_SUITE` set,
-//! it is a test program with simple scenarios.
+//! This program has two roles. Started directly, it is the test suite. Started by a command with
+//! `RAFTLAB_SUITE` set, it is a test program with simple scenarios.
 
 #[macro_use]
 #[path = "../../scenario/tests/test_list/mod.rs"]

@@ -60,9 +60,13 @@ fn a_bug_in_one_of_a_thousand_seeds_is_found() {
     assert_eq!((failure.failures.cause.as_str(), &failure.failures.seeds), ("E1", &bug));
     assert_eq!(failure.replay, format!("cargo labs replay lab2a_02_one_in_a_thousand {}", bug[0]));
     assert_eq!((report.runs, report.failed, report.seeds), (20_001, bug.len() as u64, 10_000));
-    let by_name: Vec<_> = report.scenarios.iter().map(|entry| (entry.name.as_str(), entry.runs)).collect();
-    let expected =
-        [("lab2a_01_steady", 10_000), ("lab2a_02_one_in_a_thousand", 10_000), ("lab2a_03_script", 1)];
+    let by_name: Vec<_> =
+        report.scenarios.iter().map(|entry| (entry.name.as_str(), entry.runs)).collect();
+    let expected = [
+        ("lab2a_01_steady", 10_000),
+        ("lab2a_02_one_in_a_thousand", 10_000),
+        ("lab2a_03_script", 1),
+    ];
     assert_eq!(by_name, expected);
     let rules: Vec<&str> = report.obligations.iter().map(|entry| entry.rule.as_str()).collect();
     let catalogue: Vec<&str> = tracecheck::rules().iter().map(|info| info.id).collect();
@@ -72,15 +76,19 @@ fn a_bug_in_one_of_a_thousand_seeds_is_found() {
 }
 
 fn slow_scenarios_keep_all_jobs_busy() {
-    for (arguments, expected) in
-        [(["soak", "--jobs=2", "--seeds=32"], [16, 16]), (["stress", "--jobs=4", "--seeds=48"], [16, 32])]
-    {
+    for (arguments, expected) in [
+        (["soak", "--jobs=2", "--seeds=32"], [16, 16]),
+        (["stress", "--jobs=4", "--seeds=48"], [16, 32]),
+    ] {
         let dir = directory();
         let mut command = command(&arguments);
-        command.args(["lab2a", "--dir", path_text(dir.path())]).env("RAFTLAB_SUITE", "slow-first-seed");
+        command
+            .args(["lab2a", "--dir", path_text(dir.path())])
+            .env("RAFTLAB_SUITE", "slow-first-seed");
         let (code, _, stderr) = output_of(&mut command);
         assert_eq!(code, Some(0), "{stderr}");
-        let progress = fs::read_to_string(dir.path().join("progress.jsonl")).expect("progress is saved");
+        let progress =
+            fs::read_to_string(dir.path().join("progress.jsonl")).expect("progress is saved");
         let batches = progress.lines().filter_map(|line| serde_json::from_str::<Batch>(line).ok());
         assert_eq!(batches.map(|batch| batch.to - batch.from).collect::<Vec<_>>(), expected);
     }
@@ -100,7 +108,10 @@ fn failures_are_grouped_and_shrunk() {
     let multiples_of_3: Vec<u64> = (0..60).filter(|seed| seed % 3 == 0).collect();
     assert_eq!((rule.cause.as_str(), &rule.seeds["lab2c_01_troubled"]), ("E1", &odd_seeds));
     assert_eq!(rule.replay(), format!("cargo labs replay lab2c_01_troubled {}", rule.seed));
-    assert_eq!((expectation.runs, &expectation.seeds["lab2c_02_expects_trouble"]), (20, &multiples_of_3));
+    assert_eq!(
+        (expectation.runs, &expectation.seeds["lab2c_02_expects_trouble"]),
+        (20, &multiples_of_3)
+    );
     let faults = [rule, expectation].map(|group| {
         let shrunk = group.shrunk.as_ref().expect("the run was shrunk");
         (shrunk.before.faults, shrunk.after.faults)
@@ -132,7 +143,10 @@ fn a_killed_command_can_be_resumed() {
     }
     child.kill().expect("the command is running");
     child.wait().expect("a child");
-    assert!(!killed_dir.path().join("report.json").exists(), "there is a report on unfinished runs");
+    assert!(
+        !killed_dir.path().join("report.json").exists(),
+        "there is a report on unfinished runs"
+    );
     // Simulates a kill in the middle of a write.
     let mut torn_progress = fs::read(&progress).expect("progress");
     torn_progress.extend(b"{\"scenario\":\"lab2a_01_ste");
@@ -159,14 +173,17 @@ fn the_number_of_seeds_can_change() {
     let (code, _, stderr) = run(&["soak", "lab2a", "--seeds", "100"], extended_dir.path());
     assert!(code == Some(1) && stderr.starts_with("All 201 runs are already done."), "{stderr}");
     assert_eq!(soak_report(extended_dir.path()), soak_report(uninterrupted_dir.path()));
-    let (code, _, stderr) = run(&["soak", "lab2a", "--seeds", "100", "--fresh"], extended_dir.path());
+    let (code, _, stderr) =
+        run(&["soak", "lab2a", "--seeds", "100", "--fresh"], extended_dir.path());
     assert!(code == Some(0) && stderr.starts_with("Starting 201 runs. "), "{stderr}");
     assert_eq!(soak_report(extended_dir.path()).runs, 201);
 }
 
 /// Returns the first line that is too long for a terminal. Paths and commands are not wrapped.
 fn first_overlong_line(text: &str) -> Option<&str> {
-    text.lines().find(|line| line.chars().count() > 80 && !line.contains(".toml") && !line.contains("report"))
+    text.lines().find(|line| {
+        line.chars().count() > 80 && !line.contains(".toml") && !line.contains("report")
+    })
 }
 
 fn soak_prints_its_report() {
@@ -229,10 +246,12 @@ fn stress_prints_its_report() {
 fn a_crash_is_reported_with_its_seed() {
     let dir = directory();
     let (code, _, stderr) = run(&["soak", "lab2b", "--seeds", "200", "--jobs", "3"], dir.path());
-    let expected = "error: the test program crashed (exit status: 3) in lab2b_01_dies with seed 77. ";
+    let expected =
+        "error: the test program crashed (exit status: 3) in lab2b_01_dies with seed 77. ";
     assert!(code == Some(1) && stderr.contains(expected), "{stderr}");
     assert!(stderr.contains(" `cargo labs replay lab2b_01_dies 77`\n"), "{stderr}");
-    let (code, stdout, stderr) = run(&["stress", "lab2b", "--seeds", "100", "--jobs", "3"], dir.path());
+    let (code, stdout, stderr) =
+        run(&["stress", "lab2b", "--seeds", "100", "--jobs", "3"], dir.path());
     assert!(code == Some(1) && stderr.starts_with("Resuming after 77 of 100 runs."), "{stderr}");
     let report: stress::Report = read(dir.path());
     assert_eq!((report.runs, report.failed, report.not_judged), (100, 0, 1));
@@ -251,15 +270,26 @@ fn mismatched_progress_is_rejected() {
     let progress = dir.path().join("progress.jsonl");
     let assert_rejected = |arguments: &[&str], expected: &str| {
         let before = fs::read(&progress).expect("progress");
-        let (code, _, stderr) = run(&[&["soak", "lab2a", "--seeds", "20"], arguments].concat(), dir.path());
-        assert!(code == Some(2) && stderr.contains(expected) && stderr.lines().count() == 1, "{stderr}");
-        assert_eq!(fs::read(&progress).expect("progress"), before, "the saved progress was changed");
+        let (code, _, stderr) =
+            run(&[&["soak", "lab2a", "--seeds", "20"], arguments].concat(), dir.path());
+        assert!(
+            code == Some(2) && stderr.contains(expected) && stderr.lines().count() == 1,
+            "{stderr}"
+        );
+        assert_eq!(
+            fs::read(&progress).expect("progress"),
+            before,
+            "the saved progress was changed"
+        );
     };
     let other_build = Identity::new("another".to_owned(), 0);
     let open = Progress::open(dir.path(), other_build, false).expect("a new directory");
     assert_rejected(&[], " is in use by another `soak` or `stress` command: wait ");
     drop(open);
-    assert_rejected(&[], "belongs to a different build: choose another directory with --dir, or discard");
+    assert_rejected(
+        &[],
+        "belongs to a different build: choose another directory with --dir, or discard",
+    );
     let (code, _, stderr) = run(&["soak", "lab2a", "--seeds", "20", "--fresh"], dir.path());
     assert_eq!(code, Some(0), "{stderr}");
     assert_rejected(&["--from", "7"], "starts with seed 0, not 7: choose another");
@@ -272,10 +302,12 @@ fn mismatched_progress_is_rejected() {
         assert_rejected(&[], &format!("error: line {number} of "));
     }
     // The first line as written by an older version.
-    fs::write(&progress, original.replacen("\"version\":2", "\"soak\":1", 1)).expect("it can be written");
+    fs::write(&progress, original.replacen("\"version\":2", "\"soak\":1", 1))
+        .expect("it can be written");
     assert_rejected(
         &[],
-        "was written by another version of raftlab: choose another directory with --dir, or discard the progress with --fresh",
+        "was written by another version of raftlab: choose another directory with --dir, or \
+         discard the progress with --fresh",
     );
 }
 
@@ -287,15 +319,24 @@ fn usage_errors_are_one_sentence() {
     fs::write(path_of("photos").join("cat.jpg"), "").expect("a file");
     let max_seed = u64::MAX.to_string();
     let cases: [(&[&str], &str, &str); 7] = [
-        (&["soak", "--seeds", "0"], "new", "expected a whole number, 1 or greater, for example --seeds 10"),
+        (
+            &["soak", "--seeds", "0"],
+            "new",
+            "expected a whole number, 1 or greater, for example --seeds 10",
+        ),
         (&["soak", "--from", "x"], "new", "expected a whole number, 0 or greater, for example 7"),
         (&["soak", "--from", &max_seed], "new", "error: cannot run 10000 seeds from "),
-        (&["soak", "lab9"], "new", "error: no test starts with `lab9`; known labs: lab2a, lab2b and lab2c"),
+        (
+            &["soak", "lab9"],
+            "new",
+            "error: no test starts with `lab9`; known labs: lab2a, lab2b and lab2c",
+        ),
         (&["soak"], "file", "error: cannot save progress in "),
         (
             &["soak", "--fresh"],
             "photos",
-            "photos contains cat.jpg, which `soak` and `stress` did not create: choose an empty or new",
+            "photos contains cat.jpg, which `soak` and `stress` did not create: choose an empty or \
+             new",
         ),
         (&["stress"], "new", "<TEST>"),
     ];

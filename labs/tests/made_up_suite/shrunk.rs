@@ -33,11 +33,17 @@ fn a_shrunk_run_can_be_replayed() {
     let contents = fs::read_to_string(&file).expect("a file");
     let schedule = Schedule::parse(&contents).expect("a schedule");
     assert_eq!((&*schedule.test, schedule.seed, &*schedule.cause), ("lab2c_01_troubled", 3, "E1"));
-    assert!(contents.contains("#   left        ") && contents.contains("  pause s2\n"), "{contents}");
+    assert!(
+        contents.contains("#   left        ") && contents.contains("  pause s2\n"),
+        "{contents}"
+    );
     let (code, stdout, _) = replay_file(&file);
     assert_eq!(code, Some(1));
     assert!(stdout.contains(&format!("\n  replay      cargo labs replay {file}\n")), "{stdout}");
-    assert!(stdout.lines().last().is_some_and(|line| line.contains("cargo tracecheck log ")), "{stdout}");
+    assert!(
+        stdout.lines().last().is_some_and(|line| line.contains("cargo tracecheck log ")),
+        "{stdout}"
+    );
     // Without the relevant fault, the run passes.
     let no_faults = contents.replace("faults = [7, 14]", "faults = [7]");
     assert_ne!(no_faults, contents);
@@ -45,11 +51,18 @@ fn a_shrunk_run_can_be_replayed() {
     let (code, stdout, _) = replay_file(&file);
     assert_eq!(code, Some(0));
     assert!(stdout.contains("\nThe original failure no longer occurs: "), "{stdout}");
-    assert!(stdout.replace('\n', " ").contains("cargo labs replay lab2c_01_troubled 3 "), "{stdout}");
-    fs::write(&file, contents.replace("cause = \"E1\"", "cause = \"E4\"")).expect("it can be written");
+    assert!(
+        stdout.replace('\n', " ").contains("cargo labs replay lab2c_01_troubled 3 "),
+        "{stdout}"
+    );
+    fs::write(&file, contents.replace("cause = \"E1\"", "cause = \"E4\""))
+        .expect("it can be written");
     let (code, stdout, _) = replay_file(&file);
     assert_eq!(code, Some(1));
-    assert!(stdout.contains("\nThis failure differs from the original one, which was: "), "{stdout}");
+    assert!(
+        stdout.contains("\nThis failure differs from the original one, which was: "),
+        "{stdout}"
+    );
 }
 
 fn names_may_be_prefixes_and_paths_may_contain_spaces() {
@@ -70,8 +83,11 @@ fn names_may_be_prefixes_and_paths_may_contain_spaces() {
     let output = replay("lab2c_01", "3");
     assert!(output.starts_with("lab2c_01_troubled, seed 3, failed"), "{output}");
     let trace = folder.join("lab2c_01_troubled-3.jsonl");
-    let quoted =
-        if cfg!(windows) { format!("\"{}\"", trace.display()) } else { format!("'{}'", trace.display()) };
+    let quoted = if cfg!(windows) {
+        format!("\"{}\"", trace.display())
+    } else {
+        format!("'{}'", trace.display())
+    };
     assert!(output.contains(&format!("cargo tracecheck log {quoted}\n")), "{output}");
     let output = replay("lab2c", "3");
     assert!(output.starts_with("error: `lab2c` is ambiguous: lab2c_01_troubled, "), "{output}");
@@ -107,16 +123,23 @@ fn invalid_files_are_rejected() {
         assert!(stderr.starts_with("error: ") && stderr.lines().count() == 1, "{stderr}");
     }
     let (code, _, stderr) = replay_file("gone.toml");
-    assert!(code == Some(2) && stderr.starts_with("error: cannot read the schedule gone.toml: "), "{stderr}");
+    assert!(
+        code == Some(2) && stderr.starts_with("error: cannot read the schedule gone.toml: "),
+        "{stderr}"
+    );
     let (code, _, stderr) = replay_file("lab2c_01_troubled");
     assert!(code == Some(2), "{stderr}");
     assert!(stderr.starts_with("error: missing seed: specify one, for example "), "{stderr}");
     let (code, _, stderr) = labs(&["replay", &file, "3"]);
-    assert!(code == Some(2) && stderr.contains("contains its own seed: omit the argument 3"), "{stderr}");
+    assert!(
+        code == Some(2) && stderr.contains("contains its own seed: omit the argument 3"),
+        "{stderr}"
+    );
     let seed = contents.replace("seed = 3", "seed = \"18446744073709551615\"");
     let last = Schedule::parse(&seed).expect("seeds too large for TOML are strings");
     assert_eq!(last.seed, u64::MAX);
-    let (_, _, stderr) = labs(&["shrink", "lab2c_01_troubled", "3", "--out", path_text(folder.path())]);
+    let (_, _, stderr) =
+        labs(&["shrink", "lab2c_01_troubled", "3", "--out", path_text(folder.path())]);
     assert!(stderr.starts_with("error: --out expects a file, but "), "{stderr}");
     let (_, _, stderr) = labs(&["shrink", "lab2c_01_troubled", "2"]);
     assert_eq!(stderr, "error: nothing to shrink: lab2c_01_troubled passes with seed 2\n");

@@ -1,4 +1,5 @@
-//! The generated suite's scenarios: elections in a single-server cluster. Some of the scenarios fail.
+//! The generated suite's scenarios: elections in a single-server cluster. Some of the scenarios
+//! fail.
 
 use scenario::{Ending, Run, Scenario};
 use tracecheck_schema::{Event, Record, Role, Server, Stamp, State, Term};
@@ -8,7 +9,16 @@ const S1: Server = Server(1);
 fn scenario(name: &'static str, seeded: bool, run: fn(u64) -> Run) -> Scenario {
     let expected = "A single server elects itself.";
     let source = "§5.2";
-    Scenario { name, part: "lab2a", sentence: expected, source, points: 10, rules: &[], seeded, run }
+    Scenario {
+        name,
+        part: "lab2a",
+        sentence: expected,
+        source,
+        points: 10,
+        rules: &[],
+        seeded,
+        run,
+    }
 }
 
 pub(crate) fn scenarios() -> Vec<Scenario> {
@@ -58,7 +68,15 @@ fn run_election(name: &str, seed: u64, second_term: Term) -> Run {
     let header = crate::troubled::setting(name, seed, &[S1]).header;
     let state = |term, role| {
         let voted_for = (term > 0).then_some(S1);
-        State { term, role, voted_for, leader_id: None, commit_index: 0, last_index: 0, last_term: 0 }
+        State {
+            term,
+            role,
+            voted_for,
+            leader_id: None,
+            commit_index: 0,
+            last_index: 0,
+            last_term: 0,
+        }
     };
     let candidate_in = |term| state(term, Role::Candidate);
     let mut steps = vec![
@@ -67,7 +85,10 @@ fn run_election(name: &str, seed: u64, second_term: Term) -> Run {
         (Event::Proposal { server_id: S1, term: 1 }, candidate_in(1)),
     ];
     if name != "steady" {
-        steps.push((Event::Proposal { server_id: S1, term: second_term }, candidate_in(second_term)));
+        steps.push((
+            Event::Proposal { server_id: S1, term: second_term },
+            candidate_in(second_term),
+        ));
     }
     let records = steps.into_iter().zip(1..).map(|((event, state), seq)| {
         let at = Stamp { node: S1.into(), inc: 1, seq };

@@ -1,4 +1,5 @@
-//! Tests of `cargo labs watch` on a generated workspace. A script replaces cargo, and this program is the test program.
+//! Tests of `cargo labs watch` on a generated workspace. A script replaces cargo, and this program
+//! is the test program.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -23,13 +24,19 @@ pub(crate) fn slow_scenarios() -> Vec<scenario::Scenario> {
         }
         (crate::suite::scenarios()[0].run)(seed)
     };
-    vec![scenario::Scenario { name: "lab2a_01_slow", seeded: false, run, ..crate::suite::scenarios()[0] }]
+    vec![scenario::Scenario {
+        name: "lab2a_01_slow",
+        seeded: false,
+        run,
+        ..crate::suite::scenarios()[0]
+    }]
 }
 
 /// The timeout for every step. Long enough even if many tests share a processor.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The replacement for cargo: describes the workspace, and pretends to build it unless the source contains `broken`.
+/// The replacement for cargo: describes the workspace, and pretends to build it unless the source
+/// contains `broken`.
 const CARGO: &str = r#"#!/bin/sh
 case "$1" in
 locate-project) echo "$FAKE_ROOT/Cargo.toml" ;;
@@ -47,13 +54,15 @@ esac
 /// Creates a workspace with a student's file that contains only a stub.
 fn workspace() -> TempDir {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let write = |path: &str, text: &str| fs::write(directory.path().join(path), text).expect("a file");
+    let write =
+        |path: &str, text: &str| fs::write(directory.path().join(path), text).expect("a file");
     fs::create_dir_all(directory.path().join("labs")).expect("a folder");
     fs::create_dir_all(directory.path().join("src")).expect("a folder");
     write("labs/student-files.toml", "[[part]]\nlab = \"lab2a\"\nfiles = [\"src/a.rs\"]\n");
     write(
         "src/a.rs",
-        "// region lab2a: vote\nfn vote() {\n    not_implemented!(\"lab2a: vote: vote\")\n}\n// broken\n",
+        "// region lab2a: vote\nfn vote() {\n    not_implemented!(\"lab2a: vote: vote\")\n}\n// \
+         broken\n",
     );
     write("cargo", CARGO);
     let script = directory.path().join("cargo");
@@ -95,8 +104,9 @@ impl Watch {
         let mut output = String::new();
         loop {
             let line = self.lines.recv_timeout(TIMEOUT);
-            let line =
-                line.unwrap_or_else(|error| panic!("no line starts with `{prefix}` ({error}):\n{output}"));
+            let line = line.unwrap_or_else(|error| {
+                panic!("no line starts with `{prefix}` ({error}):\n{output}")
+            });
             output.push_str(&format!("{line}\n"));
             if line.starts_with(prefix) {
                 return output;
@@ -117,7 +127,10 @@ fn a_save_triggers_a_build_and_a_run() {
     let folder = workspace();
     let watch = Watch::start(folder.path(), "all");
     let output = watch.read_until("The code does not compile");
-    assert!(output.starts_with("Watching lab2a.") && output.contains("\nerror: it is broken\n"), "{output}");
+    assert!(
+        output.starts_with("Watching lab2a.") && output.contains("\nerror: it is broken\n"),
+        "{output}"
+    );
     fs::write(folder.path().join("src/a.rs"), "fn vote() {}\n").expect("a file");
     let output = watch.read_until("  cargo labs progress");
     assert!(output.contains("\nSaved: src/a.rs\n\nlab2a: 3 of 3 tests pass.\n"), "{output}");
@@ -125,7 +138,9 @@ fn a_save_triggers_a_build_and_a_run() {
     fs::write(folder.path().join("src/a.rs"), "fn vote() {} // written\n").expect("a file");
     let output = watch.read_until("  cargo labs progress");
     assert!(
-        output.contains("\nNo change: the same tests pass and fail as before.\nlab2a: 3 of 3 tests pass.\n"),
+        output.contains(
+            "\nNo change: the same tests pass and fail as before.\nlab2a: 3 of 3 tests pass.\n"
+        ),
         "{output}"
     );
 }
@@ -149,9 +164,16 @@ fn results_are_saved() {
     let folder = workspace();
     let (_, output, _) = crate::output_of(&mut labs(&["progress"], folder.path()));
     assert!(output.contains("\nlab2a              0 of 1             0 of 0"), "{output}");
-    assert!(output.ends_with("\nNext: write vote in src/a.rs, line 2.\n  cargo labs hint\n"), "{output}");
-    fs::write(folder.path().join("src/a.rs"), "// region lab2a: vote\nfn vote() {}\n").expect("a file");
-    assert_eq!(crate::output_of(&mut labs(&["run", "lab2a", "--no-plant"], folder.path())).0, Some(0));
+    assert!(
+        output.ends_with("\nNext: write vote in src/a.rs, line 2.\n  cargo labs hint\n"),
+        "{output}"
+    );
+    fs::write(folder.path().join("src/a.rs"), "// region lab2a: vote\nfn vote() {}\n")
+        .expect("a file");
+    assert_eq!(
+        crate::output_of(&mut labs(&["run", "lab2a", "--no-plant"], folder.path())).0,
+        Some(0)
+    );
     let results = scenario::last_result::LastResult::load_all(&folder.path().join("traces"));
     assert_eq!(results.len(), 3);
     assert!(results.values().all(|last| last.failed.is_none() && last.built_ms > 0));

@@ -1,7 +1,8 @@
 //! Tests of stub detection, next-task selection and the output of `cargo labs progress`.
 
 use labs::progress::{
-    Course, Function, NextTask, Outcome, PartProgress, Test, is_stub, locate, marked_functions, render,
+    Course, Function, NextTask, Outcome, PartProgress, Test, is_stub, locate, marked_functions,
+    render,
 };
 
 const FILE: &str = r#"
@@ -38,7 +39,8 @@ fn a_stub_is_found_in_code_that_does_not_compile() {
     assert_eq!(locate("a.rs", FILE, "lab2a", "gone"), None);
 }
 
-/// Returns a part that has `functions` functions, the first `implemented` of them implemented, and the given test results.
+/// Returns a part that has `functions` functions, the first `implemented` of them implemented, and
+/// the given test results.
 fn part(lab: &str, implemented: usize, functions: usize, results: &[Outcome]) -> PartProgress {
     let make_function = |index| Function {
         name: format!("{lab}_f{index}"),
@@ -86,14 +88,20 @@ fn the_next_task_follows_the_students_progress() {
     assert_eq!(next(&[unstarted_part("lab1"), unstarted_part("lab2a")]), "write lab1_f0");
     // A student who starts with lab 2 continues there.
     let in_progress = part("lab2a", 1, 3, &[Failed(0), Unknown]);
-    assert_eq!(next(&[unstarted_part("lab1"), in_progress, unstarted_part("lab2b")]), "write lab2a_f1");
+    assert_eq!(
+        next(&[unstarted_part("lab1"), in_progress, unstarted_part("lab2b")]),
+        "write lab2a_f1"
+    );
     assert_eq!(
         next(&[unstarted_part("lab1"), finished_part("lab2a"), unstarted_part("lab2b")]),
         "write lab2b_f0"
     );
     assert_eq!(next(&[unstarted_part("lab1"), finished_part("lab2a")]), "write lab1_f0");
     let failing = part("lab2a", 3, 3, &[Passed, Failed(4)]);
-    assert_eq!(next(&[finished_part("lab1"), failing, unstarted_part("lab2b")]), "fix lab2a_01_test");
+    assert_eq!(
+        next(&[finished_part("lab1"), failing, unstarted_part("lab2b")]),
+        "fix lab2a_01_test"
+    );
     let partly_tested = part("lab2a", 3, 3, &[Passed, Unknown]);
     assert_eq!(next(&[partly_tested, unstarted_part("lab2b")]), "run lab2a");
     // A part that was handed out with its solution does not have to be run first.
@@ -101,17 +109,24 @@ fn the_next_task_follows_the_students_progress() {
     assert_eq!(next(&[solved_part.clone(), unstarted_part("lab2a")]), "write lab2a_f0");
     assert_eq!(next(&[solved_part, finished_part("lab2a")]), "run lab1");
     assert_eq!(next(&[finished_part("lab1")]), "done");
-    let provided_part = |lab, results| PartProgress { is_provided: true, ..part(lab, 3, 3, results) };
-    let earlier_parts = [provided_part("lab1", &[Passed, Unknown]), provided_part("lab4a", &[Unknown])];
-    assert_eq!(next(&[&earlier_parts[..], &[part("lab6a", 3, 3, &[Unknown])]].concat()), "run lab6a");
+    let provided_part =
+        |lab, results| PartProgress { is_provided: true, ..part(lab, 3, 3, results) };
+    let earlier_parts =
+        [provided_part("lab1", &[Passed, Unknown]), provided_part("lab4a", &[Unknown])];
+    assert_eq!(
+        next(&[&earlier_parts[..], &[part("lab6a", 3, 3, &[Unknown])]].concat()),
+        "run lab6a"
+    );
     assert_eq!(next(&[&earlier_parts[..], &[finished_part("lab6a")]].concat()), "done");
 }
 
 #[test]
 fn the_progress_report_is_rendered() {
     use Outcome::{Failed, Passed, Unknown};
-    let parts =
-        vec![part("lab1", 7, 7, &[Passed, Passed]), part("lab2a", 2, 4, &[Passed, Failed(3), Unknown])];
+    let parts = vec![
+        part("lab1", 7, 7, &[Passed, Passed]),
+        part("lab2a", 2, 4, &[Passed, Failed(3), Unknown]),
+    ];
     let report = render(&Course { parts });
     let expected = "\
 part    functions written       tests passed        points
@@ -139,6 +154,9 @@ fn unknown_points_are_reported_as_unknown() {
     let mut unbuilt_part = part("lab1", 0, 1, &[Outcome::Unknown]);
     unbuilt_part.tests[0].points = None;
     let report = render(&Course { parts: vec![unbuilt_part] });
-    assert!(report.contains("lab1               0 of 1             0 of 1       unknown\n"), "{report}");
+    assert!(
+        report.contains("lab1               0 of 1             0 of 1       unknown\n"),
+        "{report}"
+    );
     assert!(report.contains("`cargo labs run`") && !report.contains("\nall "), "{report}");
 }

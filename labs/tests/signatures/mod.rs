@@ -22,7 +22,10 @@ fn missing_items(text: &str) -> Vec<String> {
 fn argument_names_layout_and_private_items_do_not_matter() {
     assert_eq!(missing_items(STUB), Vec::<String>::new());
     let edited = STUB
-        .replace("from: u8, out: &mut Vec<u8>", "\n        who: u8,\n        effects: &mut Vec<u8>,\n    ")
+        .replace(
+            "from: u8, out: &mut Vec<u8>",
+            "\n        who: u8,\n        effects: &mut Vec<u8>,\n    ",
+        )
         .replace("votes: u8", "granted: Vec<u8>, more: bool")
         .replace("fn helper(&self)", "fn other(&mut self, x: u8)")
         + "pub(crate) fn mine() {}\n";
@@ -32,23 +35,35 @@ fn argument_names_layout_and_private_items_do_not_matter() {
 #[test]
 fn each_difference_is_reported() {
     let without_wait = STUB.replace("pub(crate) async fn wait(ms: u64) {}\n", "");
-    assert_eq!(missing_items(&without_wait), ["`wait` is missing: `pub(crate) async fn wait(ms: u64)`"]);
+    assert_eq!(
+        missing_items(&without_wait),
+        ["`wait` is missing: `pub(crate) async fn wait(ms: u64)`"]
+    );
     for (from, to, expected) in [
         (
             "from: u8,",
             "from: u16,",
-            "`Core::vote` must be declared as `pub(crate) fn vote(&mut self, from: u8, out: &mut Vec<u8>) -> bool`, but is ",
+            "`Core::vote` must be declared as `pub(crate) fn vote(&mut self, from: u8, out: &mut \
+             Vec<u8>) -> bool`, but is ",
         ),
         ("-> bool", "-> Option<bool>", "`Core::vote` must be declared as "),
         (
             "async fn wait",
             "fn wait",
-            "`wait` must be declared as `pub(crate) async fn wait(ms: u64)`, but is `pub(crate) fn wait(ms: u64)`",
+            "`wait` must be declared as `pub(crate) async fn wait(ms: u64)`, but is `pub(crate) fn \
+             wait(ms: u64)`",
         ),
-        ("term: u64", "term: u32", "`Core.term` must be declared as `pub(crate) term: u64`, but is "),
+        (
+            "term: u64",
+            "term: u32",
+            "`Core.term` must be declared as `pub(crate) term: u64`, but is ",
+        ),
         ("Drop for", "Clone for", "`impl Drop for Core` is missing: `impl Drop for Core`"),
     ] {
         let missing = missing_items(&STUB.replace(from, to));
-        assert!(missing.len() == 1 && missing[0].starts_with(expected), "{from} -> {to}: {missing:?}");
+        assert!(
+            missing.len() == 1 && missing[0].starts_with(expected),
+            "{from} -> {to}: {missing:?}"
+        );
     }
 }

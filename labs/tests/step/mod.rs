@@ -37,7 +37,11 @@ impl Step {
         BufReader::new(child.stdout.take().expect("it is piped"))
             .read_line(&mut line)
             .expect("it prints a line");
-        let url = line.trim().strip_prefix("Your Raft: ").expect("the first line has the address").to_owned();
+        let url = line
+            .trim()
+            .strip_prefix("Your Raft: ")
+            .expect("the first line has the address")
+            .to_owned();
         Step { child, url }
     }
 }
@@ -57,7 +61,8 @@ fn click(browser: &mut Browser, step: &str) {
 
 fn select_part(browser: &mut Browser, index: u32) {
     browser.eval(&format!(
-        "(async () => {{ byId('parts').selectedIndex = {index}; await byId('parts').onchange({{ target: byId('parts') }}); }})()"
+        "(async () => {{ byId('parts').selectedIndex = {index}; await \
+         byId('parts').onchange({{ target: byId('parts') }}); }})()"
     ));
 }
 
@@ -114,7 +119,11 @@ pub(crate) fn an_impossible_step_is_explained_and_not_added() {
     assert_eq!(browser.text("#verdict"), "✗ stopped");
     let message = browser.text("#sentence");
     assert!(message.contains("No InstallSnapshot message or reply from s1 to s2"), "{message}");
-    assert!(browser.text("#should").contains("should have sent one"), "{}", browser.text("#should"));
+    assert!(
+        browser.text("#should").contains("should have sent one"),
+        "{}",
+        browser.text("#should")
+    );
     browser.press_key("ArrowLeft");
     assert_eq!(browser.eval("session.at").as_u64(), Some(moments - 1));
 }
@@ -125,7 +134,10 @@ pub(crate) fn a_scripted_test_needs_no_seed() {
     browser.open(&step.url);
     assert!(browser.text("#steps").contains("request s2 → s1: vote"), "{}", browser.text("#steps"));
     // The script does not enable logs, but this server has one on its disk.
-    assert_eq!(browser.text("[aria-label^=\"Log of s1\"]").split_whitespace().collect::<String>(), "112");
+    assert_eq!(
+        browser.text("[aria-label^=\"Log of s1\"]").split_whitespace().collect::<String>(),
+        "112"
+    );
 }
 
 pub(crate) fn a_lost_message_is_sent_again() {
@@ -149,7 +161,10 @@ pub(crate) fn a_lost_message_is_sent_again() {
     click(&mut browser, "timeout s1 heartbeat");
     click(&mut browser, "s1->s2 entries");
     click(&mut browser, "deliver s1->s2 entries");
-    assert_eq!(browser.text("[aria-label^=\"Log of s2\"]").split_whitespace().collect::<String>(), "11");
+    assert_eq!(
+        browser.text("[aria-label^=\"Log of s2\"]").split_whitespace().collect::<String>(),
+        "11"
+    );
     // Cutting a link affects only the steps after it.
     click(&mut browser, "way s1->s3");
     assert!(!browser.text("[data-key=\"to s3\"]").contains("s1: AppendEntries"));
@@ -166,7 +181,8 @@ pub(crate) fn the_next_step_answers_a_question() {
         "right": 0, "lines": ["election.rs:1"], "source": "§5.2",
     });
     let file = tempfile::NamedTempFile::new().expect("a temporary file");
-    fs::write(file.path(), json!([question, question]).to_string()).expect("the file can be written");
+    fs::write(file.path(), json!([question, question]).to_string())
+        .expect("the file can be written");
     let step = Step::start(&["--questions", &file.path().display().to_string()]);
     browser.open(&step.url);
     browser.eval(WAIT_UNTIL_IDLE);
@@ -245,7 +261,10 @@ pub(crate) fn nothing_is_obscured_on_a_small_screen() {
     })()";
     assert_eq!(browser.eval(covered), "");
     assert!(
-        browser.eval("byId('verdict').getBoundingClientRect().top").as_f64().is_some_and(|top| top >= 0.0)
+        browser
+            .eval("byId('verdict').getBoundingClientRect().top")
+            .as_f64()
+            .is_some_and(|top| top >= 0.0)
     );
     browser.press_key("End");
     let mark = "(() => { const step = document.querySelector('#steps [aria-current=true]');
@@ -255,10 +274,14 @@ pub(crate) fn nothing_is_obscured_on_a_small_screen() {
 
 pub(crate) fn requests_with_a_wrong_path_or_host_are_rejected() {
     let step = Step::start(&[]);
-    let (address, path) =
-        step.url.trim_start_matches("http://").split_once('/').expect("the URL has an address and a path");
+    let (address, path) = step
+        .url
+        .trim_start_matches("http://")
+        .split_once('/')
+        .expect("the URL has an address and a path");
     let status_of = |path: &str, host: &str| {
-        let request = testkit::http::Request::new("GET", &format!("/{path}")).headers([("Host", host)]);
+        let request =
+            testkit::http::Request::new("GET", &format!("/{path}")).headers([("Host", host)]);
         request.send(address).expect("the server replies").status
     };
     assert_eq!(status_of(path, address), 200);

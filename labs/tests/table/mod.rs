@@ -37,7 +37,8 @@ fn row(name: &str, runs: &[(u64, RunVerdict)], rules: &[&str], report: &str) -> 
 fn failures_are_shown_with_their_reports() {
     use RunVerdict::{Fail, NotReproducible, Pass};
     let rules = [
-        "E1", "E2", "E3", "E4", "E6", "E8", "E10", "S1", "S2", "S3", "T1", "L1", "L3", "L5", "D1", "C1", "C2",
+        "E1", "E2", "E3", "E4", "E6", "E8", "E10", "S1", "S2", "S3", "T1", "L1", "L3", "L5", "D1",
+        "C1", "C2",
     ];
     let rows = [
         row("lab2a_01_first_leader", &[(0, Pass), (1, Pass)], &["E1", "E2", "E3", "E6"], ""),
@@ -53,7 +54,12 @@ fn failures_are_shown_with_their_reports() {
             &[],
             "not implemented: lab2a: vote: vote once (election.rs:3)",
         ),
-        row("lab2a_07_too", &[(0, Fail)], &[], "not implemented: lab2a: vote: vote once (election.rs:3)"),
+        row(
+            "lab2a_07_too",
+            &[(0, Fail)],
+            &[],
+            "not implemented: lab2a: vote: vote once (election.rs:3)",
+        ),
     ];
     let expected = "\
 test                     passed   time  RPCs  rules checked
@@ -85,10 +91,14 @@ not implemented: lab2a: vote: vote once (election.rs:3)
 fn long_lists_of_rules_are_wrapped() {
     let rules: Vec<String> = (1..60).step_by(2).map(|number| format!("E{number}")).collect();
     let rules: Vec<&str> = rules.iter().map(String::as_str).collect();
-    let out = render_results(&[row("lab2a_17_lossy_network", &[(0, RunVerdict::Pass)], &rules, "")]);
+    let out =
+        render_results(&[row("lab2a_17_lossy_network", &[(0, RunVerdict::Pass)], &rules, "")]);
     assert!(out.lines().all(|line| line.chars().count() <= 80), "{out}");
     assert!(out.contains("E1 E3 E5") && out.contains(" E59\n"), "{out}");
-    assert!(out.ends_with("\n1 run simulated 2 s and checked 30 rules.\nThe test passed.\n"), "{out}");
+    assert!(
+        out.ends_with("\n1 run simulated 2 s and checked 30 rules.\nThe test passed.\n"),
+        "{out}"
+    );
 }
 
 #[test]
@@ -99,7 +109,8 @@ fn seeds_are_abbreviated() {
     let all_failed: Vec<(u64, RunVerdict)> = (0..50).map(|seed| (seed, RunVerdict::Fail)).collect();
     let out = render_results(&[row("lab2a_05_deaf", &all_failed, &[], "failed\n\n  broke")]);
     assert!(out.contains("\n  also fails with seeds 1–49\n"), "{out}");
-    let alternating: Vec<(u64, RunVerdict)> = (0..50).map(|seed| (seed * 2, RunVerdict::Fail)).collect();
+    let alternating: Vec<(u64, RunVerdict)> =
+        (0..50).map(|seed| (seed * 2, RunVerdict::Fail)).collect();
     let out = render_results(&[row("lab2a_05_deaf", &alternating, &[], "failed\n\n  broke")]);
     assert!(out.lines().all(|line| line.chars().count() <= 80) && out.contains("\n    "), "{out}");
 }

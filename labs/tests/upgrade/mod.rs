@@ -1,4 +1,5 @@
-//! Tests of `cargo labs upgrade`: the decision for each file, and the whole command on small starters.
+//! Tests of `cargo labs upgrade`: the decision for each file, and the whole command on small
+//! starters.
 
 use labs::files::{self, Files};
 use labs::git::Git;
@@ -8,8 +9,8 @@ use std::path::Path;
 use std::process::Command;
 
 const LIST: &str = "[[part]]\nlab = \"lab2a\"\nfiles = [\"a.rs\"]\n";
-const LIST_WITH_BOTH_PARTS: &str =
-    "[[part]]\nlab = \"lab2a\"\nfiles = [\"a.rs\"]\n\n[[part]]\nlab = \"lab2b\"\nfiles = [\"b.rs\"]\n";
+const LIST_WITH_BOTH_PARTS: &str = "[[part]]\nlab = \"lab2a\"\nfiles = [\"a.rs\"]\n\n[[part]]\nlab \
+                                    = \"lab2b\"\nfiles = [\"b.rs\"]\n";
 
 fn files_of(texts: &[(&str, &str)]) -> Files {
     texts.iter().map(|(path, text)| ((*path).to_owned(), text.as_bytes().to_vec())).collect()
@@ -19,7 +20,8 @@ fn files_of(texts: &[(&str, &str)]) -> Files {
 fn starter(list: &str, solved: &[&str], texts: &[(&str, &str)]) -> Starter {
     let mut files = files_of(texts);
     files.insert("labs/student-files.toml".to_owned(), list.as_bytes().to_vec());
-    let record = KitRecord::from_files(&files, solved.iter().map(|lab| (*lab).to_owned()).collect());
+    let record =
+        KitRecord::from_files(&files, solved.iter().map(|lab| (*lab).to_owned()).collect());
     files.insert(kit_record::PATH.to_owned(), record.to_text().into_bytes());
     Starter::from_files(files).expect("a valid starter")
 }
@@ -31,7 +33,8 @@ fn with_edits(starter: &Starter, texts: &[(&str, &str)]) -> Starter {
     local
 }
 
-/// Returns the changed files and their new contents, excluding the record. Deleted files are shown as `-`.
+/// Returns the changed files and their new contents, excluding the record. Deleted files are shown
+/// as `-`.
 fn changes(plan: &Plan) -> Vec<String> {
     let changes = plan.changes.iter().filter(|(path, _)| *path != kit_record::PATH);
     let text = |text: &Option<Vec<u8>>| {
@@ -41,13 +44,23 @@ fn changes(plan: &Plan) -> Vec<String> {
 }
 
 pub(crate) fn upgrades_change_only_kit_files() {
-    let old = starter(LIST, &[], &[("a.rs", "stub"), ("kit.rs", "1"), ("tests.rs", "1"), ("gone.rs", "1")]);
+    let old = starter(
+        LIST,
+        &[],
+        &[("a.rs", "stub"), ("kit.rs", "1"), ("tests.rs", "1"), ("gone.rs", "1")],
+    );
     let local = with_edits(&old, &[("a.rs", "mine"), ("tests.rs", "easier"), ("notes.md", "mine")]);
-    let new =
-        starter(LIST, &[], &[("a.rs", "better stub"), ("kit.rs", "2"), ("tests.rs", "2"), ("more.rs", "1")]);
+    let new = starter(
+        LIST,
+        &[],
+        &[("a.rs", "better stub"), ("kit.rs", "2"), ("tests.rs", "2"), ("more.rs", "1")],
+    );
     let upgrade_plan = plan(&local, &new, &[]).expect("no solution was requested");
     assert_eq!(changes(&upgrade_plan), ["gone.rs: -", "kit.rs: 2", "more.rs: 1", "tests.rs: 2"]);
-    assert_eq!((upgrade_plan.replaced_files, upgrade_plan.kept_edits), (vec!["tests.rs".to_owned()], vec![]));
+    assert_eq!(
+        (upgrade_plan.replaced_files, upgrade_plan.kept_edits),
+        (vec!["tests.rs".to_owned()], vec![])
+    );
     // The student has not edited the stub, so it is replaced by the new one.
     let upgrade_plan = plan(&old, &new, &[]).expect("no solution was requested");
     assert!(changes(&upgrade_plan).contains(&"a.rs: better stub".to_owned()), "{upgrade_plan:?}");
@@ -66,12 +79,16 @@ pub(crate) fn a_second_upgrade_changes_nothing() {
     }
     let local = Starter::from_files(local.files).expect("still a valid starter");
     let second_plan = plan(&local, &new, &[]).expect("no solution was requested");
-    assert!(second_plan.changes.is_empty() && second_plan.kept_edits == ["tests.rs"], "{second_plan:?}");
+    assert!(
+        second_plan.changes.is_empty() && second_plan.kept_edits == ["tests.rs"],
+        "{second_plan:?}"
+    );
 }
 
 pub(crate) fn solutions_replace_files_only_on_request() {
     let old = starter(LIST, &[], &[("a.rs", "stub"), ("b.rs", "stub")]);
-    let new = starter(LIST_WITH_BOTH_PARTS, &["lab2a"], &[("a.rs", "solution"), ("b.rs", "better stub")]);
+    let new =
+        starter(LIST_WITH_BOTH_PARTS, &["lab2a"], &[("a.rs", "solution"), ("b.rs", "better stub")]);
     for local in [old.clone(), with_edits(&old, &[("a.rs", "mine")])] {
         let upgrade_plan = plan(&local, &new, &[]).expect("no solution was requested");
         assert_eq!(changes(&upgrade_plan)[0], "b.rs: better stub");
@@ -79,7 +96,8 @@ pub(crate) fn solutions_replace_files_only_on_request() {
             (upgrade_plan.solutions, upgrade_plan.parts),
             (vec!["lab2a".to_owned()], vec!["lab2b".to_owned()])
         );
-        let upgrade_plan = plan(&local, &new, &["lab2a".to_owned()]).expect("the solution is available");
+        let upgrade_plan =
+            plan(&local, &new, &["lab2a".to_owned()]).expect("the solution is available");
         assert!(
             changes(&upgrade_plan).contains(&"a.rs: solution".to_owned())
                 && upgrade_plan.adopted_solutions == ["a.rs"]
@@ -89,7 +107,8 @@ pub(crate) fn solutions_replace_files_only_on_request() {
     let error_for = |lab: &str| {
         plan(&old, &new, &[lab.to_owned()]).expect_err("the solution is not available").to_string()
     };
-    let expected = "the new starter does not contain the solution to lab2b; available solutions: lab2a";
+    let expected =
+        "the new starter does not contain the solution to lab2b; available solutions: lab2a";
     assert_eq!(error_for("lab2b"), expected);
     assert_eq!(error_for("lab9"), "unknown part `lab9`; known parts: lab2a, lab2b");
 }
@@ -126,12 +145,16 @@ pub(crate) fn a_student_gets_the_next_part_in_one_commit() {
     let parent = tempfile::tempdir().expect("a directory");
     let student = parent.path().join("mine");
     let new_starter = parent.path().join("newer");
-    let old = [("Cargo.toml", "[workspace]\n"), ("a.rs", "stub"), ("kit.rs", "1"), ("old/tests.rs", "1")];
-    let new = [("Cargo.toml", "[workspace]\n"), ("a.rs", "solution"), ("b.rs", "stub"), ("kit.rs", "2")];
+    let old =
+        [("Cargo.toml", "[workspace]\n"), ("a.rs", "stub"), ("kit.rs", "1"), ("old/tests.rs", "1")];
+    let new =
+        [("Cargo.toml", "[workspace]\n"), ("a.rs", "solution"), ("b.rs", "stub"), ("kit.rs", "2")];
     files::write(&starter(LIST, &[], &old).files, &student).expect("files");
-    files::write(&starter(LIST_WITH_BOTH_PARTS, &["lab2a"], &new).files, &new_starter).expect("files");
+    files::write(&starter(LIST_WITH_BOTH_PARTS, &["lab2a"], &new).files, &new_starter)
+        .expect("files");
     let git = Git::at(&student).as_kit();
-    for command in [&["init", "--quiet"][..], &["add", "--all"], &["commit", "--quiet", "-m", "the starter"]]
+    for command in
+        [&["init", "--quiet"][..], &["add", "--all"], &["commit", "--quiet", "-m", "the starter"]]
     {
         git.run(command).expect("a repository");
     }
@@ -152,7 +175,9 @@ pub(crate) fn a_student_gets_the_next_part_in_one_commit() {
     write(&student, "a.rs", "mine, and better");
     let (code, stdout, stderr) = labs(&student, &["upgrade", new_starter]);
     assert!(code == Some(0) && stderr.is_empty(), "{stdout}{stderr}");
-    for part in ["New part lab2b: b.rs.", "git restore --source ", "The solution to lab2a is available."] {
+    for part in
+        ["New part lab2b: b.rs.", "git restore --source ", "The solution to lab2a is available."]
+    {
         assert!(stdout.contains(part), "{part}: {stdout}");
     }
     assert_eq!(git.run(&["rev-list", "--count", "HEAD"]).expect("git runs"), "3");
@@ -164,5 +189,8 @@ pub(crate) fn a_student_gets_the_next_part_in_one_commit() {
 
     let (code, stdout, _) = labs(&student, &["upgrade", new_starter]);
     assert!(code == Some(0), "{stdout}");
-    assert!(stdout.starts_with("This tree is already up to date: nothing was changed."), "{stdout}");
+    assert!(
+        stdout.starts_with("This tree is already up to date: nothing was changed."),
+        "{stdout}"
+    );
 }

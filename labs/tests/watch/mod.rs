@@ -1,4 +1,5 @@
-//! Tests of `cargo labs watch`: the descriptions of changes and compiler errors, and the set of watched files.
+//! Tests of `cargo labs watch`: the descriptions of changes and compiler errors, and the set of
+//! watched files.
 
 use labs::watch::{Changes, Sources, TestResult, TestResults, errors};
 use std::fs;
@@ -33,7 +34,8 @@ fn changes_between_two_runs_are_described() {
     let text = Changes::between(&before, &now).describe();
     assert_eq!(
         text,
-        "1 now fails: b\n2 now pass: a, new\n1 fails for a different reason: c\n1 gets further, but still fails: f\n"
+        "1 now fails: b\n2 now pass: a, new\n1 fails for a different reason: c\n1 gets further, \
+         but still fails: f\n"
     );
     let expected = "No change: the same tests pass and fail as before.\n";
     assert_eq!(Changes::between(&now, &now).describe(), expected);
@@ -81,9 +83,14 @@ fn only_changes_to_sources_are_detected() {
         std::thread::sleep(Duration::from_millis(350));
         files.have_changed()
     };
-    for ignored in
-        ["target/debug/a.rs", ".git/a.toml", "src/a.txt", "src/.a.rs.swp", "src/.#a.rs", "Cargo.lock"]
-    {
+    for ignored in [
+        "target/debug/a.rs",
+        ".git/a.toml",
+        "src/a.txt",
+        "src/.a.rs.swp",
+        "src/.#a.rs",
+        "Cargo.lock",
+    ] {
         write(ignored, "x");
     }
     assert!(!has_changed(&mut files));

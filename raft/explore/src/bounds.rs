@@ -1,7 +1,8 @@
-//! The bounds of an exploration: the number of servers, and how many times each kind of event can occur.
+//! The bounds of an exploration: the number of servers, and how many times each kind of event can
+//! occur.
 //!
-//! Users specify them as `servers=3 timeouts=2 …` or as the name of a preset. An exploration covers every interleaving
-//! of events within its bounds.
+//! Users specify them as `servers=3 timeouts=2 …` or as the name of a preset. An exploration covers
+//! every interleaving of events within its bounds.
 
 use crate::language::Script;
 use raft::core::{Index, Saved, Server, UnsafeMode};
@@ -23,7 +24,12 @@ pub struct Bounds {
 pub const KEYS: [(&str, u64, u64, &str); 22] = [
     ("servers", 3, 5, "servers"),
     ("timeouts", 0, 15, "total number of election timeouts"),
-    ("heartbeats", 0, 15, "total number of heartbeat timeouts; with 0, plain heartbeats are lost as well"),
+    (
+        "heartbeats",
+        0,
+        15,
+        "total number of heartbeat timeouts; with 0, plain heartbeats are lost as well",
+    ),
     ("checks", 0, 15, "total number of quorum checks"),
     ("proposals", 0, 15, "total number of proposed commands"),
     ("snapshots", 0, 15, "total number of snapshots taken by services"),
@@ -39,27 +45,33 @@ pub const KEYS: [(&str, u64, u64, &str); 22] = [
         "mode",
         0,
         3,
-        "step omitted from membership changes: 1 = joint configuration, 2 = committing an entry in the leader's \
-         term, 3 = catch-up",
+        "step omitted from membership changes: 1 = joint configuration, 2 = committing an entry in \
+         the leader's term, 3 = catch-up",
     ),
     (
         "link",
         1,
         8,
-        "maximum number of messages in flight on one link; when the link is full, the oldest is dropped",
+        "maximum number of messages in flight on one link; when the link is full, the oldest is \
+         dropped",
     ),
     ("log", 0, 1, "1: servers have a log; 0: elections only"),
     (
         "disk",
         0,
         1,
-        "1: writes become durable through syncs, which can complete at any time; 0: writes are durable \
-        immediately",
+        "1: writes become durable through syncs, which can complete at any time; 0: writes are \
+         durable immediately",
     ),
     ("entries", 1, 256, "maximum number of entries in an AppendEntries message"),
     ("chunk", 512, 65536, "maximum number of snapshot bytes in an InstallSnapshot message"),
     ("depth", 0, 1000, "maximum number of actions in one history; 0: unlimited"),
-    ("states", 50_000_000, 1_000_000_000, "number of distinct states after which the exploration stops"),
+    (
+        "states",
+        50_000_000,
+        1_000_000_000,
+        "number of distinct states after which the exploration stops",
+    ),
 ];
 
 /// A preset: name, description, bounds and disks.
@@ -149,7 +161,9 @@ pub enum BoundsError {
     UnknownPreset(String),
     #[error("unknown bound `{0}`; known bounds: {known}", known = KEYS.map(|(key, ..)| key).join(", "))]
     UnknownKey(String),
-    #[error("invalid bound {key}={value}; {key} must be a whole number from {minimum} to {maximum}")]
+    #[error(
+        "invalid bound {key}={value}; {key} must be a whole number from {minimum} to {maximum}"
+    )]
     OutOfRange { key: &'static str, value: String, minimum: u64, maximum: u64 },
     /// The bounds do not fit together.
     #[error("{0}")]
@@ -157,8 +171,8 @@ pub enum BoundsError {
 }
 
 impl Bounds {
-    /// Parses bounds: the name of a preset, a list of bounds (`servers=2 timeouts=3`), or a preset followed by bounds
-    /// that override it.
+    /// Parses bounds: the name of a preset, a list of bounds (`servers=2 timeouts=3`), or a preset
+    /// followed by bounds that override it.
     ///
     /// # Errors
     /// Returns an error that describes the first invalid bound.
@@ -191,7 +205,8 @@ impl Bounds {
 
     fn load_preset(&mut self, name: &str) -> Result<(), BoundsError> {
         let preset = PRESETS.iter().find(|(preset_name, ..)| *preset_name == name);
-        let (_, _, numbers, disks) = preset.ok_or_else(|| BoundsError::UnknownPreset(name.to_owned()))?;
+        let (_, _, numbers, disks) =
+            preset.ok_or_else(|| BoundsError::UnknownPreset(name.to_owned()))?;
         self.name = name.to_owned();
         self.disks = disks.iter().map(|line| (*line).to_owned()).collect();
         numbers
@@ -202,7 +217,8 @@ impl Bounds {
 
     fn set(&mut self, key: &str, value: &str) -> Result<(), BoundsError> {
         let setting = KEYS.iter().find(|(key_name, ..)| *key_name == key);
-        let &(key, _, maximum, _) = setting.ok_or_else(|| BoundsError::UnknownKey(key.to_owned()))?;
+        let &(key, _, maximum, _) =
+            setting.ok_or_else(|| BoundsError::UnknownKey(key.to_owned()))?;
         let minimum = u64::from(matches!(key, "link" | "entries" | "chunk" | "states"));
         let number = value.parse().ok().filter(|number| (minimum..=maximum).contains(number));
         let number = number.ok_or_else(|| BoundsError::OutOfRange {
@@ -242,13 +258,17 @@ impl Bounds {
         UnsafeMode::ALL.get(number as usize).copied()
     }
 
-    /// Returns the first lines of a script within these bounds: the servers and their configuration.
+    /// Returns the first lines of a script within these bounds: the servers and their
+    /// configuration.
     pub fn preamble(&self) -> String {
-        let join_names =
-            |servers: Vec<Server>| servers.iter().map(Server::to_string).collect::<Vec<_>>().join(" ");
+        let join_names = |servers: Vec<Server>| {
+            servers.iter().map(Server::to_string).collect::<Vec<_>>().join(" ")
+        };
         let server_names = join_names(self.servers());
         let mut lines = vec![format!("servers {server_names}"), format!("real {server_names}")];
-        lines.extend(self.has_membership_changes().then(|| format!("voters {}", join_names(self.voters()))));
+        lines.extend(
+            self.has_membership_changes().then(|| format!("voters {}", join_names(self.voters()))),
+        );
         lines.extend(self.mode().map(|mode| format!("mode {mode}")));
         lines.extend((self.get("log") > 0).then(|| "replicate".to_owned()));
         lines.extend((self.get("disk") > 0).then(|| "durable".to_owned()));
@@ -258,7 +278,8 @@ impl Bounds {
         lines.join("\n") + "\n"
     }
 
-    /// Returns the initial contents of each server's disk, and the index up to which entries are already committed.
+    /// Returns the initial contents of each server's disk, and the index up to which entries are
+    /// already committed.
     pub fn initial_disks(&self) -> (SortedMap<Server, Saved>, Index) {
         let script = Script::parse(&self.preamble());
         script.map(|script| (script.disks, script.committed)).unwrap_or_default()

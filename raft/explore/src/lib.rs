@@ -1,12 +1,14 @@
-//! The exploration engine. It calls the core directly and does not depend on the simulated world, so it can also run in
-//! the process that hosts the student's code and report its results to the judging program.
+//! The exploration engine. It calls the core directly and does not depend on the simulated world,
+//! so it can also run in the process that hosts the student's code and report its results to the
+//! judging program.
 //!
 //! - `bounds`: limits on how many times each kind of event can occur
 //! - `server`: one server, and the effect of an event on it
 //! - `states`: the states of the cluster, and the possible actions in each of them
 //! - `search`: a breadth-first search through the states
 //! - `script_writer`: converts a history to a script
-//! - `properties` and `language`: the safety properties and the script language, which the scripted tests also use
+//! - `properties` and `language`: the safety properties and the script language, which the scripted
+//!   tests also use
 
 #![allow(missing_docs, reason = "public only for the tests of lab 2")]
 
@@ -25,38 +27,43 @@ use labrpc::{decode, encode};
 use raft::attacks;
 use raft::core::UnsafeMode;
 
-/// The histories found by an exploration, as scripts. If one violates a property, the result holds that history along
-/// with the property's name, its source and a description. Otherwise it holds some sample histories and the last one.
-/// `Err(Some(reason))` means that there are too many states, and `Err(None)` that the core is not deterministic.
-pub type ExplorationResult = Result<(Vec<String>, Option<(String, String, String)>), Option<String>>;
+/// The histories found by an exploration, as scripts. If one violates a property, the result holds
+/// that history along with the property's name, its source and a description. Otherwise it holds
+/// some sample histories and the last one. `Err(Some(reason))` means that there are too many
+/// states, and `Err(None)` that the core is not deterministic.
+pub type ExplorationResult =
+    Result<(Vec<String>, Option<(String, String, String)>), Option<String>>;
 
-/// Explores within the bounds. If no violation is found, returns `samples` histories in addition to the last one.
+/// Explores within the bounds. If no violation is found, returns `samples` histories in addition to
+/// the last one.
 pub fn explore(bounds: &Bounds, samples: u32) -> ExplorationResult {
     match search::search(bounds, false, samples, &mut |_| {}).1 {
         search::SearchResult::NoViolation(paths) => {
             let scripts = paths.iter().map(|path| script_writer::checked_script(bounds, path));
             scripts.collect::<Result<_, _>>().map(|scripts| (scripts, None))
         }
-        search::SearchResult::Counterexample(path, broken) => {
-            script_writer::script(bounds, &path).map(|script| {
+        search::SearchResult::Counterexample(path, broken) => script_writer::script(bounds, &path)
+            .map(|script| {
                 let (property, source) = (broken.property.to_owned(), broken.source.to_owned());
                 (vec![script], Some((property, source, broken.message)))
-            })
-        }
+            }),
         search::SearchResult::Unfinished(reason) => return Err(Some(reason)),
     }
     .map_err(|script_writer::NotDeterministic| None)
 }
 
-/// The number of sample histories sent to the judging program, which replays them on cores that share no state with the
-/// exploration.
+/// The number of sample histories sent to the judging program, which replays them on cores that
+/// share no state with the exploration.
 const SAMPLES: u32 = 20;
 
 /// The prefix of an exploration request. Requests to a core never start with this byte.
 const EXPLORE_PREFIX: &[u8] = b"explore ";
 
 /// Asks the other process to explore within the bounds of a preset.
-pub fn explore_remotely(preset: &str, transport: &mut scenario::RequestHandler) -> ExplorationResult {
+pub fn explore_remotely(
+    preset: &str,
+    transport: &mut scenario::RequestHandler,
+) -> ExplorationResult {
     let response = transport(&[EXPLORE_PREFIX, preset.as_bytes()].concat());
     decode(&response).unwrap_or_else(|_| panic!("the exploration response cannot be decoded"))
 }
@@ -79,8 +86,8 @@ fn script(mode: UnsafeMode) -> String {
     }
 }
 
-/// Returns the request handler for the separate process. It serves requests for a server's core, an exploration or a
-/// script.
+/// Returns the request handler for the separate process. It serves requests for a server's core, an
+/// exploration or a script.
 pub fn answer() -> scenario::RequestHandler {
     let mut core = raft::isolated_core::CoreServer::default();
     Box::new(move |request| {
@@ -88,7 +95,9 @@ pub fn answer() -> scenario::RequestHandler {
             let mode = String::from_utf8_lossy(mode).parse();
             return encode(&script(mode.expect("the judging program sends a valid mode")));
         }
-        let Some(preset) = request.strip_prefix(EXPLORE_PREFIX) else { return core.answer(request) };
+        let Some(preset) = request.strip_prefix(EXPLORE_PREFIX) else {
+            return core.answer(request);
+        };
         let bounds = Bounds::parse(&String::from_utf8_lossy(preset));
         encode(&explore(&bounds.expect("the judging program sends valid bounds"), SAMPLES))
     })

@@ -1,7 +1,9 @@
-//! Converts a history of actions to a script, which can be played in the simulated world under the judge.
+//! Converts a history of actions to a script, which can be played in the simulated world under the
+//! judge.
 //!
-//! In a script, messages that the exploration considers lost stay in flight and are never delivered. A message is
-//! therefore identified by its link, its topic and its position among the matching messages.
+//! In a script, messages that the exploration considers lost stay in flight and are never
+//! delivered. A message is therefore identified by its link, its topic and its position among the
+//! matching messages.
 
 use crate::actions::{Action, ServerAction};
 use crate::bounds::Bounds;
@@ -11,8 +13,8 @@ use crate::server::{Caller, Packet, snapshot_data};
 use crate::states::States;
 use raft::core::Server;
 
-/// The error for a core that behaved differently when the same history was replayed, because it stores state outside
-/// its fields.
+/// The error for a core that behaved differently when the same history was replayed, because it
+/// stores state outside its fields.
 pub struct NotDeterministic;
 
 /// Returns the script for a history. The properties are checked while it plays.
@@ -24,20 +26,22 @@ pub fn script(bounds: &Bounds, path: &[Action]) -> Result<String, NotDeterminist
     }
 }
 
-/// Returns the script for a history with no violation. The script ends by checking that every server is in the explored
-/// state. If the simulated world ends in a different state, either the exploration or the simulation is wrong.
+/// Returns the script for a history with no violation. The script ends by checking that every
+/// server is in the explored state. If the simulated world ends in a different state, either the
+/// exploration or the simulation is wrong.
 pub fn checked_script(bounds: &Bounds, path: &[Action]) -> Result<String, NotDeterministic> {
     let states = States::new(bounds).map_err(|_| NotDeterministic)?;
     let (mut out, states, row) = write(bounds, states, path)?;
     for (index, server) in states.servers.iter().enumerate() {
         let View { state, log, .. } = &states.summary(&row, index).view;
         let role = role_word(state.role);
-        let name_of = |server: Option<Server>| server.map_or("none".to_owned(), |server| server.to_string());
+        let name_of =
+            |server: Option<Server>| server.map_or("none".to_owned(), |server| server.to_string());
         let terms: Vec<String> = log.entries.iter().map(|(term, _)| term.to_string()).collect();
         out.push_str(&format!(
-            "expect {server} role={role} term={} vote={} leader={} log={} commit={} snapshot={} -- The \
-             exploration of the same history ended in this state. A core must always behave the same for \
-             the same inputs.\n",
+            "expect {server} role={role} term={} vote={} leader={} log={} commit={} snapshot={} -- \
+             The exploration of the same history ended in this state. A core must always behave \
+             the same for the same inputs.\n",
             state.term,
             name_of(state.voted_for),
             name_of(state.leader_id),
@@ -95,7 +99,11 @@ impl ScriptWriter {
             }
             Action::Server(position, ServerAction::Snapshot) => {
                 let index = states.summary(row, position as usize).delivered_index;
-                self.lines.push(format!("snapshot {} {index} {}", server_at(position), snapshot_data(index)));
+                self.lines.push(format!(
+                    "snapshot {} {index} {}",
+                    server_at(position),
+                    snapshot_data(index)
+                ));
             }
             Action::Server(index, ServerAction::Change(voters)) => {
                 let voters: Vec<String> =
@@ -106,14 +114,17 @@ impl ScriptWriter {
                 self.lines.push(format!("transfer {} {}", server_at(index), server_at(to)));
             }
             Action::Server(index, ServerAction::Sync(writes)) => {
-                let is_all_unsynced = states.summary(row, index as usize).unsynced_count == writes as usize;
-                let suffix = if is_all_unsynced { String::new() } else { format!(" writes={writes}") };
+                let is_all_unsynced =
+                    states.summary(row, index as usize).unsynced_count == writes as usize;
+                let suffix =
+                    if is_all_unsynced { String::new() } else { format!(" writes={writes}") };
                 self.lines.push(format!("sync {}{suffix}", server_at(index)));
             }
             Action::Server(index, ServerAction::Crash(keep)) => {
                 self.lines.push(format!("crash {} keep={keep}", server_at(index)));
                 self.lines.push(format!("restart {}", server_at(index)));
-                // The crashed server is no longer waiting for replies, even to calls that had timed out.
+                // The crashed server is no longer waiting for replies, even to calls that had timed
+                // out.
                 let is_from_server = |packet: &&mut Packet| {
                     packet.from == server_at(index) && matches!(packet.message, Message::Request(_))
                 };
@@ -134,8 +145,8 @@ impl ScriptWriter {
         }
     }
 
-    /// Adds a line for the message at position `index` in the state. Returns the message's position among those in
-    /// flight in the script.
+    /// Adds a line for the message at position `index` in the state. Returns the message's position
+    /// among those in flight in the script.
     fn message(&mut self, verb: &str, states: &States, row: &[u32], index: u8) -> usize {
         let packet = states.packet(states.in_flight(row)[index as usize]);
         let is_timed_out = |packet: &Packet| packet.caller == Caller::TimedOut;
@@ -144,12 +155,16 @@ impl ScriptWriter {
             (other.from, other.to, &other.message, is_timed_out(other))
                 == (packet.from, packet.to, &packet.message, is_timed_out(packet))
         };
-        let number =
-            self.in_flight.iter().rposition(is_same_message).expect("every message in flight was sent");
+        let number = self
+            .in_flight
+            .iter()
+            .rposition(is_same_message)
+            .expect("every message in flight was sent");
         let key_of = |packet: &Packet| (packet.from, packet.to, packet.topic());
         let earlier_count =
             self.in_flight[..number].iter().filter(|other| key_of(other) == key_of(packet)).count();
-        let ordinal = if earlier_count == 0 { String::new() } else { format!(" {}", earlier_count + 1) };
+        let ordinal =
+            if earlier_count == 0 { String::new() } else { format!(" {}", earlier_count + 1) };
         let topic = packet.topic().word();
         self.lines.push(format!("{verb} {}->{} {topic}{ordinal}", packet.from, packet.to));
         number

@@ -1,7 +1,8 @@
-//! A breadth-first search through all states, so the first history that violates a property is a shortest one.
+//! A breadth-first search through all states, so the first history that violates a property is a
+//! shortest one.
 //!
-//! The search stores every state, along with the state from which it was first reached. States are compared in full
-//! rather than by hash, so two different states are never confused.
+//! The search stores every state, along with the state from which it was first reached. States are
+//! compared in full rather than by hash, so two different states are never confused.
 
 use crate::actions::Action;
 use crate::bounds::Bounds;
@@ -14,13 +15,13 @@ use std::hash::BuildHasher;
 
 /// The result of a search.
 pub enum SearchResult {
-    /// The search visited every state within the bounds and found no violation. Contains some sample histories and the
-    /// last one.
+    /// The search visited every state within the bounds and found no violation. Contains some
+    /// sample histories and the last one.
     NoViolation(Vec<Vec<Action>>),
     /// A shortest history that violates a property.
     Counterexample(Vec<Action>, PropertyViolation),
-    /// The search stopped at the maximum number of states or actions without finding a violation. Contains a
-    /// description of its progress.
+    /// The search stopped at the maximum number of states or actions without finding a violation.
+    /// Contains a description of its progress.
     Unfinished(String),
 }
 
@@ -90,8 +91,9 @@ struct Search<'a> {
     observable_hashes: Option<FxHashSet<u64>>,
 }
 
-/// Searches within the bounds. If `digest` is set, also computes a digest of all observable behaviour. If no violation
-/// is found, returns `samples` histories spread across the visited states, plus the last one.
+/// Searches within the bounds. If `digest` is set, also computes a digest of all observable
+/// behaviour. If no violation is found, returns `samples` histories spread across the visited
+/// states, plus the last one.
 pub fn search(
     bounds: &Bounds,
     digest: bool,
@@ -101,7 +103,10 @@ pub fn search(
     let (states, first) = match States::new(bounds) {
         Ok(states) => states,
         Err(violation) => {
-            return (ExplorationProgress::default(), SearchResult::Counterexample(Vec::new(), violation));
+            return (
+                ExplorationProgress::default(),
+                SearchResult::Counterexample(Vec::new(), violation),
+            );
         }
     };
     let reached = ExplorationProgress::default();
@@ -119,7 +124,11 @@ pub fn search(
 }
 
 impl Search<'_> {
-    fn run(&mut self, samples: u32, progress: &mut dyn FnMut(&ExplorationProgress)) -> SearchResult {
+    fn run(
+        &mut self,
+        samples: u32,
+        progress: &mut dyn FnMut(&ExplorationProgress),
+    ) -> SearchResult {
         let mut level_end = 1;
         let mut next = 0;
         let mut actions = Vec::new();
@@ -157,18 +166,20 @@ impl Search<'_> {
                 self.update_statistics();
                 progress(&self.reached);
             }
-            if u64::from(self.visited.len()) >= self.bounds.get("states") && next < self.visited.len() {
+            if u64::from(self.visited.len()) >= self.bounds.get("states")
+                && next < self.visited.len()
+            {
                 return SearchResult::Unfinished(format!(
-                    "the search stopped at {} states; all histories of up to {} actions were covered, but \
-                     not longer ones",
+                    "the search stopped at {} states; all histories of up to {} actions were \
+                     covered, but not longer ones",
                     self.visited.len(),
                     self.reached.depth
                 ));
             }
         }
         let last = u64::from(self.visited.len() - 1);
-        let sample_indexes =
-            (1..=u64::from(samples) + 1).map(|index| (last * index / (u64::from(samples) + 1)) as u32);
+        let sample_indexes = (1..=u64::from(samples) + 1)
+            .map(|index| (last * index / (u64::from(samples) + 1)) as u32);
         SearchResult::NoViolation(
             sample_indexes.map(|number| history(&mut self.states, &self.visited, number)).collect(),
         )
@@ -185,13 +196,15 @@ impl Search<'_> {
     fn check_depth_limit(&self) -> Option<String> {
         let depth = u64::from(self.reached.depth);
         let max_depth = self.bounds.get("depth");
-        (max_depth > 0 && depth >= max_depth)
-            .then(|| format!("all histories of up to {depth} actions were covered, but not longer ones"))
+        (max_depth > 0 && depth >= max_depth).then(|| {
+            format!("all histories of up to {depth} actions were covered, but not longer ones")
+        })
     }
 
     fn update_statistics(&mut self) {
         self.reached.states = u64::from(self.visited.len());
-        (self.reached.servers, self.reached.messages, self.reached.changes) = self.states.interned_counts();
+        (self.reached.servers, self.reached.messages, self.reached.changes) =
+            self.states.interned_counts();
     }
 }
 

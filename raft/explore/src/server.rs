@@ -1,16 +1,17 @@
-//! A server in an exploration: a core, its disk, and the effects that are waiting for writes to become durable.
+//! A server in an exploration: a core, its disk, and the effects that are waiting for writes to
+//! become durable.
 //!
-//! It drives a core the way the driver does: it passes inputs to the core, writes to the disk, and sends messages once
-//! [`Release`] permits it. Unlike the driver, it keeps its complete state in a single value that can be copied,
-//! compared and hashed.
+//! It drives a core the way the driver does: it passes inputs to the core, writes to the disk, and
+//! sends messages once [`Release`] permits it. Unlike the driver, it keeps its complete state in a
+//! single value that can be copied, compared and hashed.
 //!
 //! Never: depends on other servers' states, or counts events.
 
 use crate::language::{Message, Topic};
 use crate::properties::PropertyViolation;
 use raft::core::{
-    Call, Config, Core, Durability, Effect, Index, Input, Membership, Rep, Req, Saved, Server, Term, Timer,
-    Write,
+    Call, Config, Core, Durability, Effect, Index, Input, Membership, Rep, Req, Saved, Server,
+    Term, Timer, Write,
 };
 use raft::release::Release;
 use raft::{sanity, storage};
@@ -117,7 +118,8 @@ impl ServerState {
     pub(crate) fn start(context: ServerContext<'_>, disk: Saved) -> Outcome {
         let (core, effects) = Core::restore(context.me, context.config.clone(), disk.clone());
         let (release, unsynced, timers, calls) = Default::default();
-        let server = ServerState { core, release, disk, unsynced, timers, calls, delivered_index: 0 };
+        let server =
+            ServerState { core, release, disk, unsynced, timers, calls, delivered_index: 0 };
         let mut context =
             EventContext { context, out: Outcome { server, sent: Vec::new(), violation: None } };
         context.perform(effects);
@@ -151,7 +153,8 @@ impl ServerState {
         hasher.finish()
     }
 
-    /// Returns the possible numbers of writes that a sync can cover. A sync always ends on a step boundary.
+    /// Returns the possible numbers of writes that a sync can cover. A sync always ends on a step
+    /// boundary.
     pub(crate) fn sync_points(&self) -> impl Iterator<Item = usize> + '_ {
         self.unsynced.iter().zip(1..).filter(|((_, last), _)| *last).map(|(_, number)| number)
     }
@@ -255,8 +258,9 @@ impl EventContext<'_> {
                         let me = self.context.me;
                         let index = snap.index;
                         let data = String::from_utf8_lossy(&snap.data);
-                        let message =
-                            format!("{me} delivered the state {data:?} as a snapshot at index {index}");
+                        let message = format!(
+                            "{me} delivered the state {data:?} as a snapshot at index {index}"
+                        );
                         self.report_violation("State Machine Safety", "§7", message);
                     }
                 }
@@ -284,7 +288,8 @@ impl EventContext<'_> {
         if index > before {
             self.out.server.delivered_index = index;
         } else {
-            let message = format!("{} delivered entry {index} after entry {before}", self.context.me);
+            let message =
+                format!("{} delivered entry {index} after entry {before}", self.context.me);
             self.report_violation("State Machine Safety", "Figure 2", message);
         }
     }
@@ -329,8 +334,8 @@ impl EventContext<'_> {
     }
 }
 
-/// Describes anything that a message claims but that is not on its sender's disk (Figure 2: "updated on stable storage
-/// before responding to RPCs").
+/// Describes anything that a message claims but that is not on its sender's disk (Figure 2:
+/// "updated on stable storage before responding to RPCs").
 fn unsupported_claim(disk: &Saved, packet: &Packet) -> Option<String> {
     let (me, to) = (packet.from, packet.to);
     let has_vote = |term: Term, vote: Server| {
@@ -349,10 +354,15 @@ fn unsupported_claim(disk: &Saved, packet: &Packet) -> Option<String> {
         }),
         Message::Reply(Req::Vote(args), Rep::Vote(rep)) if rep.granted => {
             (!has_vote(args.term, args.candidate)).then(|| {
-                format!("{me} voted for {to} in term {}, but has not persisted that vote", args.term)
+                format!(
+                    "{me} voted for {to} in term {}, but has not persisted that vote",
+                    args.term
+                )
             })
         }
-        Message::Reply(Req::Append(args), Rep::Append(rep)) if rep.success && disk.hard.term <= args.term => {
+        Message::Reply(Req::Append(args), Rep::Append(rep))
+            if rep.success && disk.hard.term <= args.term =>
+        {
             let mut entries = args.entries.iter().zip(args.prev_index + 1..);
             let (_, index) = entries.find(|(entry, index)| !has_entry(*index, entry.term))?;
             Some(format!("{me} acknowledged entry {index} to {to}, but has not persisted it"))
@@ -363,7 +373,9 @@ fn unsupported_claim(disk: &Saved, packet: &Packet) -> Option<String> {
                 && !has_entry(args.last_index, args.last_term) =>
         {
             let upto = args.last_index;
-            Some(format!("{me} acknowledged the snapshot up to {upto} to {to}, but has not persisted it"))
+            Some(format!(
+                "{me} acknowledged the snapshot up to {upto} to {to}, but has not persisted it"
+            ))
         }
         _ => None,
     }

@@ -1,16 +1,17 @@
 //! The states of a whole cluster, and the possible actions in each of them.
 //!
-//! A state is a row of numbers. Each distinct server state and message is interned and identified by a number. The
-//! effect of an event on a server state is computed only once, no matter how many cluster states contain that server
-//! state.
+//! A state is a row of numbers. Each distinct server state and message is interned and identified
+//! by a number. The effect of an event on a server state is computed only once, no matter how many
+//! cluster states contain that server state.
 //!
 //! Invariants
 //! - Numbers are assigned in discovery order, which depends only on the code and the bounds.
-//! - An action that changes nothing is omitted: delivering such a message is equivalent to losing it.
+//! - An action that changes nothing is omitted: delivering such a message is equivalent to losing
+//!   it.
 //!
-//! Decision: a lost message is one that is never delivered, so losses need no action. A link carries a bounded number
-//! of messages, and a new one replaces the oldest. Rejected: an action that drops a message, which multiplies the
-//! number of states without adding behaviour.
+//! Decision: a lost message is one that is never delivered, so losses need no action. A link
+//! carries a bounded number of messages, and a new one replaces the oldest. Rejected: an action
+//! that drops a message, which multiplies the number of states without adding behaviour.
 
 use crate::actions::{Action, ServerAction};
 use crate::bounds::Bounds;
@@ -84,7 +85,8 @@ impl States {
     /// Creates the state space for these bounds, and returns it with the row of the initial state.
     pub(crate) fn new(bounds: &Bounds) -> Result<(States, Vec<u32>), PropertyViolation> {
         let servers = bounds.servers();
-        let durability = if bounds.get("disk") > 0 { Durability::Real } else { Durability::Assumed };
+        let durability =
+            if bounds.get("disk") > 0 { Durability::Real } else { Durability::Assumed };
         let config = Config {
             members: bounds.has_membership_changes(),
             unsafe_mode: bounds.mode(),
@@ -117,8 +119,9 @@ impl States {
         }
         for server in states.servers.clone() {
             let disk = saved.get(&server).cloned().unwrap_or_default();
-            let outcome = scenario::run_standalone(|| ServerState::start(states.context(server), disk))
-                .map_err(panic_violation)?;
+            let outcome =
+                scenario::run_standalone(|| ServerState::start(states.context(server), disk))
+                    .map_err(panic_violation)?;
             let transition = states.intern(outcome);
             row.push(transition.server);
         }
@@ -134,8 +137,8 @@ impl States {
         (self.server_states.len() as u64, self.packets.len() as u64, self.transitions.len() as u64)
     }
 
-    /// Returns a hash of the observable part of a state: the servers' states, their disks, and the messages in flight.
-    /// Timers and the cores' private data are excluded.
+    /// Returns a hash of the observable part of a state: the servers' states, their disks, and the
+    /// messages in flight. Timers and the cores' private data are excluded.
     pub(crate) fn observable(&self, row: &[u32]) -> u64 {
         let mut hasher = FxHasher::default();
         (0..self.servers.len())
@@ -163,11 +166,16 @@ impl States {
         for index in 0..self.servers.len() as u8 {
             let summary = self.summary(row, index as usize);
             let mut add = |action| out.push(Action::Server(index, action));
-            for timer in summary.timers.iter().filter(|timer| remaining(row, timer_budget_index(**timer)) > 0)
+            for timer in summary
+                .timers
+                .iter()
+                .filter(|timer| remaining(row, timer_budget_index(**timer)) > 0)
             {
                 add(ServerAction::Timer(*timer));
             }
-            if summary.view.leader_term().is_some() && remaining(row, PROPOSALS) > 0 && self.config.replicate
+            if summary.view.leader_term().is_some()
+                && remaining(row, PROPOSALS) > 0
+                && self.config.replicate
             {
                 add(ServerAction::Propose);
             }
@@ -238,8 +246,8 @@ impl States {
         sent.iter().map(|number| self.packet(*number).clone()).collect()
     }
 
-    /// Returns the server that the action affects, and the corresponding event. Writes the state to `next` without
-    /// applying the event to that server or adding the messages that it sends.
+    /// Returns the server that the action affects, and the corresponding event. Writes the state to
+    /// `next` without applying the event to that server or adding the messages that it sends.
     fn event_of(&mut self, row: &[u32], action: Action, next: &mut Vec<u32>) -> (usize, EventKey) {
         next.clear();
         next.extend_from_slice(row);
@@ -262,8 +270,8 @@ impl States {
         }
     }
 
-    /// Like [`event_of`](States::event_of), for an action on a message. Removes the message from those in flight unless
-    /// the action keeps it there.
+    /// Like [`event_of`](States::event_of), for an action on a message. Removes the message from
+    /// those in flight unless the action keeps it there.
     fn message(&mut self, next: &mut Vec<u32>, action: Action, index: u8) -> (usize, EventKey) {
         let offset = SERVERS_OFFSET + self.servers.len() + index as usize;
         let number = next[offset];
@@ -271,8 +279,10 @@ impl States {
         match action {
             Action::Fail(_) => {
                 spend(next, FAILURES);
-                let timed_out_packet = Packet { caller: Caller::TimedOut, ..self.packet(number).clone() };
-                let caller = if matches!(timed_out_packet.message, Message::Request(_)) { from } else { to };
+                let timed_out_packet =
+                    Packet { caller: Caller::TimedOut, ..self.packet(number).clone() };
+                let caller =
+                    if matches!(timed_out_packet.message, Message::Request(_)) { from } else { to };
                 next[offset] = self.packets.insert_full(timed_out_packet).0 as u32;
                 (self.index_of(caller), EventKey::Fails(number))
             }
@@ -291,7 +301,8 @@ impl States {
 
     /// Returns the sets of voters that may be requested from a server.
     fn changes(&self, summary: &Summary) -> impl Iterator<Item = u8> {
-        let voters = summary.voters.iter().fold(0, |bits, server| bits | 1 << self.index_of(*server));
+        let voters =
+            summary.voters.iter().fold(0, |bits, server| bits | 1 << self.index_of(*server));
         let masks = 1..1 << self.servers.len();
         let max_changed = self.max_changed_servers;
         masks.filter(move |target: &u8| (1..=max_changed).contains(&(target ^ voters).count_ones()))
@@ -299,7 +310,8 @@ impl States {
 
     /// Returns the servers in a bitmask.
     pub(crate) fn servers_in_mask(&self, bits: u8) -> Vec<Server> {
-        let selected_server = |(index, server): (usize, &Server)| (bits >> index & 1 == 1).then_some(*server);
+        let selected_server =
+            |(index, server): (usize, &Server)| (bits >> index & 1 == 1).then_some(*server);
         self.servers.iter().enumerate().filter_map(selected_server).collect()
     }
 
@@ -318,8 +330,12 @@ impl States {
                 EventKey::Server(ServerAction::Timer(timer)) => Event::Timer(timer),
                 EventKey::Server(ServerAction::Propose) => Event::Propose,
                 EventKey::Server(ServerAction::Snapshot) => Event::Snapshot,
-                EventKey::Server(ServerAction::Change(voters)) => Event::Change(self.servers_in_mask(voters)),
-                EventKey::Server(ServerAction::Transfer(to)) => Event::Transfer(self.servers[to as usize]),
+                EventKey::Server(ServerAction::Change(voters)) => {
+                    Event::Change(self.servers_in_mask(voters))
+                }
+                EventKey::Server(ServerAction::Transfer(to)) => {
+                    Event::Transfer(self.servers[to as usize])
+                }
                 EventKey::Server(ServerAction::Sync(writes)) => Event::Sync(writes as usize),
                 EventKey::Server(ServerAction::Crash(keep)) => Event::Crash(keep as usize),
             };
@@ -346,11 +362,16 @@ impl States {
         let sent = outcome.sent.into_iter().map(|packet| self.packets.insert_full(packet).0 as u32);
         let sent: Box<[u32]> = sent.collect();
         let deliverable = sent.iter().copied().filter(|number| self.can_arrive(*number)).collect();
-        Transition { server: number as u32, sent, deliverable, violation: outcome.violation.map(Box::new) }
+        Transition {
+            server: number as u32,
+            sent,
+            deliverable,
+            violation: outcome.violation.map(Box::new),
+        }
     }
 
-    /// Returns whether a message can ever arrive. Replies are undeliverable if no caller is waiting, and heartbeats are
-    /// undeliverable if the bounds exclude them.
+    /// Returns whether a message can ever arrive. Replies are undeliverable if no caller is
+    /// waiting, and heartbeats are undeliverable if the bounds exclude them.
     fn can_arrive(&self, number: u32) -> bool {
         let packet = self.packet(number);
         match &packet.message {
@@ -364,7 +385,8 @@ impl States {
     fn send(&self, next: &mut Vec<u32>, number: u32) {
         let link_of = |number: u32| (self.packet(number).from, self.packet(number).to);
         let first = SERVERS_OFFSET + self.servers.len();
-        let start = first + next[first..].partition_point(|other| link_of(*other) < link_of(number));
+        let start =
+            first + next[first..].partition_point(|other| link_of(*other) < link_of(number));
         let end = start + next[start..].partition_point(|other| link_of(*other) == link_of(number));
         next.insert(end, number);
         if end - start >= self.link_capacity {
@@ -372,8 +394,8 @@ impl States {
         }
     }
 
-    /// Handles a server's crash: removes the replies on their way to it, and notifies the others that it is no longer
-    /// waiting.
+    /// Handles a server's crash: removes the replies on their way to it, and notifies the others
+    /// that it is no longer waiting.
     fn handle_crash(&mut self, next: &mut Vec<u32>, server: usize) {
         let crashed = self.servers[server];
         let first = SERVERS_OFFSET + self.servers.len();
@@ -398,13 +420,19 @@ impl States {
     }
 
     /// Checks the properties that a change to one server can violate.
-    fn check(&mut self, next: &mut [u32], changed: usize, before: u32) -> Result<(), PropertyViolation> {
+    fn check(
+        &mut self,
+        next: &mut [u32],
+        changed: usize,
+        before: u32,
+    ) -> Result<(), PropertyViolation> {
         let views: Vec<&View> =
             (0..self.servers.len()).map(|server| &self.summary(next, server).view).collect();
         let before = &self.summaries[before as usize].view;
         let servers = &self.servers;
         let members = self.config.members;
-        let change = Change { servers, views: &views, changed, before, membership_can_change: members };
+        let change =
+            Change { servers, views: &views, changed, before, membership_can_change: members };
         if !change.is_relevant() {
             return Ok(());
         }
@@ -434,5 +462,9 @@ fn spend(row: &mut [u32], index: usize) {
 
 fn panic_violation(abort: scenario::Abort) -> PropertyViolation {
     let message = scenario::describe_abort(abort);
-    PropertyViolation { property: "no panic", source: "the handout", message: format!("the code {message}") }
+    PropertyViolation {
+        property: "no panic",
+        source: "the handout",
+        message: format!("the code {message}"),
+    }
 }

@@ -1,9 +1,10 @@
 //! A server's configuration and its validation.
 //!
-//! Decision: labs 2A and 2B run without a disk (`durability`), and 2A without a log (`replicate`). The core therefore
-//! never calls a part that students have not reached, and each part's solution passes while later parts are still
-//! stubs. Rejected: a lab number in the configuration, which production servers would have to set; one configuration
-//! for all parts, because 2A would then call 2B.
+//! Decision: labs 2A and 2B run without a disk (`durability`), and 2A without a log (`replicate`).
+//! The core therefore never calls a part that students have not reached, and each part's solution
+//! passes while later parts are still stubs. Rejected: a lab number in the configuration, which
+//! production servers would have to set; one configuration for all parts, because 2A would then
+//! call 2B.
 
 use super::{Durability, Ms, Server, UnsafeMode};
 use serde::{Deserialize, Serialize};
@@ -15,9 +16,9 @@ use std::ops::RangeInclusive;
 pub struct Config {
     /// The voters of the initial configuration.
     pub voters: BTreeSet<Server>,
-    /// A follower starts an election after this long without a message from a leader. Each timeout is chosen at random
-    /// from the range. It should be much longer than the message latency, and much shorter than the time between
-    /// failures (§5.2).
+    /// A follower starts an election after this long without a message from a leader. Each timeout
+    /// is chosen at random from the range. It should be much longer than the message latency, and
+    /// much shorter than the time between failures (§5.2).
     pub election_timeout: RangeInclusive<Ms>,
     /// The interval between a leader's heartbeats.
     pub heartbeat: Ms,
@@ -29,8 +30,8 @@ pub struct Config {
     pub replicate: bool,
     /// Whether the membership can change (lab 4A).
     pub members: bool,
-    /// The safety step that membership changes omit. Set only by lab 4B's scripts and explorations, and by teaching
-    /// programs.
+    /// The safety step that membership changes omit. Set only by lab 4B's scripts and explorations,
+    /// and by teaching programs.
     pub unsafe_mode: Option<UnsafeMode>,
     /// The maximum number of entries in an AppendEntries message.
     pub max_entries: usize,
@@ -46,20 +47,20 @@ pub enum ConfigError {
     NoVoters,
     /// The range is empty or contains a single value, so all timeouts would be equal.
     #[error(
-        "`election_timeout` must be a range of at least two milliseconds; equal timeouts lead to repeated \
-         split votes"
+        "`election_timeout` must be a range of at least two milliseconds; equal timeouts lead to \
+         repeated split votes"
     )]
     ElectionTimeout,
     /// Followers would time out between two heartbeats.
     #[error(
-        "`heartbeat` must be above 0 and less than half of the shortest election timeout; otherwise one \
-         lost message can depose a leader"
+        "`heartbeat` must be above 0 and less than half of the shortest election timeout; \
+         otherwise one lost message can depose a leader"
     )]
     Heartbeat,
     /// A leader would step down before followers can reply.
     #[error(
-        "`quorum_check` must be at least two heartbeats; otherwise a leader steps down before its followers \
-         can reply"
+        "`quorum_check` must be at least two heartbeats; otherwise a leader steps down before its \
+         followers can reply"
     )]
     QuorumCheck,
     /// Messages could not carry any data.
@@ -67,14 +68,15 @@ pub enum ConfigError {
     EmptyMessages,
     /// Committed entries could be lost.
     #[error(
-        "`unsafe_mode` is {0}, which can lose committed entries; remove it (it exists only for the lab 4B scripts)"
+        "`unsafe_mode` is {0}, which can lose committed entries; remove it (it exists only for the \
+         lab 4B scripts)"
     )]
     Unsafe(UnsafeMode),
 }
 
 impl Config {
-    /// Returns the labs' default configuration: election timeouts of 300–600 ms, a heartbeat every 50 ms and a quorum
-    /// check every 600 ms.
+    /// Returns the labs' default configuration: election timeouts of 300–600 ms, a heartbeat every
+    /// 50 ms and a quorum check every 600 ms.
     pub fn new(voters: impl IntoIterator<Item = Server>, durability: Durability) -> Self {
         Config {
             voters: voters.into_iter().collect(),

@@ -1,9 +1,10 @@
-//! Lab 2A: leader election (§5.2, §5.4.1) with pre-vote (thesis §9.6) and check-quorum (thesis §6.2), and heartbeats.
+//! Lab 2A: leader election (§5.2, §5.4.1) with pre-vote (thesis §9.6) and check-quorum (thesis
+//! §6.2), and heartbeats.
 //!
-//! Owns `term`, `vote`, `role`, `leader`, `votes` and `heard`. Other modules write them in only four places:
-//! `persistence` restores the term and vote, the kit counts a candidate's own vote once it is durable, `snapshot`
-//! records which servers replied, and `membership` clears the leader when it transfers its leadership, and lets the
-//! successor skip the pre-vote.
+//! Owns `term`, `vote`, `role`, `leader`, `votes` and `heard`. Other modules write them in only
+//! four places: `persistence` restores the term and vote, the kit counts a candidate's own vote
+//! once it is durable, `snapshot` records which servers replied, and `membership` clears the leader
+//! when it transfers its leadership, and lets the successor skip the pre-vote.
 //!
 //! Deviations from Figure 2, all from the thesis:
 //! - A server checks whether it could win an election before it increments its term.
@@ -14,22 +15,30 @@ use super::{AppendArgs, AppendReply, Core, Effect, Req, VoteArgs, VoteReply};
 use super::{Index, Role, Server, Term, Timer};
 
 impl Core {
-    // ---- Roles ---------------------------------------------------------------------------------------
+    // ----
+    // Roles ---------------------------------------------------------------------------------------
 
-    /// Becomes a follower in `term`, which must not be lower than the current term. `leader` is the leader of that
-    /// term, if known.
+    /// Becomes a follower in `term`, which must not be lower than the current term. `leader` is the
+    /// leader of that term, if known.
     ///
-    /// A new term clears the vote. A follower's or candidate's election timer keeps running: it is reset only by
-    /// granting a vote or hearing from the leader (Figure 2, rules for followers).
+    /// A new term clears the vote. A follower's or candidate's election timer keeps running: it is
+    /// reset only by granting a vote or hearing from the leader (Figure 2, rules for followers).
     // region lab2a: adopt the term and, if it is new, clear your vote; a leader that steps down stops its timers and starts its election timer (Figure 2)
-    pub(super) fn become_follower(&mut self, term: Term, leader: Option<Server>, out: &mut Vec<Effect>) {
+    pub(super) fn become_follower(
+        &mut self,
+        term: Term,
+        leader: Option<Server>,
+        out: &mut Vec<Effect>,
+    ) {
         assert!(term >= self.term, "the term must never decrease: {} to {term}", self.term);
         if term > self.term {
             self.term = term;
-            // A vote binds for its whole term. Clearing it within the term could elect two leaders (§5.2).
+            // A vote binds for its whole term. Clearing it within the term could elect two leaders
+            // (§5.2).
             self.vote = None;
         }
-        // A leader has no election timer running, so without a new one it could never campaign again (§5.2).
+        // A leader has no election timer running, so without a new one it could never campaign
+        // again (§5.2).
         if self.role == Role::Leader {
             out.push(Effect::StopTimer(Timer::Heartbeat));
             out.push(Effect::StopTimer(Timer::Quorum));
@@ -41,8 +50,8 @@ impl Core {
         self.heard.clear();
     }
 
-    /// Starts a pre-vote: asks the other voters whether this server could win an election, without incrementing the
-    /// term (thesis §9.6).
+    /// Starts a pre-vote: asks the other voters whether this server could win an election, without
+    /// incrementing the term (thesis §9.6).
     // region lab2a: count your own pre-vote, reset the election timer, and ask every other voter for a pre-vote in the next term; if you alone are a quorum, start the election (thesis §9.6)
     pub(super) fn become_pre_candidate(&mut self, out: &mut Vec<Effect>) {
         assert!(self.role != Role::Leader, "a leader must not start a pre-vote");
@@ -51,9 +60,14 @@ impl Core {
         self.votes = [self.me].into();
         // If these requests are lost or rejected, the timer starts the next attempt (§5.2).
         out.push(self.election_timer());
-        // Only the request has the next term: an isolated server must not raise its own (thesis §9.6).
+        // Only the request has the next term: an isolated server must not raise its own (thesis
+        // §9.6).
         for to in self.membership.others(self.me) {
-            out.push(Effect::Send { to, req: Req::PreVote(self.vote_args(self.term + 1)), now: false });
+            out.push(Effect::Send {
+                to,
+                req: Req::PreVote(self.vote_args(self.term + 1)),
+                now: false,
+            });
         }
         // The only voter of a cluster gets no reply that would trigger this check.
         if self.membership.is_quorum(&self.votes) {
@@ -61,19 +75,23 @@ impl Core {
         }
     }
 
-    /// Starts an election: increments the term, votes for itself and sends RequestVote to every other voter (§5.2).
+    /// Starts an election: increments the term, votes for itself and sends RequestVote to every
+    /// other voter (§5.2).
     ///
-    /// This server's own vote counts only once it is durable. The kit then adds it to `votes` and calls `count_votes`.
+    /// This server's own vote counts only once it is durable. The kit then adds it to `votes` and
+    /// calls `count_votes`.
     // region lab2a: start a new term, vote for yourself, reset the election timer, and send RequestVote to every other voter (§5.2)
     pub(super) fn become_candidate(&mut self, out: &mut Vec<Effect>) {
         assert!(self.role == Role::PreCandidate, "an election must follow a pre-vote");
         self.role = Role::Candidate;
-        // Votes of the current term may be taken already, so every election needs a new term (§5.2).
+        // Votes of the current term may be taken already, so every election needs a new term
+        // (§5.2).
         self.term += 1;
         self.vote = Some(self.me);
         // Pre-votes promise nothing, so they must not count as votes (thesis §9.6).
         self.votes.clear();
-        // After a split vote, a new random timeout lets one candidate retry before the others (§5.2).
+        // After a split vote, a new random timeout lets one candidate retry before the others
+        // (§5.2).
         out.push(self.election_timer());
         for to in self.membership.others(self.me) {
             out.push(Effect::Send { to, req: Req::Vote(self.vote_args(self.term)), now: false });
@@ -90,15 +108,20 @@ impl Core {
         self.heard.clear();
         // Nobody sends a leader heartbeats, so its election timer would fire and depose it.
         out.push(Effect::StopTimer(Timer::Election));
-        out.push(Effect::SetTimer(Timer::Quorum, self.config.quorum_check..=self.config.quorum_check));
-        // The other servers' election timers are running; only a heartbeat prevents another election (§5.2).
+        out.push(Effect::SetTimer(
+            Timer::Quorum,
+            self.config.quorum_check..=self.config.quorum_check,
+        ));
+        // The other servers' election timers are running; only a heartbeat prevents another
+        // election (§5.2).
         self.on_heartbeat_timeout(out);
     }
 
-    // ---- Timers --------------------------------------------------------------------------------------
+    // ----
+    // Timers --------------------------------------------------------------------------------------
 
-    /// Handles the election timer: no message from a leader has arrived in time, so the leader is assumed to have
-    /// failed.
+    /// Handles the election timer: no message from a leader has arrived in time, so the leader is
+    /// assumed to have failed.
     // region lab2a: forget the leader; a voter starts a pre-vote, any other server resets its election timer (§5.2)
     pub(super) fn on_election_timeout(&mut self, out: &mut Vec<Effect>) {
         // While this server believes in a live leader, it rejects every candidate (thesis §4.2.3).
@@ -113,7 +136,8 @@ impl Core {
     /// Handles the heartbeat timer: a leader sends the next heartbeats.
     // region lab2a: a leader sends an AppendEntries without entries to every other server and resets the timer (§5.2)
     pub(super) fn on_heartbeat_timeout(&mut self, out: &mut Vec<Effect>) {
-        // A heartbeat claims leadership of this term, so a server that has stepped down sends none (§5.2).
+        // A heartbeat claims leadership of this term, so a server that has stepped down sends none
+        // (§5.2).
         if self.role != Role::Leader {
             return;
         }
@@ -140,21 +164,28 @@ impl Core {
         }
         self.heard.insert(self.me);
         if self.membership.is_quorum(&self.heard) {
-            // Each check needs new replies, or old ones would keep an isolated leader in office (thesis §6.2).
+            // Each check needs new replies, or old ones would keep an isolated leader in office
+            // (thesis §6.2).
             self.heard.clear();
-            out.push(Effect::SetTimer(Timer::Quorum, self.config.quorum_check..=self.config.quorum_check));
+            out.push(Effect::SetTimer(
+                Timer::Quorum,
+                self.config.quorum_check..=self.config.quorum_check,
+            ));
         } else {
-            // This leader cannot commit anything. Stepping down sends its clients elsewhere (thesis §6.2).
+            // This leader cannot commit anything. Stepping down sends its clients elsewhere (thesis
+            // §6.2).
             self.become_follower(self.term, None, out);
         }
     }
 
-    // ---- Requests ------------------------------------------------------------------------------------
+    // ----
+    // Requests ------------------------------------------------------------------------------------
 
     /// Handles a pre-vote request. It changes no state (thesis §9.6).
     // region lab2a: grant a pre-vote if its term is higher than yours and the candidate's log is at least as up to date, unless you know of a live leader (thesis §9.6)
     pub(super) fn on_pre_vote(&mut self, args: VoteArgs) -> VoteReply {
-        // No term, vote or timer changes, so a server that cannot win disrupts nothing (thesis §9.6).
+        // No term, vote or timer changes, so a server that cannot win disrupts nothing (thesis
+        // §9.6).
         let granted = args.term > self.term
             && self.leader.is_none()
             && self.is_up_to_date(args.last_index, args.last_term);
@@ -164,22 +195,26 @@ impl Core {
     /// Handles RequestVote (Figure 2).
     // region lab2a: reject an old term, and every request while you know of a live leader; adopt a higher term; grant at most one vote per term, and only if the candidate's log is up to date (Figure 2, thesis §4.2.3)
     pub(super) fn on_vote(&mut self, args: VoteArgs, out: &mut Vec<Effect>) -> VoteReply {
-        // The reply's term updates a stale candidate (§5.1). A live leader is not deposed (thesis §4.2.3).
+        // The reply's term updates a stale candidate (§5.1). A live leader is not deposed (thesis
+        // §4.2.3).
         if args.term < self.term || self.leader.is_some() {
             return VoteReply { term: self.term, granted: false };
         }
-        // Adopt the term first, even if the vote is then denied: an older vote no longer binds (§5.1).
+        // Adopt the term first, even if the vote is then denied: an older vote no longer binds
+        // (§5.1).
         if args.term > self.term {
             self.become_follower(args.term, None, out);
         }
-        // One vote per term means one leader per term (§5.2). A repeated request gets the same answer.
+        // One vote per term means one leader per term (§5.2). A repeated request gets the same
+        // answer.
         let free = self.vote.is_none() || self.vote == Some(args.candidate);
         // The log check ensures that the winner has every committed entry (§5.4.1).
         let granted = free && self.is_up_to_date(args.last_index, args.last_term);
         if granted {
             self.become_follower(self.term, None, out);
             self.vote = Some(args.candidate);
-            // Only a granted vote resets the timer, or a hopeless candidate could stall the rest (Figure 2).
+            // Only a granted vote resets the timer, or a hopeless candidate could stall the rest
+            // (Figure 2).
             out.push(self.election_timer());
         }
         VoteReply { term: self.term, granted }
@@ -198,7 +233,8 @@ impl Core {
         AppendReply { term: self.term, success: true, conflict: None }
     }
 
-    // ---- Replies -------------------------------------------------------------------------------------
+    // ----
+    // Replies -------------------------------------------------------------------------------------
 
     /// Handles the reply to a pre-vote request, which may be from an earlier attempt.
     // region lab2a: become a follower if the reply has a higher term; otherwise count a pre-vote granted for the current attempt, and start the election once you have a quorum (thesis §9.6)
@@ -210,7 +246,8 @@ impl Core {
         out: &mut Vec<Effect>,
     ) {
         if rep.term > self.term {
-            // Without the higher term, this server's pre-votes would be rejected forever (thesis §9.6).
+            // Without the higher term, this server's pre-votes would be rejected forever (thesis
+            // §9.6).
             self.become_follower(rep.term, None, out);
         } else if self.role == Role::PreCandidate && args.term == self.term + 1 && rep.granted {
             // The request's term shows that this pre-vote is for the next term, not for a past one.
@@ -231,7 +268,8 @@ impl Core {
         rep: VoteReply,
         out: &mut Vec<Effect>,
     ) {
-        // A vote counts only in the term of its request; a late one could elect a second leader (§5.2).
+        // A vote counts only in the term of its request; a late one could elect a second leader
+        // (§5.2).
         if rep.term > self.term {
             self.become_follower(rep.term, None, out);
         } else if self.role == Role::Candidate && args.term == self.term && rep.granted {
@@ -253,12 +291,14 @@ impl Core {
             // A reply may be the only way for a deposed leader to learn of the new term (§5.1).
             self.become_follower(rep.term, None, out);
         } else if self.role == Role::Leader && args.term == self.term {
-            // A rejection also proves contact, but a reply from an earlier term does not (thesis §6.2).
+            // A rejection also proves contact, but a reply from an earlier term does not (thesis
+            // §6.2).
             self.heard.insert(from);
         }
     }
 
-    // ---- Helpers -------------------------------------------------------------------------------------
+    // ----
+    // Helpers -------------------------------------------------------------------------------------
 
     /// Becomes the leader once a quorum has voted for this candidate.
     // region lab2a: a candidate with votes from a quorum becomes the leader (§5.2)
@@ -269,10 +309,12 @@ impl Core {
         }
     }
 
-    /// Returns whether a log with this last entry is at least as up to date as this server's log (§5.4.1).
+    /// Returns whether a log with this last entry is at least as up to date as this server's log
+    /// (§5.4.1).
     // region lab2a: compare the terms of the last entries; if they are equal, the longer log is more up to date (§5.4.1)
     pub(super) fn is_up_to_date(&self, last_index: Index, last_term: Term) -> bool {
-        // Terms come first: a longer log may end in stale entries that were never committed (§5.4.1).
+        // Terms come first: a longer log may end in stale entries that were never committed
+        // (§5.4.1).
         (last_term, last_index) >= (self.log.last_term(), self.log.last_index())
     }
 

@@ -12,37 +12,42 @@
 //!
 //! # Decisions
 //!
-//! **One function emits all of a step's writes** (`persist`). The other handlers do not deal with the disk, and
-//! students write lab 2C in one place. Rejected: handlers that emit their own writes, because lab 2A would then depend
-//! on 2C.
+//! **One function emits all of a step's writes** (`persist`). The other handlers do not deal with
+//! the disk, and students write lab 2C in one place. Rejected: handlers that emit their own writes,
+//! because lab 2A would then depend on 2C.
 //!
-//! **Heartbeats and replication use separate messages.** The heartbeat timer sends AppendEntries without entries (2A).
-//! New entries and a new commit index are sent immediately (2B), with at most two unacknowledged messages per follower.
+//! **Heartbeats and replication use separate messages.** The heartbeat timer sends AppendEntries
+//! without entries (2A). New entries and a new commit index are sent immediately (2B), with at most
+//! two unacknowledged messages per follower.
 //! Rejected: entries that wait for the next heartbeat (50 ms per command); one message per command.
 //!
-//! **Heartbeats do not refer to a log entry** (`prev_index` is 0). Every log accepts them, and lab 2A needs none of the
-//! bookkeeping of 2B. But a follower cannot use their commit index, because the logs may differ. After each quorum
-//! check, a leader therefore also sends the commit index in a replication message; otherwise a restarted server would
-//! not learn it until the next command. Rejected: heartbeats with `nextIndex`.
+//! **Heartbeats do not refer to a log entry** (`prev_index` is 0). Every log accepts them, and lab
+//! 2A needs none of the bookkeeping of 2B. But a follower cannot use their commit index, because
+//! the logs may differ. After each quorum check, a leader therefore also sends the commit index in
+//! a replication message; otherwise a restarted server would not learn it until the next command.
+//! Rejected: heartbeats with `nextIndex`.
 //!
-//! **A candidate's own vote counts only once it is durable**, like every other vote. Otherwise a server in a
-//! single-server cluster could lead in a term that it has not persisted. Rejected: counting the vote immediately, with
-//! an exception for single-server clusters.
+//! **A candidate's own vote counts only once it is durable**, like every other vote. Otherwise a
+//! server in a single-server cluster could lead in a term that it has not persisted. Rejected:
+//! counting the vote immediately, with an exception for single-server clusters.
 //!
-//! **A leader is considered alive until the election timer fires**, so one timer is enough. An election therefore waits
-//! for the voters' election timers, at most 600 ms. Rejected: a second timer for the minimum election timeout (thesis
-//! §4.2.3).
+//! **A leader is considered alive until the election timer fires**, so one timer is enough. An
+//! election therefore waits for the voters' election timers, at most 600 ms. Rejected: a second
+//! timer for the minimum election timeout (thesis §4.2.3).
 //!
-//! **Reads are confirmed by a round of heartbeats** (thesis §6.4). All reads that arrive during a round share the next
-//! one. Rejected: leases, because they depend on clocks; a separate message type.
+//! **Reads are confirmed by a round of heartbeats** (thesis §6.4). All reads that arrive during a
+//! round share the next one. Rejected: leases, because they depend on clocks; a separate message
+//! type.
 //!
 //! # Equivalent changes
 //!
-//! The following changes to the code are also correct. Mutation testing tools report them as gaps in the tests:
-//! - `replication`: sending the same commit index twice; stepping `nextIndex` back one entry too far after a rejection;
-//!   advancing the commit index to its current value; treating a lost heartbeat like lost entries
-//! - `snapshot`: restarting a snapshot transfer that could continue; sending a chunk twice, or only with the next
-//!   heartbeat
+//! The following changes to the code are also correct. Mutation testing tools report them as gaps
+//! in the tests:
+//! - `replication`: sending the same commit index twice; stepping `nextIndex` back one entry too
+//!   far after a rejection; advancing the commit index to its current value; treating a lost
+//!   heartbeat like lost entries
+//! - `snapshot`: restarting a snapshot transfer that could continue; sending a chunk twice, or only
+//!   with the next heartbeat
 //! - `read`: looking for reads to answer when none are waiting
 
 // Students' files import everything from the core through `super`.
@@ -71,11 +76,12 @@ use replication::Progress;
 use snapshot::Incoming;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A flag in the top bit of `Progress::in_flight` that pauses replication to a server, because its window looks full.
+/// A flag in the top bit of `Progress::in_flight` that pauses replication to a server, because its
+/// window looks full.
 ///
-/// Choice: a bit in the counter. Reason: `Progress` and `replicate` are in a file that students own, and solutions
-/// written for released kits already stop sending at a full window. Rejected: a `paused` field, which those solutions
-/// would neither declare nor check.
+/// Choice: a bit in the counter. Reason: `Progress` and `replicate` are in a file that students
+/// own, and solutions written for released kits already stop sending at a full window. Rejected: a
+/// `paused` field, which those solutions would neither declare nor check.
 const WINDOW_PAUSED: u8 = 1 << 7;
 
 /// One Raft server.
@@ -91,22 +97,24 @@ pub struct Core {
     first: Membership,
     /// The latest term this server has seen. Initially 0; never decreases. (Figure 2: currentTerm)
     term: Term,
-    /// The candidate that received this server's vote in `term`. Initially `None`; set at most once per term. (Figure
-    /// 2: votedFor)
+    /// The candidate that received this server's vote in `term`. Initially `None`; set at most once
+    /// per term. (Figure 2: votedFor)
     vote: Option<Server>,
     /// The current role. Changed only by `become_*` and `on_timeout_now`.
     role: Role,
-    /// The leader of `term`, if this server knows it and considers it alive. Set by AppendEntries; cleared when the
-    /// election timer fires or the term increases. A leader stores its own ID.
+    /// The leader of `term`, if this server knows it and considers it alive. Set by AppendEntries;
+    /// cleared when the election timer fires or the term increases. A leader stores its own ID.
     leader: Option<Server>,
-    /// The servers that granted the current vote or pre-vote; empty unless this server is a candidate or pre-candidate.
+    /// The servers that granted the current vote or pre-vote; empty unless this server is a
+    /// candidate or pre-candidate.
     votes: BTreeSet<Server>,
-    /// The servers that have replied to this leader since its last quorum check; empty unless this server is the
-    /// leader.
+    /// The servers that have replied to this leader since its last quorum check; empty unless this
+    /// server is the leader.
     heard: BTreeSet<Server>,
     /// The replicated log.
     log: Log,
-    /// The highest index known to be committed. Initially 0; never decreases; at most the last index.
+    /// The highest index known to be committed. Initially 0; never decreases; at most the last
+    /// index.
     commit: Index,
     /// The highest index delivered to the service. Initially 0; never decreases; at most `commit`.
     applied: Index,
@@ -118,7 +126,8 @@ pub struct Core {
     snap: Option<Snap>,
     /// The snapshot that is being received.
     incoming: Incoming,
-    /// The number of the latest round of heartbeats that confirms reads. Initially 0; never decreases.
+    /// The number of the latest round of heartbeats that confirms reads. Initially 0; never
+    /// decreases.
     round: u64,
     /// The reads that are waiting for a round.
     reads: Reads,
@@ -131,8 +140,8 @@ pub struct Core {
 }
 
 impl Core {
-    /// Creates a server on startup or restart, as a follower with the state saved on its disk. Returns the server and
-    /// its first effects.
+    /// Creates a server on startup or restart, as a follower with the state saved on its disk.
+    /// Returns the server and its first effects.
     pub fn restore(me: Server, config: Config, saved: Saved) -> (Core, Vec<Effect>) {
         let membership = Membership::of(config.voters.iter().copied());
         let mut core = Core {
@@ -164,7 +173,8 @@ impl Core {
             last: (saved.log.last_index(), saved.log.last_term()),
             snap: saved.snap.as_ref().map_or(0, |snap| snap.index),
         };
-        let mut effects = vec![Effect::SetTimer(Timer::Election, core.config.election_timeout.clone())];
+        let mut effects =
+            vec![Effect::SetTimer(Timer::Election, core.config.election_timeout.clone())];
         match core.config.durability {
             Durability::Real => core.recover(saved, &mut effects),
             Durability::Assumed => {
@@ -208,13 +218,15 @@ impl Core {
         if out.is_empty() { *out = effects } else { out.append(&mut effects) }
     }
 
-    /// Like [`step`](Core::step), but pauses replication (see [`WINDOW_PAUSED`]). A proposal must follow, and sends
-    /// what both steps have to send in one message.
+    /// Like [`step`](Core::step), but pauses replication (see [`WINDOW_PAUSED`]). A proposal must
+    /// follow, and sends what both steps have to send in one message.
     pub(crate) fn step_before_proposal(&mut self, input: Input, out: &mut Vec<Effect>) {
         self.progress.values_mut().for_each(|progress| progress.in_flight |= WINDOW_PAUSED);
         self.step(input, out);
         // The step may have reset a window, or counted a reply although nothing was in flight.
-        for progress in self.progress.values_mut().filter(|progress| progress.in_flight > WINDOW_PAUSED / 2) {
+        for progress in
+            self.progress.values_mut().filter(|progress| progress.in_flight > WINDOW_PAUSED / 2)
+        {
             progress.in_flight = progress.in_flight.saturating_sub(WINDOW_PAUSED);
         }
     }
@@ -225,7 +237,9 @@ impl Core {
                 let rep = self.answer(from, req, out);
                 out.push(Effect::Reply { call, rep });
             }
-            Input::Reply { from, req, rep: Some(rep), late } => self.learn(from, req, rep, late, out),
+            Input::Reply { from, req, rep: Some(rep), late } => {
+                self.learn(from, req, rep, late, out)
+            }
             // The call failed, but the server may still have received the request.
             Input::Reply { from, req: Req::Append(args), rep: None, .. } => {
                 if self.leads(args.term) && !args.is_bare() {
@@ -248,26 +262,30 @@ impl Core {
             Input::Timer(Timer::Quorum) => {
                 self.on_quorum_timeout(out);
                 if self.leads(self.term) {
-                    // A restarted server does not know the commit index, and heartbeats do not convey it.
+                    // A restarted server does not know the commit index, and heartbeats do not
+                    // convey it.
                     self.progress.values_mut().for_each(|progress| progress.told = 0);
                     self.replicate_all(out);
                 }
             }
             Input::Timer(Timer::CatchUp) => self.on_catch_up_timeout(out),
             Input::Timer(Timer::Transfer) => self.on_transfer_timeout(out),
-            Input::Propose { id, command } if self.transfer.is_some() => self.held.push((id, command)),
+            Input::Propose { id, command } if self.transfer.is_some() => {
+                self.held.push((id, command))
+            }
             Input::Propose { id, command } => self.on_propose(id, command, out),
             Input::Read { id } => {
                 self.on_read(id, out);
                 if self.leads(self.term) {
-                    // Lost entries are sent again when the heartbeat timer fires. The read has just reset that timer,
-                    // so send them now.
+                    // Lost entries are sent again when the heartbeat timer fires. The read has just
+                    // reset that timer, so send them now.
                     self.replicate_all(out);
                 }
             }
             Input::Snapshot { index, data } => {
                 let members = self.log.members_at(index).map(|(_, members)| members);
-                let data = reserved::with_members(members.filter(|members| **members != self.first), data);
+                let data =
+                    reserved::with_members(members.filter(|members| **members != self.first), data);
                 self.on_snapshot(index, data, out);
             }
             Input::Change { id, .. } | Input::Transfer { id, .. } if !self.config.members => {
@@ -334,16 +352,20 @@ impl Core {
                     self.on_entries_reply(from, &args, rep, late, out);
                 }
             }
-            (Req::Install(args), Rep::Install(rep)) => self.on_install_reply(from, &args, rep, late, out),
+            (Req::Install(args), Rep::Install(rep)) => {
+                self.on_install_reply(from, &args, rep, late, out)
+            }
             (Req::TimeoutNow(_), Rep::TimeoutNow(rep)) if rep.term > self.term => {
                 self.become_follower(rep.term, None, out);
             }
-            // The reply does not match its request. This cannot happen: `sanity` rejects such replies.
+            // The reply does not match its request. This cannot happen: `sanity` rejects such
+            // replies.
             _ => {}
         }
     }
 
-    /// Answers the reads that can be answered now, or all of them with an error if this server is not the leader.
+    /// Answers the reads that can be answered now, or all of them with an error if this server is
+    /// not the leader.
     fn confirm_reads(&mut self, out: &mut Vec<Effect>) {
         match self.role {
             Role::Leader => self.settle_reads(out),
@@ -356,18 +378,21 @@ impl Core {
         self.role == Role::Leader && self.term == term && self.config.replicate
     }
 
-    /// Handles a completed sync: the state up to `durable` is on disk. Only now do a candidate's own vote and a
-    /// leader's own entries count.
+    /// Handles a completed sync: the state up to `durable` is on disk. Only now do a candidate's
+    /// own vote and a leader's own entries count.
     ///
-    /// No test fails if the candidate's own vote counts earlier, because its vote requests also wait for this sync.
+    /// No test fails if the candidate's own vote counts earlier, because its vote requests also
+    /// wait for this sync.
     fn on_written(&mut self, durable: Durable, out: &mut Vec<Effect>) {
         self.durable = durable;
         let led = self.leads(self.term);
-        if self.role == Role::Candidate && durable.hard == self.hard() && self.vote == Some(self.me) {
+        if self.role == Role::Candidate && durable.hard == self.hard() && self.vote == Some(self.me)
+        {
             self.votes.insert(self.me);
             self.count_votes(out);
         }
-        // A server that has only just become leader still has the `progress` from the last time it led.
+        // A server that has only just become leader still has the `progress` from the last time it
+        // led.
         if led {
             self.advance_commit(out);
         }

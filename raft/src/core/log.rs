@@ -1,14 +1,15 @@
 //! The log: consecutive entries, starting after those that a snapshot covers.
 //!
-//! Decision: a message carries at most 128 KiB of commands ([`Log::slice`]), far below a connection's size limit,
-//! because an oversized message would be rejected and resent forever. A single entry is always sent, whatever its size.
+//! Decision: a message carries at most 128 KiB of commands ([`Log::slice`]), far below a
+//! connection's size limit, because an oversized message would be rejected and resent forever. A
+//! single entry is always sent, whatever its size.
 //! Rejected: limiting only the number of entries.
 
 use super::{Index, Membership, Term, reserved};
 use serde::{Deserialize, Serialize};
 
-/// The maximum total size of the commands in a message with several entries. Lowering it fails no test, because the
-/// same entries are simply split across more messages (§5.3).
+/// The maximum total size of the commands in a message with several entries. Lowering it fails no
+/// test, because the same entries are simply split across more messages (§5.3).
 pub const MESSAGE_BYTES: usize = 128 * 1024;
 
 /// A log entry.
@@ -32,9 +33,9 @@ pub struct Change {
 
 /// A server's log. Terms never decrease from one entry to the next.
 ///
-/// A snapshot covers everything up to `base`, which is an index and its term. Those entries have been removed; the term
-/// of the last one is kept for the consistency check. Without a snapshot, `base` is (0, 0), where index 0 means "before
-/// the first entry".
+/// A snapshot covers everything up to `base`, which is an index and its term. Those entries have
+/// been removed; the term of the last one is kept for the consistency check. Without a snapshot,
+/// `base` is (0, 0), where index 0 means "before the first entry".
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "Stored")]
 pub struct Log {
@@ -94,9 +95,14 @@ impl Log {
         self.entries.get(self.offset_of(index)?)
     }
 
-    /// Returns the term of the entry at `index`. It is also known for the last entry that the snapshot covers.
+    /// Returns the term of the entry at `index`. It is also known for the last entry that the
+    /// snapshot covers.
     pub fn term_at(&self, index: Index) -> Option<Term> {
-        if index == self.base.0 { Some(self.base.1) } else { self.entry(index).map(|entry| entry.term) }
+        if index == self.base.0 {
+            Some(self.base.1)
+        } else {
+            self.entry(index).map(|entry| entry.term)
+        }
     }
 
     /// Returns all entries after the snapshot.
@@ -104,8 +110,9 @@ impl Log {
         &self.entries
     }
 
-    /// Returns the entries for one message, starting at `from`. The result is limited to `limit` entries and
-    /// [`MESSAGE_BYTES`] of commands, but always includes the first entry if there is one.
+    /// Returns the entries for one message, starting at `from`. The result is limited to `limit`
+    /// entries and [`MESSAGE_BYTES`] of commands, but always includes the first entry if there is
+    /// one.
     pub fn slice(&self, from: Index, limit: usize) -> &[Entry] {
         let entries = &self.entries[self.offset_of(from).unwrap_or(0).min(self.entries.len())..];
         let mut bytes = 0;
@@ -117,7 +124,8 @@ impl Log {
         &entries[..count.max(1).min(entries.len())]
     }
 
-    /// Returns the first index after the snapshot whose entry has the same term as the entry at `index`.
+    /// Returns the first index after the snapshot whose entry has the same term as the entry at
+    /// `index`.
     pub fn first_of_term_at(&self, index: Index) -> Index {
         let term = self.term_at(index);
         let mut first = index;
@@ -127,7 +135,8 @@ impl Log {
         first
     }
 
-    /// Returns the last index with this term. Excluding index 0 would not affect any test, because no entry has term 0.
+    /// Returns the last index with this term. Excluding index 0 would not affect any test, because
+    /// no entry has term 0.
     pub fn last_of_term(&self, term: Term) -> Option<Index> {
         let after = self.entries.iter().rposition(|entry| entry.term == term);
         let base = (self.base.1 == term && self.base.0 > 0).then_some(self.base.0);
@@ -151,8 +160,9 @@ impl Log {
         self.changes.push(Change { from, entries });
     }
 
-    /// Removes the entries that a snapshot up to `base` covers. Later entries are kept only if the log contains the
-    /// snapshot's last entry; otherwise the logs conflict there, and the later entries are removed as well.
+    /// Removes the entries that a snapshot up to `base` covers. Later entries are kept only if the
+    /// log contains the snapshot's last entry; otherwise the logs conflict there, and the later
+    /// entries are removed as well.
     pub fn compact(&mut self, base: (Index, Term)) {
         if base.0 <= self.base.0 {
             return;
@@ -168,8 +178,9 @@ impl Log {
         self.members.drain(..old);
     }
 
-    /// Applies a change that was made to another copy of the log. `take_changes` does not report it. A change that
-    /// would leave a gap or touch entries that the snapshot covers is clamped to the nearest valid index.
+    /// Applies a change that was made to another copy of the log. `take_changes` does not report
+    /// it. A change that would leave a gap or touch entries that the snapshot covers is clamped to
+    /// the nearest valid index.
     pub fn rewrite(&mut self, change: &Change) {
         let from = change.from.clamp(self.base.0 + 1, self.last_index() + 1);
         self.entries.truncate((from - self.base.0 - 1) as usize);
@@ -177,8 +188,8 @@ impl Log {
         self.note_members(from);
     }
 
-    /// Returns the latest configuration at or before `index`, committed or not, and its index; `None` if the initial
-    /// configuration still applies.
+    /// Returns the latest configuration at or before `index`, committed or not, and its index;
+    /// `None` if the initial configuration still applies.
     pub fn members_at(&self, index: Index) -> Option<&(Index, Membership)> {
         self.members.iter().rev().find(|(at, _)| *at <= index)
     }

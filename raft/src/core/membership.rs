@@ -2,11 +2,12 @@
 //!
 //! Owns `change` and `transfer`, and every change to `membership`.
 //!
-//! A configuration is stored as a log entry. A server uses the latest configuration in its log, committed or not, and
-//! returns to the previous one if that entry is truncated: the kit calls `adopt_members` whenever the log's latest
-//! configuration differs from `membership`.
+//! A configuration is stored as a log entry. A server uses the latest configuration in its log,
+//! committed or not, and returns to the previous one if that entry is truncated: the kit calls
+//! `adopt_members` whenever the log's latest configuration differs from `membership`.
 //!
-//! A change takes several steps. Each step is a log entry, which must be committed before the next one is appended:
+//! A change takes several steps. Each step is a log entry, which must be committed before the next
+//! one is appended:
 //! 1. The new servers join as learners.
 //! 2. Once they have caught up, a joint configuration makes them voters.
 //! 3. The new configuration replaces the joint one.
@@ -15,12 +16,14 @@
 
 use super::replication::Progress;
 use super::{
-    ChangeError, Core, Effect, Membership, NotLeader, Req, TimeoutArgs, VoteArgs, VoteReply, reserved,
+    ChangeError, Core, Effect, Membership, NotLeader, Req, TimeoutArgs, VoteArgs, VoteReply,
+    reserved,
 };
 use super::{Index, Ms, Role, Server, Timer};
 use std::ops::RangeInclusive;
 
-/// The number of rounds after which the leader gives up on a new server that has not caught up (thesis §4.2.1).
+/// The number of rounds after which the leader gives up on a new server that has not caught up
+/// (thesis §4.2.1).
 const ROUNDS: u32 = 10;
 
 /// A membership change that this leader is carrying out.
@@ -56,12 +59,14 @@ pub(super) struct Transfer {
 }
 
 impl Core {
-    // ---- Configurations ------------------------------------------------------------------------------
+    // ----
+    // Configurations ------------------------------------------------------------------------------
 
     /// Switches to the log's latest configuration, after it has changed.
     // region lab4a: use the log's latest configuration, or the initial one if the log has none; a leader starts replicating to new servers and forgets removed ones (§6)
     pub(super) fn adopt_members(&mut self) {
-        // A configuration applies as soon as it is in the log, and no longer once it is truncated (§6).
+        // A configuration applies as soon as it is in the log, and no longer once it is truncated
+        // (§6).
         let latest = self.log.members_at(self.log.last_index()).map(|(_, members)| members.clone());
         self.membership = latest.unwrap_or_else(|| self.first.clone());
         if self.role == Role::Leader {
@@ -79,8 +84,10 @@ impl Core {
     // region lab4a: nothing is known about its log yet: set nextIndex after your last entry and matchIndex to 0, and probe (Figure 2)
     fn newcomer(&mut self, server: Server) {
         let next = self.log.last_index() + 1;
-        // A matchIndex above 0 would count entries that the server does not have towards a quorum (Figure 2).
-        let fresh = Progress { matched: 0, next, told: 0, received: (0, 0), in_flight: 0, probing: true };
+        // A matchIndex above 0 would count entries that the server does not have towards a quorum
+        // (Figure 2).
+        let fresh =
+            Progress { matched: 0, next, told: 0, received: (0, 0), in_flight: 0, probing: true };
         self.progress.insert(server, fresh);
     }
 
@@ -93,9 +100,11 @@ impl Core {
         self.replicate_all(out);
     }
 
-    // ---- Changes -------------------------------------------------------------------------------------
+    // ----
+    // Changes -------------------------------------------------------------------------------------
 
-    /// Handles a request to change the membership. `wanted` is a simple configuration with at least one voter.
+    /// Handles a request to change the membership. `wanted` is a simple configuration with at least
+    /// one voter.
     // region lab4a: refuse if you are not the leader, if you have committed nothing in your term, or if the last change is not complete; otherwise start the change and add new servers as learners (§6, thesis §4.2.1)
     pub(super) fn on_change(&mut self, id: u64, wanted: Membership, out: &mut Vec<Effect>) {
         let refused = if self.role != Role::Leader {
@@ -110,12 +119,22 @@ impl Core {
             return;
         }
         let before = self.membership.clone();
-        // As voters, servers with empty logs could block commits until they have caught up (thesis §4.2.1).
-        let newcomers = wanted.voters().difference(before.voters()).chain(before.learners()).copied();
+        // As voters, servers with empty logs could block commits until they have caught up (thesis
+        // §4.2.1).
+        let newcomers =
+            wanted.voters().difference(before.voters()).chain(before.learners()).copied();
         let with_learners = before.clone().with_learners(newcomers);
         let goal = self.log.last_index();
-        self.change =
-            Some(Changing { id, wanted, before, goal, slow: false, rounds: 1, had: 0, given_up: None });
+        self.change = Some(Changing {
+            id,
+            wanted,
+            before,
+            goal,
+            slow: false,
+            rounds: 1,
+            had: 0,
+            given_up: None,
+        });
         out.push(self.catch_up_timer());
         if with_learners != self.membership {
             self.append_members(&with_learners, out);
@@ -126,11 +145,13 @@ impl Core {
     // region lab4a: both an entry from your own term and the latest configuration must be committed (thesis §4.1 and its 2015 erratum)
     fn is_settled(&self) -> bool {
         let latest = self.log.members_at(self.log.last_index()).map_or(0, |(index, _)| *index);
-        // Otherwise an unfinished change, even another leader's, could allow disjoint quorums (thesis §4.1).
+        // Otherwise an unfinished change, even another leader's, could allow disjoint quorums
+        // (thesis §4.1).
         latest <= self.commit && self.log.term_at(self.commit) == Some(self.term)
     }
 
-    /// Takes the next step of a membership change, if possible. Called on the leader after every step.
+    /// Takes the next step of a membership change, if possible. Called on the leader after every
+    /// step.
     // region lab4a: once the latest configuration is committed, either leave the joint configuration, or enter one to promote new servers that have caught up; when the change is complete, answer the request, and step down if you are no longer a voter (§6)
     pub(super) fn go_on_with_change(&mut self, out: &mut Vec<Effect>) {
         if !self.is_settled() {
@@ -144,8 +165,10 @@ impl Core {
         if let Some(change) = self.change.take() {
             let done = change.given_up.map_or(&change.wanted, |_| &change.before);
             if *done == self.membership {
-                // Answer only now: until the final configuration is committed, the old servers are needed (§6).
-                let result = change.given_up.map_or(Ok(()), |server| Err(ChangeError::Behind { server }));
+                // Answer only now: until the final configuration is committed, the old servers are
+                // needed (§6).
+                let result =
+                    change.given_up.map_or(Ok(()), |server| Err(ChangeError::Behind { server }));
                 out.push(Effect::StopTimer(Timer::CatchUp));
                 out.push(Effect::Settled { id: change.id, result });
             } else if done.voters() == self.membership.voters() {
@@ -162,13 +185,16 @@ impl Core {
         }
     }
 
-    /// Continues a change whose new servers are still learners. They become voters once they have caught up.
+    /// Continues a change whose new servers are still learners. They become voters once they have
+    /// caught up.
     // region lab4a: when every new server has the log up to the round's goal, append the joint configuration if the round was fast, or start another round if it was slow (thesis §4.2.1)
     fn go_on_with_newcomers(&mut self, mut change: Changing, out: &mut Vec<Effect>) {
-        // The goal is fixed for each round, because under load the end of the log keeps moving (thesis §4.2.1).
+        // The goal is fixed for each round, because under load the end of the log keeps moving
+        // (thesis §4.2.1).
         let is_behind = self.newcomers(&change).any(|server| self.matched(server) < change.goal);
         if !is_behind && !change.slow {
-            // Switching directly would let the old and the new majority each elect a leader (Figure 10, §6).
+            // Switching directly would let the old and the new majority each elect a leader (Figure
+            // 10, §6).
             let joint = self.membership.clone().joint(change.wanted.voters().iter().copied());
             let joint = joint.with_learners(change.wanted.learners().iter().copied());
             self.change = Some(change);
@@ -190,7 +216,8 @@ impl Core {
         let Some(mut change) = self.change.take() else { return };
         let progress =
             |server| self.progress.get(&server).map_or(0, |other| other.matched + other.received.1);
-        // Use the minimum, so that progress on one server does not hide another server that is down.
+        // Use the minimum, so that progress on one server does not hide another server that is
+        // down.
         let progress_now = self.newcomers(&change).map(progress).min().unwrap_or(0);
         change.slow = true;
         change.rounds += u32::from(progress_now == change.had);
@@ -211,7 +238,8 @@ impl Core {
     // region lab4a: clear both, stop their timers and answer the requests: a transfer has succeeded; a membership change must be retried on the next leader
     pub(super) fn stop_leading(&mut self, out: &mut Vec<Effect>) {
         if let Some(change) = self.change.take() {
-            // The next leader may complete or discard the change, so success cannot be reported (§6).
+            // The next leader may complete or discard the change, so success cannot be reported
+            // (§6).
             let error = ChangeError::NotLeader(NotLeader { leader: self.leader });
             out.push(Effect::StopTimer(Timer::CatchUp));
             out.push(Effect::Settled { id: change.id, result: Err(error) });
@@ -222,19 +250,24 @@ impl Core {
         }
     }
 
-    // ---- Leadership transfer -------------------------------------------------------------------------
+    // ---- Leadership
+    // transfer -------------------------------------------------------------------------
 
-    /// Handles a request to transfer leadership. If `to` is `None`, this leader chooses the successor.
+    /// Handles a request to transfer leadership. If `to` is `None`, this leader chooses the
+    /// successor.
     // region lab4a: refuse if you are not the leader, if a transfer is in progress, or if the successor is not a voter; otherwise record the transfer and allow it one election timeout (thesis §3.10)
     pub(super) fn on_transfer(&mut self, id: u64, to: Option<Server>, out: &mut Vec<Effect>) {
         let to = to.or_else(|| self.successor());
         let result = match to {
-            _ if self.role != Role::Leader => Err(ChangeError::NotLeader(NotLeader { leader: self.leader })),
+            _ if self.role != Role::Leader => {
+                Err(ChangeError::NotLeader(NotLeader { leader: self.leader }))
+            }
             _ if self.transfer.is_some() => Err(ChangeError::Busy),
             Some(to) if to == self.me => Ok(()),
             Some(to) if self.membership.is_voter(to) => {
                 self.transfer = Some(Transfer { id, to, told: false });
-                // Proposals wait during a transfer, so it must end even if the successor is down (thesis §3.10).
+                // Proposals wait during a transfer, so it must end even if the successor is down
+                // (thesis §3.10).
                 out.push(Effect::SetTimer(Timer::Transfer, self.shortest_timeout()));
                 return;
             }
@@ -275,7 +308,8 @@ impl Core {
     /// Steps down after a completed change that removed this server from the voters.
     // region lab4a: send TimeoutNow to the voter with the most complete log, and become a follower (§6; thesis §4.2.2)
     fn leave(&mut self, out: &mut Vec<Effect>) {
-        // Without a successor, the cluster would have no leader for an election timeout (thesis §3.10).
+        // Without a successor, the cluster would have no leader for an election timeout (thesis
+        // §3.10).
         if let Some(to) = self.successor() {
             self.tell_to_lead(to, out);
         }
@@ -287,17 +321,22 @@ impl Core {
         out.push(Effect::Send { to, req: Req::TimeoutNow(args), now: false });
     }
 
-    /// Handles TimeoutNow, which the leader of this term sends to transfer leadership to this server.
+    /// Handles TimeoutNow, which the leader of this term sends to transfer leadership to this
+    /// server.
     // region lab4a: a follower that is a voter starts an election immediately, without a pre-vote, and sends VoteNow, which voters accept even while the leader is alive (thesis §3.10)
     pub(super) fn on_timeout_now(&mut self, args: TimeoutArgs, out: &mut Vec<Effect>) {
-        if args.term != self.term || self.role != Role::Follower || !self.membership.is_voter(self.me) {
+        if args.term != self.term
+            || self.role != Role::Follower
+            || !self.membership.is_voter(self.me)
+        {
             return;
         }
         let first_effect = out.len();
         self.role = Role::PreCandidate;
         self.leader = None;
         self.become_candidate(out);
-        // The voters still hear from the leader, so they would reject a plain RequestVote (thesis §4.2.3).
+        // The voters still hear from the leader, so they would reject a plain RequestVote (thesis
+        // §4.2.3).
         for effect in &mut out[first_effect..] {
             if let Effect::Send { req, .. } = effect
                 && let Req::Vote(args) = req
@@ -313,15 +352,23 @@ impl Core {
         if args.term > self.term {
             self.leader = None;
         }
-        // The log check still applies: TimeoutNow may have been delayed while more was committed (§5.4.1).
+        // The log check still applies: TimeoutNow may have been delayed while more was committed
+        // (§5.4.1).
         self.on_vote(args, out)
     }
 
-    // ---- Helpers -------------------------------------------------------------------------------------
+    // ----
+    // Helpers -------------------------------------------------------------------------------------
 
     /// Returns the servers that this change still has to promote to voters.
     fn newcomers(&self, change: &Changing) -> impl Iterator<Item = Server> {
-        change.wanted.voters().difference(self.membership.voters()).copied().collect::<Vec<_>>().into_iter()
+        change
+            .wanted
+            .voters()
+            .difference(self.membership.voters())
+            .copied()
+            .collect::<Vec<_>>()
+            .into_iter()
     }
 
     fn matched(&self, server: Server) -> Index {

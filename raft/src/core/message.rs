@@ -1,5 +1,5 @@
-//! The core's inputs and effects, and the RPC messages of Figure 2. All of them are serializable, so that a core and
-//! its driver can run in separate processes.
+//! The core's inputs and effects, and the RPC messages of Figure 2. All of them are serializable,
+//! so that a core and its driver can run in separate processes.
 
 use super::{Change, Entry, Hard, Index, Log, Membership, Server, Term, Timer};
 use serde::{Deserialize, Serialize};
@@ -28,7 +28,8 @@ pub enum Input {
         from: Server,
         /// The original request.
         req: Req,
-        /// The reply. `None` means that the call failed or timed out; the server may still have handled the request.
+        /// The reply. `None` means that the call failed or timed out; the server may still have
+        /// handled the request.
         rep: Option<Rep>,
         /// Whether this reply arrived after the call had already been reported as failed (`None`).
         late: bool,
@@ -52,7 +53,8 @@ pub enum Input {
         /// The server that started.
         server: Server,
     },
-    /// The service provides a snapshot of its state as of `index`. The log up to that index is no longer needed.
+    /// The service provides a snapshot of its state as of `index`. The log up to that index is no
+    /// longer needed.
     Snapshot {
         /// The last index that the snapshot covers.
         index: Index,
@@ -77,7 +79,8 @@ pub enum Input {
     },
 }
 
-/// An action for the driver. Effects are ordered: a `Send` or `Reply` waits until every preceding `Write` is durable.
+/// An action for the driver. Effects are ordered: a `Send` or `Reply` waits until every preceding
+/// `Write` is durable.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Effect {
     /// Write this to disk.
@@ -88,7 +91,8 @@ pub enum Effect {
         to: Server,
         /// The request.
         req: Req,
-        /// Send the request without waiting for writes. Only allowed for a leader's AppendEntries (thesis §10.2.1).
+        /// Send the request without waiting for writes. Only allowed for a leader's AppendEntries
+        /// (thesis §10.2.1).
         now: bool,
     },
     /// Reply to a request.
@@ -102,14 +106,16 @@ pub enum Effect {
     SetTimer(Timer, RangeInclusive<Ms>),
     /// Stop the timer.
     StopTimer(Timer),
-    /// Answer a proposal with the position of its log entry, or report that this server is not the leader.
+    /// Answer a proposal with the position of its log entry, or report that this server is not the
+    /// leader.
     Answer {
         /// Identifies the proposal.
         id: u64,
         /// The index and term of the entry. It is not committed yet and may never be.
         result: Result<(Index, Term), NotLeader>,
     },
-    /// Answer a read with an index. Once the service has applied all entries up to it, a read is linearizable.
+    /// Answer a read with an index. Once the service has applied all entries up to it, a read is
+    /// linearizable.
     ReadAt {
         /// Identifies the read.
         id: u64,
@@ -127,7 +133,8 @@ pub enum Effect {
     },
     /// Deliver a snapshot to the service. It replaces all state up to its index.
     Restore(Snap),
-    /// Reports a log change when durability is assumed and therefore no `Write` is emitted. Used only for the trace.
+    /// Reports a log change when durability is assumed and therefore no `Write` is emitted. Used
+    /// only for the trace.
     Changed(Change),
     /// Report whether a membership change or leadership transfer succeeded.
     Settled {
@@ -175,10 +182,12 @@ pub struct NotLeader {
 /// The reason a membership change or leadership transfer failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 pub enum ChangeError {
-    /// This server is not, or is no longer, the leader. The next leader may complete a change that this one started.
+    /// This server is not, or is no longer, the leader. The next leader may complete a change that
+    /// this one started.
     #[error(transparent)]
     NotLeader(#[from] NotLeader),
-    /// The previous change is not complete, or the leader has not committed an entry in its term yet.
+    /// The previous change is not complete, or the leader has not committed an entry in its term
+    /// yet.
     #[error("another change is in progress, or the leader was just elected; retry in a moment")]
     Busy,
     /// A server did not catch up with the log in time. The membership is unchanged.
@@ -192,8 +201,8 @@ pub enum ChangeError {
     NoVote,
     /// The membership of this cluster is fixed.
     #[error(
-        "this cluster does not support membership changes, because its servers were built without lab \
-        4A"
+        "this cluster does not support membership changes, because its servers were built without \
+         lab 4A"
     )]
     Fixed,
 }
@@ -221,7 +230,8 @@ pub struct Saved {
     pub hard: Hard,
     /// The latest snapshot, if there is one.
     pub snap: Option<Snap>,
-    /// The log. It may still contain entries that the snapshot covers, if the server crashed between the two writes.
+    /// The log. It may still contain entries that the snapshot covers, if the server crashed
+    /// between the two writes.
     pub log: Log,
 }
 
@@ -236,9 +246,11 @@ pub enum Req {
     Append(AppendArgs),
     /// InstallSnapshot (Figure 13).
     Install(InstallArgs),
-    /// TimeoutNow: tells the target of a leadership transfer to start an election immediately (thesis §3.10).
+    /// TimeoutNow: tells the target of a leadership transfer to start an election immediately
+    /// (thesis §3.10).
     TimeoutNow(TimeoutArgs),
-    /// RequestVote from a server that received TimeoutNow. Voters handle it even if the leader is alive.
+    /// RequestVote from a server that received TimeoutNow. Voters handle it even if the leader is
+    /// alive.
     VoteNow(VoteArgs),
 }
 
@@ -302,7 +314,8 @@ pub struct AppendArgs {
     pub term: Term,
     /// The leader, so that followers can redirect clients.
     pub leader: Server,
-    /// The index of the entry immediately before the new ones; 0 if the new entries start the log, and in heartbeats.
+    /// The index of the entry immediately before the new ones; 0 if the new entries start the log,
+    /// and in heartbeats.
     pub prev_index: Index,
     /// The term of that entry; 0 for index 0.
     pub prev_term: Term,
@@ -310,7 +323,8 @@ pub struct AppendArgs {
     pub entries: Vec<Entry>,
     /// The leader's commit index.
     pub commit: Index,
-    /// The number of the leader's latest heartbeat round for confirming reads (lab 3A); 0 before the first round.
+    /// The number of the leader's latest heartbeat round for confirming reads (lab 3A); 0 before
+    /// the first round.
     pub round: u64,
 }
 
@@ -325,7 +339,8 @@ pub struct AppendReply {
     pub conflict: Option<Conflict>,
 }
 
-/// The hint that a follower returns when it rejects AppendEntries. It lets the leader skip a whole term at once.
+/// The hint that a follower returns when it rejects AppendEntries. It lets the leader skip a whole
+/// term at once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Conflict {
     /// The term of the follower's entry at `prev_index`; `None` if its log is shorter.
@@ -359,14 +374,16 @@ pub struct InstallArgs {
 pub struct InstallReply {
     /// The follower's current term, for the leader to update itself.
     pub term: Term,
-    /// The number of snapshot bytes that the follower has received, which is also the offset of the next chunk.
+    /// The number of snapshot bytes that the follower has received, which is also the offset of the
+    /// next chunk.
     pub received: u64,
     /// Whether the follower has all the state that the snapshot covers.
     pub installed: bool,
 }
 
 impl Req {
-    /// Returns the request's term; for a pre-vote, the term in which the candidate would start an election.
+    /// Returns the request's term; for a pre-vote, the term in which the candidate would start an
+    /// election.
     pub fn term(&self) -> Term {
         match self {
             Req::PreVote(args) | Req::Vote(args) | Req::VoteNow(args) => args.term,
@@ -378,8 +395,8 @@ impl Req {
 
     /// Returns whether the request replicates log entries or a snapshot.
     ///
-    /// A leader limits the number of such requests in flight to each server, so the driver must report missing replies
-    /// promptly.
+    /// A leader limits the number of such requests in flight to each server, so the driver must
+    /// report missing replies promptly.
     pub fn replicates(&self) -> bool {
         match self {
             Req::Append(args) => !args.is_bare(),
@@ -413,16 +430,17 @@ impl Rep {
 }
 
 impl AppendArgs {
-    /// Returns whether this is a plain heartbeat. It refers to no log entry, so every log accepts it.
+    /// Returns whether this is a plain heartbeat. It refers to no log entry, so every log accepts
+    /// it.
     pub fn is_bare(&self) -> bool {
         self.prev_index == 0 && self.entries.is_empty()
     }
 
-    /// Returns the message without the entries up to `base`, the end of a snapshot. Those entries are committed, so the
-    /// logs are known to match up to that point.
+    /// Returns the message without the entries up to `base`, the end of a snapshot. Those entries
+    /// are committed, so the logs are known to match up to that point.
     ///
-    /// A message that starts exactly at `base` gives the same result whether or not it is trimmed, so no test
-    /// distinguishes the two.
+    /// A message that starts exactly at `base` gives the same result whether or not it is trimmed,
+    /// so no test distinguishes the two.
     pub(super) fn above(mut self, base: (Index, Term)) -> Self {
         if self.prev_index < base.0 {
             let covered = (base.0 - self.prev_index).min(self.entries.len() as Index);

@@ -1,20 +1,21 @@
-//! The core: Raft as a pure state machine. [`Core::step`] takes an input and returns effects; it has no other side
-//! effects.
+//! The core: Raft as a pure state machine. [`Core::step`] takes an input and returns effects; it
+//! has no other side effects.
 //!
-//! The driver, the tests and the judge use only this interface: inputs and effects (`message`), the server's state
-//! ([`Core::state`]), its log and its membership. The implementation is in `guided` and is private, so it can be
-//! replaced by another design.
+//! The driver, the tests and the judge use only this interface: inputs and effects (`message`), the
+//! server's state ([`Core::state`]), its log and its membership. The implementation is in `guided`
+//! and is private, so it can be replaced by another design.
 //!
 //! - `config`: timing and limits
 //! - `log`, `quorum`: the log and quorums; usable by any core
 //! - `reserved`: the encoding of configurations in the log and in snapshots (lab 4A)
 //! - `unsafe_modes`: the steps of a membership change that lab 4B leaves out
 //!
-//! The order of effects defines what must be durable: a message waits for every write that was emitted before it, in
-//! the same step or an earlier one. Only a leader's AppendEntries may be sent immediately (`now`).
+//! The order of effects defines what must be durable: a message waits for every write that was
+//! emitted before it, in the same step or an earlier one. Only a leader's AppendEntries may be sent
+//! immediately (`now`).
 //!
-//! Never: does I/O, reads a clock, generates random numbers, records events, or iterates in an order that differs
-//! between runs.
+//! Never: does I/O, reads a clock, generates random numbers, records events, or iterates in an
+//! order that differs between runs.
 
 mod config;
 mod log;
@@ -29,8 +30,9 @@ pub use guided::Core;
 pub use config::{Config, ConfigError};
 pub use log::{Change, Entry, Log, MESSAGE_BYTES};
 pub use message::{
-    AppendArgs, AppendReply, Call, ChangeError, Conflict, Durable, Effect, Input, InstallArgs, InstallReply,
-    Ms, NotLeader, Rep, Req, Saved, Snap, TimeoutArgs, TimeoutReply, VoteArgs, VoteReply, Write,
+    AppendArgs, AppendReply, Call, ChangeError, Conflict, Durable, Effect, Input, InstallArgs,
+    InstallReply, Ms, NotLeader, Rep, Req, Saved, Snap, TimeoutArgs, TimeoutReply, VoteArgs,
+    VoteReply, Write,
 };
 pub use quorum::Membership;
 pub use raftlab_types::{Durability, Index, Role, Server, Term, Timer};

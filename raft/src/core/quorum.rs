@@ -16,14 +16,16 @@ pub struct Membership {
     learners: BTreeSet<Server>,
 }
 
-/// Configurations are compared after every step. Most have consecutive IDs, which need no iteration.
+/// Configurations are compared after every step. Most have consecutive IDs, which need no
+/// iteration.
 impl PartialEq for Membership {
     fn eq(&self, other: &Self) -> bool {
         let same = |first: &BTreeSet<Server>, second: &BTreeSet<Server>| {
             if first.is_empty() || second.is_empty() {
                 return first.len() == second.len();
             }
-            let outline = |set: &BTreeSet<Server>| (set.len(), set.first().copied().zip(set.last().copied()));
+            let outline =
+                |set: &BTreeSet<Server>| (set.len(), set.first().copied().zip(set.last().copied()));
             let summary @ (count, ends) = outline(first);
             let has_gaps = ends.is_some_and(|(first, last)| usize::from(last.0 - first.0) >= count);
             summary == outline(second) && (!has_gaps || first == second)
@@ -42,11 +44,13 @@ impl Membership {
 
     /// Returns the configuration with exactly these learners. Voters remain voters.
     pub fn with_learners(self, learners: impl IntoIterator<Item = Server>) -> Self {
-        let learners = learners.into_iter().filter(|server| !self.voters.contains(server)).collect();
+        let learners =
+            learners.into_iter().filter(|server| !self.voters.contains(server)).collect();
         Membership { learners, ..self }
     }
 
-    /// Returns the joint configuration for the transition from `self`, which must be simple, to `voters`.
+    /// Returns the joint configuration for the transition from `self`, which must be simple, to
+    /// `voters`.
     pub fn joint(self, voters: impl IntoIterator<Item = Server>) -> Self {
         let outgoing = self.voters.clone();
         let learners = self.learners.clone();
@@ -78,15 +82,16 @@ impl Membership {
         &self.learners
     }
 
-    /// Returns whether these servers form a quorum: a majority of the voters, and in a joint configuration also a
-    /// majority of the old voters. Learners do not count.
+    /// Returns whether these servers form a quorum: a majority of the voters, and in a joint
+    /// configuration also a majority of the old voters. Learners do not count.
     pub fn is_quorum(&self, servers: &BTreeSet<Server>) -> bool {
-        let majority = |voters: &BTreeSet<Server>| voters.intersection(servers).count() * 2 > voters.len();
+        let majority =
+            |voters: &BTreeSet<Server>| voters.intersection(servers).count() * 2 > voters.len();
         majority(&self.voters) && (self.outgoing.is_empty() || majority(&self.outgoing))
     }
 
-    /// Returns the highest index that is replicated on a quorum. `match_index` returns a voter's highest replicated
-    /// index.
+    /// Returns the highest index that is replicated on a quorum. `match_index` returns a voter's
+    /// highest replicated index.
     pub fn agreed(&self, match_index: impl Fn(Server) -> Index) -> Index {
         let half = |voters: &BTreeSet<Server>| {
             let mut indexes: Vec<Index> = voters.iter().map(|voter| match_index(*voter)).collect();

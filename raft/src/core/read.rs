@@ -1,9 +1,10 @@
-//! Lab 3A: linearizable reads without log entries (ReadIndex, thesis §6.4). Before a leader serves a read from its
-//! applied state, it confirms that it is still the leader.
+//! Lab 3A: linearizable reads without log entries (ReadIndex, thesis §6.4). Before a leader serves
+//! a read from its applied state, it confirms that it is still the leader.
 //!
-//! Owns `round` and `reads`. In each round, the leader sends every other server a heartbeat with the round number. A
-//! reply proves that its sender was still following this leader after all the reads in that round had arrived. Reads
-//! that arrive during a round wait for the next one, so many reads share a round.
+//! Owns `round` and `reads`. In each round, the leader sends every other server a heartbeat with
+//! the round number. A reply proves that its sender was still following this leader after all the
+//! reads in that round had arrived. Reads that arrive during a round wait for the next one, so many
+//! reads share a round.
 //!
 //! Never: reads data. The service does that, once it has applied all entries up to the read index.
 
@@ -36,7 +37,8 @@ impl Core {
             out.push(Effect::ReadAt { id, result: Err(NotLeader { leader: self.leader }) });
             return;
         }
-        // The current round started before this read arrived, so it proves nothing for it (thesis §6.4).
+        // The current round started before this read arrived, so it proves nothing for it (thesis
+        // §6.4).
         self.reads.next.push(id);
         // Restarting the round for every read would starve the earlier reads under load.
         if self.reads.now.is_empty() {
@@ -53,27 +55,31 @@ impl Core {
         self.on_heartbeat_timeout(out);
     }
 
-    /// Handles a reply to AppendEntries while reads are waiting. Terms and the election state have already been
-    /// updated.
+    /// Handles a reply to AppendEntries while reads are waiting. Terms and the election state have
+    /// already been updated.
     // region lab3a: a server that replies in your term to a message from the current round was still following you when the round started: record it (thesis §6.4)
     pub(super) fn on_round_reply(&mut self, from: Server, args: &AppendArgs, rep: AppendReply) {
-        // A reply to an earlier round may have been sent before another leader was elected (thesis §6.4).
+        // A reply to an earlier round may have been sent before another leader was elected (thesis
+        // §6.4).
         if self.role == Role::Leader && rep.term == self.term && args.round == self.round {
             self.reads.answered.insert(from);
         }
     }
 
-    /// Answers the reads of the current round if it is confirmed, and starts the next round if more reads are waiting.
+    /// Answers the reads of the current round if it is confirmed, and starts the next round if more
+    /// reads are waiting.
     ///
-    /// A new leader might not know its predecessors' latest commit index, so reads wait until an entry from its own
-    /// term is committed.
+    /// A new leader might not know its predecessors' latest commit index, so reads wait until an
+    /// entry from its own term is committed.
     // region lab3a: once a quorum including you has replied in the round, and an entry from your term is committed, answer the reads with the commit index (thesis §6.4)
     pub(super) fn settle_reads(&mut self, out: &mut Vec<Effect>) {
         let mut followers = self.reads.answered.clone();
         followers.insert(self.me);
-        // Until then, the commit index may be behind writes that a previous leader completed (thesis §6.4).
+        // Until then, the commit index may be behind writes that a previous leader completed
+        // (thesis §6.4).
         let has_own_commit = self.log.term_at(self.commit) == Some(self.term);
-        // Any newer leader needs a vote from this quorum, so none existed when the round began (thesis §6.4).
+        // Any newer leader needs a vote from this quorum, so none existed when the round began
+        // (thesis §6.4).
         if !has_own_commit || !self.membership.is_quorum(&followers) {
             return;
         }
@@ -90,7 +96,8 @@ impl Core {
     // region lab3a: answer every waiting read with the leader you know, if any (§8)
     pub(super) fn drop_reads(&mut self, out: &mut Vec<Effect>) {
         let Reads { now, next, .. } = std::mem::take(&mut self.reads);
-        // No round can confirm these reads any more. The error lets their clients try the new leader (§8).
+        // No round can confirm these reads any more. The error lets their clients try the new
+        // leader (§8).
         for id in now.into_iter().chain(next) {
             out.push(Effect::ReadAt { id, result: Err(NotLeader { leader: self.leader }) });
         }

@@ -1,15 +1,17 @@
-//! Lab 2B: log replication (§5.3, §5.4.2): the leader sends entries, followers check them for consistency, and the
-//! leader commits them.
+//! Lab 2B: log replication (§5.3, §5.4.2): the leader sends entries, followers check them for
+//! consistency, and the leader commits them.
 //!
-//! Owns `progress`, `commit` and `applied`, and every change to the log except compaction. There are only three
-//! exceptions: `snapshot` and `persistence` advance these fields to the end of a snapshot, `membership` appends
-//! configurations and tracks new servers, and the kit makes the leader resend its commit index after each quorum check.
+//! Owns `progress`, `commit` and `applied`, and every change to the log except compaction. There
+//! are only three exceptions: `snapshot` and `persistence` advance these fields to the end of a
+//! snapshot, `membership` appends configurations and tracks new servers, and the kit makes the
+//! leader resend its commit index after each quorum check.
 //!
 //! Deviations from Figure 2:
-//! - A new leader appends a no-op, so that entries from earlier terms are committed without waiting for a client
-//!   (thesis §6.4).
+//! - A new leader appends a no-op, so that entries from earlier terms are committed without waiting
+//!   for a client (thesis §6.4).
 //! - A follower that rejects entries hints at where the logs might match (end of §5.3).
-//! - The leader pipelines entries: it sends more before the previous ones are acknowledged (thesis §10.2.1).
+//! - The leader pipelines entries: it sends more before the previous ones are acknowledged (thesis
+//!   §10.2.1).
 
 use super::{AppendArgs, AppendReply, Conflict, Core, Effect, Entry, NotLeader, Req};
 use super::{Index, Role, Server};
@@ -20,33 +22,40 @@ const IN_FLIGHT: u8 = 2;
 /// The leader's replication state for another server (Figure 2: nextIndex, matchIndex).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Progress {
-    /// The highest index known to be replicated on the server. Initially 0; never decreases; less than `next`. (Figure
-    /// 2: matchIndex)
+    /// The highest index known to be replicated on the server. Initially 0; never decreases; less
+    /// than `next`. (Figure 2: matchIndex)
     pub(super) matched: Index,
-    /// The next index to send. Initially the index after the leader's last entry. (Figure 2: nextIndex)
+    /// The next index to send. Initially the index after the leader's last entry. (Figure 2:
+    /// nextIndex)
     pub(super) next: Index,
-    /// The commit index that the server has received, capped at the last entry of the message that carried it.
+    /// The commit index that the server has received, capped at the last entry of the message that
+    /// carried it.
     pub(super) told: Index,
-    /// The last index of the snapshot being sent, and how many of its bytes the server has received.
+    /// The last index of the snapshot being sent, and how many of its bytes the server has
+    /// received.
     pub(super) received: (Index, u64),
     /// The number of unacknowledged messages; at most [`IN_FLIGHT`], or 1 while `probing`.
     pub(super) in_flight: u8,
-    /// Whether the leader is still looking for the point where the logs match. While probing, it sends one message at a
-    /// time until one is accepted.
+    /// Whether the leader is still looking for the point where the logs match. While probing, it
+    /// sends one message at a time until one is accepted.
     pub(super) probing: bool,
 }
 
 impl Core {
-    // ---- The leader ----------------------------------------------------------------------------------
+    // ---- The
+    // leader ----------------------------------------------------------------------------------
 
     /// Initializes a new leader's replication state.
     // region lab2b: for every other server, set nextIndex to the index after your last entry and matchIndex to 0; append a no-op in your term and replicate it (Figure 2, thesis §6.4)
     pub(super) fn begin_leading(&mut self, out: &mut Vec<Effect>) {
-        // Assume that the logs match; rejections correct that without resending the whole log (§5.3).
+        // Assume that the logs match; rejections correct that without resending the whole log
+        // (§5.3).
         let next = self.log.last_index() + 1;
-        let fresh = Progress { matched: 0, next, told: 0, received: (0, 0), in_flight: 0, probing: true };
+        let fresh =
+            Progress { matched: 0, next, told: 0, received: (0, 0), in_flight: 0, probing: true };
         // What matched when this server last led may have been overwritten since (Figure 2).
-        self.progress = self.membership.others(self.me).into_iter().map(|other| (other, fresh)).collect();
+        self.progress =
+            self.membership.others(self.me).into_iter().map(|other| (other, fresh)).collect();
         // Entries from earlier terms are committed only together with one from this term (§5.4.2).
         self.log.replace_from(next, vec![Entry { term: self.term, command: None }]);
         self.replicate_all(out);
@@ -75,8 +84,8 @@ impl Core {
         }
     }
 
-    /// Sends a server the entries and the commit index that it is missing, if any, while its in-flight window has
-    /// space.
+    /// Sends a server the entries and the commit index that it is missing, if any, while its
+    /// in-flight window has space.
     // region lab2b: while the server is missing entries or the latest commit index and its in-flight window has space, send AppendEntries from its nextIndex on, with at most max_entries entries each (§5.3)
     pub(super) fn replicate(&mut self, to: Server, out: &mut Vec<Effect>) {
         let (last, commit) = (self.log.last_index(), self.commit);
@@ -88,7 +97,8 @@ impl Core {
             if !has_capacity || !has_update {
                 return;
             }
-            // The entries that it needs have been compacted, so only the snapshot can replace them (§7).
+            // The entries that it needs have been compacted, so only the snapshot can replace them
+            // (§7).
             if progress.next <= self.log.base().0 {
                 self.send_snapshot(to, out);
                 return;
@@ -98,11 +108,13 @@ impl Core {
             let end = prev_index + entries.len() as Index;
             progress.in_flight += 1;
             progress.told = commit.min(end);
-            // Once the logs are known to match, the next message need not wait for this one (thesis §10.2.1).
+            // Once the logs are known to match, the next message need not wait for this one (thesis
+            // §10.2.1).
             if !progress.probing {
                 progress.next = end + 1;
             }
-            // The previous entry may be the snapshot's last one, whose term `term_at` still knows (§7).
+            // The previous entry may be the snapshot's last one, whose term `term_at` still knows
+            // (§7).
             let prev_term = self.log.term_at(prev_index).unwrap_or(0);
             let (term, leader, round) = (self.term, self.me, self.round);
             let args = AppendArgs { term, leader, prev_index, prev_term, entries, commit, round };
@@ -110,8 +122,8 @@ impl Core {
         }
     }
 
-    /// Handles a follower's reply to an AppendEntries that carried entries or a commit index. Terms and the election
-    /// state have already been updated.
+    /// Handles a follower's reply to an AppendEntries that carried entries or a commit index. Terms
+    /// and the election state have already been updated.
     // region lab2b: on success, raise matchIndex and nextIndex and try to advance the commit index; on rejection, move nextIndex back according to the hint, or by one entry if there is no hint; then continue replicating (§5.3)
     pub(super) fn on_entries_reply(
         &mut self,
@@ -136,7 +148,8 @@ impl Core {
             progress.probing = false;
             self.advance_commit(out);
         } else if end >= progress.matched {
-            // The follower accepted none of this message's entries, even if it has since received the missing ones.
+            // The follower accepted none of this message's entries, even if it has since received
+            // the missing ones.
             let retry_from = retry_from.unwrap_or(args.prev_index).min(args.prev_index);
             // Retry from an earlier entry, but never resend what is known to match (§5.3).
             progress.next = retry_from.max(progress.matched + 1);
@@ -146,21 +159,22 @@ impl Core {
         self.replicate(from, out);
     }
 
-    /// Returns the nextIndex to use after a rejection. If the leader has no entries from the follower's conflicting
-    /// term, this skips the whole term.
+    /// Returns the nextIndex to use after a rejection. If the leader has no entries from the
+    /// follower's conflicting term, this skips the whole term.
     // region lab2b: if you have entries from the hint's term, resume after the last one; otherwise resume at the hint's index (end of §5.3)
     pub(super) fn step_back(&self, hint: Conflict) -> Index {
         let last_of_term = hint.term.and_then(|term| self.log.last_of_term(term));
         last_of_term.map_or(hint.index, |index| index + 1)
     }
 
-    /// Handles a message that was lost or whose reply is overdue. The entries are resent no later than the next
-    /// heartbeat.
+    /// Handles a message that was lost or whose reply is overdue. The entries are resent no later
+    /// than the next heartbeat.
     // region lab2b: remove the message from the in-flight window; reset nextIndex to the entry after matchIndex, assume that the server has not received the commit index, and probe (§5.3: retry indefinitely)
     pub(super) fn on_entries_failed(&mut self, from: Server) {
         if let Some(progress) = self.progress.get_mut(&from) {
             progress.in_flight = progress.in_flight.saturating_sub(1);
-            // nextIndex ran ahead of the lost entries. Everything up to matchIndex has arrived (§5.3).
+            // nextIndex ran ahead of the lost entries. Everything up to matchIndex has arrived
+            // (§5.3).
             progress.next = progress.matched + 1;
             // The lost message may have been the only one with the latest commit index.
             progress.told = 0;
@@ -168,14 +182,15 @@ impl Core {
         }
     }
 
-    /// Commits the entries that are replicated on a quorum, if the last one is from the leader's own term. All
-    /// preceding entries are committed with it (§5.4.2).
+    /// Commits the entries that are replicated on a quorum, if the last one is from the leader's
+    /// own term. All preceding entries are committed with it (§5.4.2).
     // region lab2b: commit up to the highest index replicated on a quorum, if that entry is from your term (Figure 8, §5.4.2); then apply the committed entries and send the new commit index
     pub(super) fn advance_commit(&mut self, out: &mut Vec<Effect>) {
         if self.role != Role::Leader {
             return;
         }
-        // The leader sends entries before it has synced them, so only its durable ones count (thesis §10.2.1).
+        // The leader sends entries before it has synced them, so only its durable ones count
+        // (thesis §10.2.1).
         let own_index = self.own_index();
         let agreed = self.membership.agreed(|server| {
             if server == self.me {
@@ -184,7 +199,8 @@ impl Core {
                 self.progress.get(&server).map_or(0, |other| other.matched)
             }
         });
-        // An entry from an earlier term can be overwritten even if a quorum has it (Figure 8, §5.4.2).
+        // An entry from an earlier term can be overwritten even if a quorum has it (Figure 8,
+        // §5.4.2).
         if agreed > self.commit && self.log.term_at(agreed) == Some(self.term) {
             self.commit = agreed;
             self.apply_committed(out);
@@ -192,26 +208,32 @@ impl Core {
         }
     }
 
-    // ---- The follower --------------------------------------------------------------------------------
+    // ---- The
+    // follower --------------------------------------------------------------------------------
 
-    /// Handles the entries and the commit index of an AppendEntries message from the current leader. Terms and the
-    /// election state have already been updated.
+    /// Handles the entries and the commit index of an AppendEntries message from the current
+    /// leader. Terms and the election state have already been updated.
     // region lab2b: reject the message unless your log contains the entry before the new ones; remove conflicting entries, append the missing ones, and update the commit index (Figure 2)
     pub(super) fn on_entries(&mut self, args: AppendArgs, out: &mut Vec<Effect>) -> AppendReply {
-        // Equal terms at this index imply equal logs up to it. Check even if there are no entries (§5.3).
+        // Equal terms at this index imply equal logs up to it. Check even if there are no entries
+        // (§5.3).
         if self.log.term_at(args.prev_index) != Some(args.prev_term) {
             let conflict = Some(self.conflict_at(args.prev_index));
             return AppendReply { term: self.term, success: false, conflict };
         }
         let end = args.prev_index + args.entries.len() as Index;
-        // Truncate only at a conflict: a delayed message must not remove acknowledged entries (Figure 2).
-        let differs = |(entry, index): &(&Entry, Index)| self.log.term_at(*index) != Some(entry.term);
-        let new = args.entries.iter().zip(args.prev_index + 1..).find(differs).map(|(_, index)| index);
+        // Truncate only at a conflict: a delayed message must not remove acknowledged entries
+        // (Figure 2).
+        let differs =
+            |(entry, index): &(&Entry, Index)| self.log.term_at(*index) != Some(entry.term);
+        let new =
+            args.entries.iter().zip(args.prev_index + 1..).find(differs).map(|(_, index)| index);
         if let Some(from) = new {
             let entries = args.entries[(from - args.prev_index - 1) as usize..].to_vec();
             self.log.replace_from(from, entries);
         }
-        // Entries after `end` may differ from the leader's, and an old message must not undo a commit (Figure 2).
+        // Entries after `end` may differ from the leader's, and an old message must not undo a
+        // commit (Figure 2).
         if args.commit.min(end) > self.commit {
             self.commit = args.commit.min(end);
             self.apply_committed(out);
@@ -222,14 +244,16 @@ impl Core {
     /// Returns the hint for a leader whose entry at `index` is not in this log.
     // region lab2b: return the term of your entry at that index and the first index of that term, or the end of your log if it is shorter (end of §5.3)
     pub(super) fn conflict_at(&self, index: Index) -> Conflict {
-        // The hint lets the leader skip a whole term per round trip, instead of one entry (end of §5.3).
+        // The hint lets the leader skip a whole term per round trip, instead of one entry (end of
+        // §5.3).
         match self.log.term_at(index) {
             Some(term) => Conflict { term: Some(term), index: self.log.first_of_term_at(index) },
             None => Conflict { term: None, index: self.log.last_index() + 1 },
         }
     }
 
-    // ---- Both ----------------------------------------------------------------------------------------
+    // ----
+    // Both ----------------------------------------------------------------------------------------
 
     /// Delivers all committed entries that have not been delivered yet, in order.
     // region lab2b: deliver every committed command exactly once and in order, skipping no-ops (Figure 2, rules for all servers)

@@ -1,20 +1,20 @@
-//! The encoding of configurations (lab 4A). They are stored as the command of a log entry and at the start of a
-//! snapshot's data, both of which otherwise hold only the service's data. The core filters them out before it delivers
-//! anything to the service.
+//! The encoding of configurations (lab 4A). They are stored as the command of a log entry and at
+//! the start of a snapshot's data, both of which otherwise hold only the service's data. The core
+//! filters them out before it delivers anything to the service.
 //!
-//! Decision: entries, snapshots and messages keep the format that they had before membership changes were supported, so
-//! existing disks and solutions remain compatible. Rejected: a new kind of entry, which student code written for
-//! earlier kits would not support.
+//! Decision: entries, snapshots and messages keep the format that they had before membership
+//! changes were supported, so existing disks and solutions remain compatible. Rejected: a new kind
+//! of entry, which student code written for earlier kits would not support.
 
 use super::{Entry, Membership, Server, Term};
 use std::collections::BTreeSet;
 
-/// The magic bytes that prefix Raft's internal commands. No service command starts with them, because they are neither
-/// valid text nor a valid postcard integer.
+/// The magic bytes that prefix Raft's internal commands. No service command starts with them,
+/// because they are neither valid text nor a valid postcard integer.
 const MAGIC: &[u8] = b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\xffmembers";
 
-/// Returns whether a command is internal to Raft. Such commands are never delivered, and a service must not propose
-/// one.
+/// Returns whether a command is internal to Raft. Such commands are never delivered, and a service
+/// must not propose one.
 pub fn is_reserved(command: &[u8]) -> bool {
     command.starts_with(MAGIC)
 }
@@ -50,7 +50,8 @@ pub fn split_snapshot(data: &[u8]) -> (Option<Membership>, &[u8]) {
     parts.unwrap_or((None, data))
 }
 
-/// Encodes the voters, the old voters and the learners: for each set, the number of servers followed by their IDs.
+/// Encodes the voters, the old voters and the learners: for each set, the number of servers
+/// followed by their IDs.
 fn encode(members: &Membership) -> Vec<u8> {
     let sets = [members.voters(), members.outgoing(), members.learners()];
     let bytes = |set: &BTreeSet<Server>| -> Vec<u8> {

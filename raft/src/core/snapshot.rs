@@ -1,5 +1,6 @@
-//! Lab 2D: snapshots and log compaction (§7). A snapshot of the service's state replaces the entries that it covers. A
-//! server that needs entries that the leader has already discarded receives the snapshot instead.
+//! Lab 2D: snapshots and log compaction (§7). A snapshot of the service's state replaces the
+//! entries that it covers. A server that needs entries that the leader has already discarded
+//! receives the snapshot instead.
 //!
 //! Owns `snap`, `incoming` and log compaction. `persistence` restores the snapshot after a restart.
 
@@ -10,8 +11,8 @@ use super::{Index, Role, Server, Term, Timer};
 /// A partially received snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Incoming {
-    /// Identifies the snapshot by the sending leader's term and the snapshot's last index and term. The same snapshot
-    /// from another leader may have different bytes.
+    /// Identifies the snapshot by the sending leader's term and the snapshot's last index and term.
+    /// The same snapshot from another leader may have different bytes.
     which: (Term, Index, Term),
     /// The bytes received so far.
     data: Vec<u8>,
@@ -21,17 +22,19 @@ impl Core {
     /// Handles a snapshot that the service has taken of its state at `index`.
     // region lab2d: ignore the snapshot unless its index has been applied and is beyond the last snapshot; otherwise store it, and only then discard the log up to its index (§7)
     pub(super) fn on_snapshot(&mut self, index: Index, data: Vec<u8>, out: &mut Vec<Effect>) {
-        // A snapshot from the leader may have overtaken this one while the service was taking it (§7).
+        // A snapshot from the leader may have overtaken this one while the service was taking it
+        // (§7).
         if index <= self.log.base().0 || index > self.applied {
             return;
         }
-        // The consistency check needs the term of the last included entry, not the current term (§7).
+        // The consistency check needs the term of the last included entry, not the current term
+        // (§7).
         let Some(term) = self.log.term_at(index) else { return };
         self.keep(Snap { index, term, data }, out);
     }
 
-    /// Replaces the log up to the snapshot's index with the snapshot. On disk, the snapshot is written before the log
-    /// is compacted.
+    /// Replaces the log up to the snapshot's index with the snapshot. On disk, the snapshot is
+    /// written before the log is compacted.
     // region lab2d: compact the log in memory; emit the snapshot write, followed by the write that compacts the on-disk log (§7)
     pub(super) fn keep(&mut self, snap: Snap, out: &mut Vec<Effect>) {
         self.log.compact((snap.index, snap.term));
@@ -41,13 +44,15 @@ impl Core {
         self.snap = Some(snap);
     }
 
-    /// Sends the next snapshot chunk to a server that needs entries that have already been compacted.
+    /// Sends the next snapshot chunk to a server that needs entries that have already been
+    /// compacted.
     // region lab2d: send the first chunk that the server has not acknowledged, and wait for the reply (Figure 13)
     pub(super) fn send_snapshot(&mut self, to: Server, out: &mut Vec<Effect>) {
         let Some(progress) = self.progress.get_mut(&to) else { return };
         progress.in_flight += 1;
         progress.probing = true;
-        // Resume after a lost chunk, unless a newer snapshot has replaced the one being sent (Figure 13).
+        // Resume after a lost chunk, unless a newer snapshot has replaced the one being sent
+        // (Figure 13).
         let (snapshot_index, received) = progress.received;
         self.send_chunk(to, if snapshot_index == self.log.base().0 { received } else { 0 }, out);
     }
@@ -82,14 +87,16 @@ impl Core {
         out.push(Effect::SetTimer(Timer::Election, self.config.election_timeout.clone()));
         let snapshot_id = (args.term, args.last_index, args.last_term);
         if args.last_index <= self.commit {
-            // Everything that the snapshot covers is already committed here: the message is a duplicate or late.
+            // Everything that the snapshot covers is already committed here: the message is a
+            // duplicate or late.
             return InstallReply { term: self.term, received: 0, installed: true };
         }
         // Only a different snapshot starts over; a duplicate first chunk must not discard the rest.
         if args.offset == 0 && self.incoming.which != snapshot_id {
             self.incoming = Incoming { which: snapshot_id, data: Vec::new() };
         }
-        // Chunks can be lost, repeated or reordered, so accept only the next one of this snapshot (Figure 13).
+        // Chunks can be lost, repeated or reordered, so accept only the next one of this snapshot
+        // (Figure 13).
         if self.incoming.which == snapshot_id && args.offset == self.incoming.data.len() as u64 {
             self.incoming.data.extend_from_slice(&args.data);
             if args.done {
@@ -100,18 +107,21 @@ impl Core {
             }
         }
         // The leader continues from this offset, which also recovers from a restart of this server.
-        let received = if self.incoming.which == snapshot_id { self.incoming.data.len() as u64 } else { 0 };
+        let received =
+            if self.incoming.which == snapshot_id { self.incoming.data.len() as u64 } else { 0 };
         InstallReply { term: self.term, received, installed: false }
     }
 
     /// Installs a received snapshot.
     // region lab2d: store the snapshot, set the commit index and the last applied index to its last index, and deliver it to the service (Figure 13)
     pub(super) fn install(&mut self, snap: Snap, out: &mut Vec<Effect>) {
-        // Entries that follow a matching last entry stay: they may have been acknowledged (Figure 13, step 6).
+        // Entries that follow a matching last entry stay: they may have been acknowledged (Figure
+        // 13, step 6).
         self.keep(snap.clone(), out);
         self.commit = snap.index;
         self.applied = snap.index;
-        // The service never receives the covered entries, so it needs their result (Figure 13, step 8).
+        // The service never receives the covered entries, so it needs their result (Figure 13, step
+        // 8).
         out.push(Effect::Restore(snap));
     }
 
@@ -135,7 +145,8 @@ impl Core {
         }
         self.heard.insert(from);
         let current = self.snap.as_ref().map(|snap| snap.index);
-        let Some(Progress { matched, next, in_flight, probing, received, .. }) = self.progress.get_mut(&from)
+        let Some(Progress { matched, next, in_flight, probing, received, .. }) =
+            self.progress.get_mut(&from)
         else {
             return;
         };
@@ -143,7 +154,8 @@ impl Core {
             *in_flight = in_flight.saturating_sub(1);
         }
         if rep.installed {
-            // The reply confirms the snapshot that was sent; the leader may have a newer one by now (Figure 2).
+            // The reply confirms the snapshot that was sent; the leader may have a newer one by now
+            // (Figure 2).
             *matched = (*matched).max(args.last_index);
             *next = (*next).max(*matched + 1);
             *probing = false;

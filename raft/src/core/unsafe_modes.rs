@@ -1,10 +1,10 @@
-//! Lab 4B: three unsafe modes for membership changes. Each one leaves out a step, and students find out why it is
-//! necessary.
+//! Lab 4B: three unsafe modes for membership changes. Each one leaves out a step, and students find
+//! out why it is necessary.
 //!
 //! The kit omits the step; the student's lab 4A solution remains unchanged.
 //!
-//! Never: runs in a server with real data. [`Config::check`](super::Config::check) rejects unsafe modes, except in a
-//! teaching program. Scripts and explorations start cores without that check.
+//! Never: runs in a server with real data. [`Config::check`](super::Config::check) rejects unsafe
+//! modes, except in a teaching program. Scripts and explorations start cores without that check.
 
 use super::Membership;
 use serde::{Deserialize, Serialize};
@@ -17,19 +17,22 @@ use std::sync::atomic::{AtomicBool, Ordering};
 pub enum UnsafeMode {
     /// Skips the joint configuration: the new voters replace the old ones immediately (§6).
     NoJoint,
-    /// Skips waiting for the leader to commit an entry in its own term. Servers are added and removed one at a time,
-    /// which needs no joint configuration (thesis §4.1, without the 2015 erratum).
+    /// Skips waiting for the leader to commit an entry in its own term. Servers are added and
+    /// removed one at a time, which needs no joint configuration (thesis §4.1, without the 2015
+    /// erratum).
     NoNoopBarrier,
-    /// Skips the catch-up phase: new servers count as voters in elections immediately. As with any learner, commits do
-    /// not wait for them.
+    /// Skips the catch-up phase: new servers count as voters in elections immediately. As with any
+    /// learner, commits do not wait for them.
     EarlyVote,
 }
 
 impl UnsafeMode {
     /// All unsafe modes.
-    pub const ALL: [UnsafeMode; 3] = [UnsafeMode::NoJoint, UnsafeMode::NoNoopBarrier, UnsafeMode::EarlyVote];
+    pub const ALL: [UnsafeMode; 3] =
+        [UnsafeMode::NoJoint, UnsafeMode::NoNoopBarrier, UnsafeMode::EarlyVote];
 
-    /// Marks this process as a teaching program, whose servers may run in an unsafe mode and lose committed entries.
+    /// Marks this process as a teaching program, whose servers may run in an unsafe mode and lose
+    /// committed entries.
     pub fn allow() {
         FOR_LESSONS.store(true, Ordering::Relaxed);
     }
@@ -55,7 +58,9 @@ impl fmt::Display for UnsafeMode {
 
 /// The error for an unknown unsafe mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("unknown unsafe mode; known modes: unsafe-no-joint, unsafe-no-noop-barrier, unsafe-early-vote")]
+#[error(
+    "unknown unsafe mode; known modes: unsafe-no-joint, unsafe-no-noop-barrier, unsafe-early-vote"
+)]
 pub struct UnknownMode;
 
 impl FromStr for UnsafeMode {

@@ -20,10 +20,12 @@ pub fn synced(durable: &Durable) -> Event {
 /// Returns the event for a snapshot that the service provided, if the core accepted it.
 pub(super) fn snapshot_taken(step: &Step<'_>) -> Option<Event> {
     let Input::Snapshot { index, data } = step.input else { return None };
-    step.effects.iter().any(|effect| matches!(effect, Effect::Write(Write::Snapshot(_)))).then(|| {
-        let term = step.log.term_at(*index).unwrap_or(0);
-        Event::SnapshotTaken { index: *index, term, digest: xxh3_64(data) }
-    })
+    step.effects.iter().any(|effect| matches!(effect, Effect::Write(Write::Snapshot(_)))).then(
+        || {
+            let term = step.log.term_at(*index).unwrap_or(0);
+            Event::SnapshotTaken { index: *index, term, digest: xxh3_64(data) }
+        },
+    )
 }
 
 /// Returns the event for a delivery to the service.
@@ -32,9 +34,11 @@ pub(super) fn delivery_event(effect: &Effect) -> Option<Event> {
         Effect::Apply { index, command, .. } => {
             Some(Event::Apply { index: *index, operation: xxh3_64(command) })
         }
-        Effect::Restore(snap) => {
-            Some(Event::SnapshotInstalled { index: snap.index, term: snap.term, digest: xxh3_64(&snap.data) })
-        }
+        Effect::Restore(snap) => Some(Event::SnapshotInstalled {
+            index: snap.index,
+            term: snap.term,
+            digest: xxh3_64(&snap.data),
+        }),
         _ => None,
     }
 }

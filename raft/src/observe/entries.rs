@@ -5,7 +5,8 @@ use labrpc::schema::{EntryId, Event};
 use std::collections::BTreeSet;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Returns an event for each entry that contains a configuration. `first` is the index of the first entry.
+/// Returns an event for each entry that contains a configuration. `first` is the index of the first
+/// entry.
 pub(super) fn configurations(entries: &[Entry], first: Index) -> impl Iterator<Item = Event> + '_ {
     entries.iter().zip(first..).filter_map(|(entry, index)| {
         let members = reserved::members_in(entry.command.as_deref()?)?;
@@ -29,8 +30,8 @@ pub(super) fn ids(entries: &[Entry], first: Index) -> impl Iterator<Item = Entry
     entries.iter().zip(first..).map(|(entry, index)| EntryId(index, entry.term, operation(entry)))
 }
 
-/// Returns the digest of an entry's command. Equal commands have equal digests; the digest of Raft's internal entries
-/// is 0.
+/// Returns the digest of an entry's command. Equal commands have equal digests; the digest of
+/// Raft's internal entries is 0.
 pub fn operation(entry: &Entry) -> u64 {
     entry.command.as_deref().filter(|command| !reserved::is_reserved(command)).map_or(0, xxh3_64)
 }

@@ -47,7 +47,9 @@ impl fmt::Display for Input {
             Input::Propose { .. } => out.write_str("a proposal"),
             Input::Read { .. } => out.write_str("a read"),
             Input::Joined { server } => write!(out, "the start of {server}"),
-            Input::Snapshot { index, .. } => write!(out, "a snapshot of its service at index {index}"),
+            Input::Snapshot { index, .. } => {
+                write!(out, "a snapshot of its service at index {index}")
+            }
             Input::Written(_) => out.write_str("the completion of a disk write"),
             Input::Change { .. } => out.write_str("a membership change request"),
             Input::Transfer { .. } => out.write_str("a request to transfer leadership"),
@@ -55,8 +57,8 @@ impl fmt::Display for Input {
     }
 }
 
-/// Returns the event for a message that server `me` sends. For a reply, `answers` is the sender of the request and the
-/// request itself.
+/// Returns the event for a message that server `me` sends. For a reply, `answers` is the sender of
+/// the request and the request itself.
 pub fn sent(me: Server, effect: &Effect, answers: Option<(Server, &Req)>) -> Option<Event> {
     match (effect, answers) {
         (Effect::Send { to, req, .. }, _) => {
@@ -68,7 +70,9 @@ pub fn sent(me: Server, effect: &Effect, answers: Option<(Server, &Req)>) -> Opt
         }
         (Effect::Reply { rep, .. }, Some((to, req))) => {
             let votes_for = match (req, rep) {
-                (Req::Vote(args) | Req::VoteNow(args), Rep::Vote(rep)) if rep.granted => Some(args.candidate),
+                (Req::Vote(args) | Req::VoteNow(args), Rep::Vote(rep)) if rep.granted => {
+                    Some(args.candidate)
+                }
                 _ => None,
             };
             let details = reply_details(req, rep);
@@ -89,7 +93,8 @@ pub fn sent(me: Server, effect: &Effect, answers: Option<(Server, &Req)>) -> Opt
     }
 }
 
-/// Returns the details that `Send` and `Recv` record about a request if no other event contains them.
+/// Returns the details that `Send` and `Recv` record about a request if no other event contains
+/// them.
 pub fn request_details(req: &Req) -> Option<Says> {
     match req {
         Req::Install(args) => {

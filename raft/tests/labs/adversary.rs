@@ -1,4 +1,5 @@
-//! The adversary's scenario for labs 2 and 4A: attacks alternate with calm periods, in which everything must work again.
+//! The adversary's scenario for labs 2 and 4A: attacks alternate with calm periods, in which
+//! everything must work again.
 
 mod administrators;
 mod service;
@@ -26,7 +27,8 @@ pub(crate) enum Part {
     Membership,
 }
 
-/// The size of the cluster for each seed. Small ones are quicker, and most bugs need only three servers.
+/// The size of the cluster for each seed. Small ones are quicker, and most bugs need only three
+/// servers.
 const SIZES: [u8; 10] = [3, 5, 3, 4, 3, 5, 3, 2, 3, 4];
 #[derive(Clone)]
 struct Game {
@@ -91,7 +93,10 @@ fn target(cluster: &Cluster, part: Part) -> Target {
             ][..],
         ),
         (Part::Replication, &[Action::LogWrite, Action::CoordCommit, Action::CoordElected]),
-        (Part::Snapshots, &[Action::SnapshotWrite, Action::SnapshotInstalled, Action::SnapshotTaken]),
+        (
+            Part::Snapshots,
+            &[Action::SnapshotWrite, Action::SnapshotInstalled, Action::SnapshotTaken],
+        ),
         (Part::Membership, &[Action::ConfigChange; 12]),
     ];
     let restarter = cluster.clone();
@@ -140,19 +145,27 @@ impl Game {
         let transfer_rate = rng.pick(&[0, 30, 100]);
         while elapsed < ms {
             // A server that wrongly believes to be the leader gets requests too.
-            let is_leader =
-                |server: &Server| self.cluster.state(*server).is_some_and(|state| state.role == Role::Leader);
-            let servers: Vec<Server> =
-                self.cluster.all().into_iter().filter(|server| is_leader(server) || rng.percent(5)).collect();
+            let is_leader = |server: &Server| {
+                self.cluster.state(*server).is_some_and(|state| state.role == Role::Leader)
+            };
+            let servers: Vec<Server> = self
+                .cluster
+                .all()
+                .into_iter()
+                .filter(|server| is_leader(server) || rng.percent(5))
+                .collect();
             for server in servers {
-                let Some(raft) = self.cluster.raft(server).filter(|_| self.part >= Part::Replication) else {
+                let Some(raft) =
+                    self.cluster.raft(server).filter(|_| self.part >= Part::Replication)
+                else {
                     continue;
                 };
                 match &self.administrators {
                     Some(administrators) if rng.percent(admin_rate) => {
                         administrators.send_request(server, transfer_rate)
                     }
-                    _ => (0..rng.draw(1..=max_burst)).for_each(|_| self.propose(server, raft.clone())),
+                    _ => (0..rng.draw(1..=max_burst))
+                        .for_each(|_| self.propose(server, raft.clone())),
                 }
             }
             let pause = rng.draw(1..=max_pause_ms).min(ms - elapsed);
@@ -182,11 +195,13 @@ impl Game {
             let result = raft.propose(command.clone()).await;
             let after = raft.state();
             let is_unchanged = cluster.sim.now() == start
-                && (before.term, before.role, before.leader_id) == (after.term, after.role, after.leader_id);
+                && (before.term, before.role, before.leader_id)
+                    == (after.term, after.role, after.leader_id);
             match result {
                 Ok(entry) => cluster.deliveries.borrow_mut().record_entry(server, entry, &command),
                 Err(ProposeError::NotLeader(NotLeader { leader }))
-                    if is_unchanged && (leader != after.leader_id || after.role == Role::Leader) =>
+                    if is_unchanged
+                        && (leader != after.leader_id || after.role == Role::Leader) =>
                 {
                     let name_of = |leader: Option<Server>| {
                         leader.map_or("no leader".to_owned(), |leader| leader.to_string())
@@ -198,7 +213,8 @@ impl Game {
                             name_of(leader),
                             name_of(after.leader_id)
                         ),
-                        "A leader should accept every command, and any other server should name the leader that it knows.",
+                        "A leader should accept every command, and any other server should name \
+                         the leader that it knows.",
                         cluster.last_records(&[server]),
                     ));
                 }

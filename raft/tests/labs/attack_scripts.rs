@@ -1,5 +1,5 @@
-//! Lab 4B's clusters and scripts: the cluster used for each unsafe mode, and the students' scripts. `cargo labs step`
-//! can open both.
+//! Lab 4B's clusters and scripts: the cluster used for each unsafe mode, and the students' scripts.
+//! `cargo labs step` can open both.
 
 use crate::explore;
 use crate::harness::simulate_without_servers;
@@ -19,7 +19,10 @@ pub(crate) fn cluster(mode: UnsafeMode) -> String {
     };
     let server_names = |count| (1..=count).map(|number| format!(" s{number}")).collect::<String>();
     let servers = server_names(servers);
-    format!("servers{servers}\nreal{servers}\nvoters{}\nreplicate\nmode {mode}\n", server_names(voters))
+    format!(
+        "servers{servers}\nreal{servers}\nvoters{}\nreplicate\nmode {mode}\n",
+        server_names(voters)
+    )
 }
 
 /// Returns the script from the student's function, or the failed run if the function aborted it.
@@ -33,12 +36,18 @@ pub(crate) fn students_script(name: &'static str, mode: UnsafeMode) -> Result<St
     text.take().ok_or_else(|| Box::new(run))
 }
 
-/// Returns the student's script for a scenario, including its servers and mode, or `None` for scenarios outside lab 4B.
+/// Returns the student's script for a scenario, including its servers and mode, or `None` for
+/// scenarios outside lab 4B.
 pub(crate) fn scenario_script(scenario: &str) -> Option<anyhow::Result<String>> {
     // The scenario has the same name as its mode.
     let attacked_mode = scenario.strip_prefix("lab4b_")?.split_once('_')?.1.replace('_', "-");
     let mode: UnsafeMode = format!("unsafe-{attacked_mode}").parse().ok()?;
-    let missing_script_error =
-        |_| anyhow!("there is no script for {scenario} yet; write its function in raft/src/attacks.rs");
-    Some(students_script("lab4b", mode).map_err(missing_script_error).map(|text| cluster(mode) + &text))
+    let missing_script_error = |_| {
+        anyhow!("there is no script for {scenario} yet; write its function in raft/src/attacks.rs")
+    };
+    Some(
+        students_script("lab4b", mode)
+            .map_err(missing_script_error)
+            .map(|text| cluster(mode) + &text),
+    )
 }

@@ -17,7 +17,8 @@ const STEP_DOWN_MS: u64 = 2_000;
 const MIN_TIMEOUT_MS: u64 = 300;
 
 thread_local! {
-    /// The measurements of scenarios on this thread, for `cargo bench -p raft`: name, value and limit.
+    /// The measurements of scenarios on this thread, for `cargo bench -p raft`: name, value and
+    /// limit.
     pub static MEASUREMENTS: RefCell<Vec<(&'static str, u64, u64)>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -45,7 +46,9 @@ impl Cluster {
             Role::Follower => "is a follower in",
         };
         match state.leader_id {
-            Some(leader) if leader != server => format!("{role} term {}, with leader {leader}", state.term),
+            Some(leader) if leader != server => {
+                format!("{role} term {}, with leader {leader}", state.term)
+            }
             _ => format!("{role} term {}", state.term),
         }
     }
@@ -71,12 +74,18 @@ impl Cluster {
             Some((state.term, *server))
         };
         let terms = servers.iter().filter_map(|server| self.state(*server)).map(|state| state.term);
-        let wait_text =
-            if within_ms < 1_000 { format!("{within_ms} ms") } else { format!("{} s", within_ms / 1_000) };
+        let wait_text = if within_ms < 1_000 {
+            format!("{within_ms} ms")
+        } else {
+            format!("{} s", within_ms / 1_000)
+        };
         // If there are several leaders, the one with the highest term is the current one.
         let leader = servers.iter().filter_map(is_leader).max();
         let find_unreached_follower = |(term, leader): &(Term, Server)| {
-            servers.iter().copied().find(|other| other != leader && !self.has_sent(*leader, *other, *term))
+            servers
+                .iter()
+                .copied()
+                .find(|other| other != leader && !self.has_sent(*leader, *other, *term))
         };
         if let Some((term, leader)) = leader
             && let Some(other) = find_unreached_follower(&(term, leader))
@@ -84,22 +93,24 @@ impl Cluster {
             return unmet(
                 "§5.2",
                 format!(
-                    "After {wait_text}, {leader} is the leader in term {term}, but has not sent {other} any \
-                     AppendEntries in that term."
+                    "After {wait_text}, {leader} is the leader in term {term}, but has not sent \
+                     {other} any AppendEntries in that term."
                 ),
                 format!(
                     "{leader} should have sent a heartbeat to all other servers as soon as it was \
-                    elected."
+                     elected."
                 ),
                 self.last_records(&[leader, other]),
             );
         }
         let problem = match leader {
             None => format!(
-                "None of {} is the leader after {wait_text} without faults; the highest term is {}.{}",
+                "None of {} is the leader after {wait_text} without faults; the highest term is \
+                 {}.{}",
                 list(servers),
                 terms.max().unwrap_or(0),
-                self.latest_ballot(servers).map_or_else(String::new, |replies| format!(" {replies}"))
+                self.latest_ballot(servers)
+                    .map_or_else(String::new, |replies| format!(" {replies}"))
             ),
             Some((_, leader)) => {
                 format!(
@@ -109,8 +120,8 @@ impl Cluster {
             }
         };
         let expected = format!(
-            "{} are connected and form a quorum: one of them should be the leader, and all of them should \
-             follow it.",
+            "{} are connected and form a quorum: one of them should be the leader, and all of them \
+             should follow it.",
             list(servers)
         );
         unmet("§5.2", problem, expected, self.last_records(servers))
@@ -127,8 +138,10 @@ impl Cluster {
                 format!("{server} is in term {}, while {leader} is in term {term}", state.term)
             }
             Some((server, state)) => {
-                let name = state.leader_id.map_or_else(|| "unset".to_owned(), |leader| leader.to_string());
-                let owner = if server == leader { "its own".to_owned() } else { format!("{server}'s") };
+                let name =
+                    state.leader_id.map_or_else(|| "unset".to_owned(), |leader| leader.to_string());
+                let owner =
+                    if server == leader { "its own".to_owned() } else { format!("{server}'s") };
                 format!("{owner} `leader` field is {name}")
             }
             None => format!("not all of {} are running", list(servers)),
@@ -152,27 +165,35 @@ impl Cluster {
     }
 
     fn deposed_failure(&self, servers: &[Server], leader: Server, term: Term) -> Expectation {
-        let has_left =
-            |s: &&Server| self.state(**s).is_none_or(|now| now.term != term || now.leader_id != Some(leader));
-        // The server with the highest term probably abandoned the leader first, unless the leader stepped down by
-        // itself.
+        let has_left = |s: &&Server| {
+            self.state(**s).is_none_or(|now| now.term != term || now.leader_id != Some(leader))
+        };
+        // The server with the highest term probably abandoned the leader first, unless the leader
+        // stepped down by itself.
         let removed: Vec<Server> = servers.iter().filter(has_left).copied().collect();
         let first = removed
             .iter()
             .copied()
             .max_by_key(|server| (self.state(*server).map_or(0, |now| now.term), *server != leader))
-            .filter(|_| self.state(leader).is_none_or(|now| now.term != term || now.role == Role::Leader))
+            .filter(|_| {
+                self.state(leader).is_none_or(|now| now.term != term || now.role == Role::Leader)
+            })
             .unwrap_or(leader);
         let now = self.seconds();
-        let expected =
-            format!("{leader} should have remained the leader of {} in term {term}.", list(servers));
+        let expected = format!(
+            "{leader} should have remained the leader of {} in term {term}.",
+            list(servers)
+        );
         if first == leader && self.timed_out_within(leader, POLL_MS) {
             return unmet(
                 "§5.2",
                 format!(
-                    "At {now}, the election timer of {leader} fired, and it gave up leading term {term}."
+                    "At {now}, the election timer of {leader} fired, and it gave up leading term \
+                     {term}."
                 ),
-                format!("{leader} should have stopped its election timer when it became the leader."),
+                format!(
+                    "{leader} should have stopped its election timer when it became the leader."
+                ),
                 self.last_records(&[leader]),
             );
         }
@@ -180,10 +201,12 @@ impl Cluster {
             return unmet(
                 "thesis §9.6",
                 format!(
-                    "{voter} granted {first} a pre-vote, so {first} abandoned {leader}, the leader of term {term}, \
-                     even though that leader was alive."
+                    "{voter} granted {first} a pre-vote, so {first} abandoned {leader}, the leader \
+                     of term {term}, even though that leader was alive."
                 ),
-                format!("{voter} should have refused, because it knew that {leader} was the leader."),
+                format!(
+                    "{voter} should have refused, because it knew that {leader} was the leader."
+                ),
                 self.last_records(&[first]),
             );
         }
@@ -195,47 +218,59 @@ impl Cluster {
                 };
                 (
                     format!(
-                        "At {now}, {leader} was no longer the leader of term {term}, even though {reason}."
+                        "At {now}, {leader} was no longer the leader of term {term}, even though \
+                         {reason}."
                     ),
                     expected,
                 )
             }
             None => (
                 format!(
-                    "At {now}, {first} had abandoned {leader}, the leader of term {term}, even though {leader} had \
-                     not failed."
+                    "At {now}, {first} had abandoned {leader}, the leader of term {term}, even \
+                     though {leader} had not failed."
                 ),
                 expected,
             ),
             Some(ms) if ms < MIN_TIMEOUT_MS => (
                 format!(
-                    "At {now}, {first} had abandoned {leader}, the leader of term {term}: its election \
-                     timer fired {ms} ms after a heartbeat from {leader}."
+                    "At {now}, {first} had abandoned {leader}, the leader of term {term}: its \
+                     election timer fired {ms} ms after a heartbeat from {leader}."
                 ),
                 format!(
-                    "{first} should have reset its election timer to at least 300 ms on every heartbeat."
+                    "{first} should have reset its election timer to at least 300 ms on every \
+                     heartbeat."
                 ),
             ),
             Some(ms) => (
                 format!(
-                    "At {now}, {first} had abandoned {leader}, the leader of term {term}: it had not \
-                     received a heartbeat from {leader} for {ms} ms."
+                    "At {now}, {first} had abandoned {leader}, the leader of term {term}: it had \
+                     not received a heartbeat from {leader} for {ms} ms."
                 ),
-                format!("{leader} should have sent a heartbeat every 50 ms while it was the leader."),
+                format!(
+                    "{leader} should have sent a heartbeat every 50 ms while it was the leader."
+                ),
             ),
         };
         unmet("§5.2", message, expected, self.last_records(&removed[..removed.len().min(2)]))
     }
 
-    /// Waits until none of these servers believes it is the leader. `event` describes the fault that prevents them from
-    /// leading.
-    pub(crate) async fn await_no_leader(&self, servers: &[Server], event: &str) -> Result<(), Expectation> {
+    /// Waits until none of these servers believes it is the leader. `event` describes the fault
+    /// that prevents them from leading.
+    pub(crate) async fn await_no_leader(
+        &self,
+        servers: &[Server],
+        event: &str,
+    ) -> Result<(), Expectation> {
         self.expect_no_leader(servers, STEP_DOWN_MS, self.sim.now(), event).await
     }
 
-    /// Like [`await_no_leader`](Cluster::await_no_leader), and checks for two more seconds that none of the servers
-    /// becomes the leader.
-    pub(crate) async fn remain_leaderless(&self, servers: &[Server], event: &str) -> Result<(), Expectation> {
+    /// Like [`await_no_leader`](Cluster::await_no_leader), and checks for two more seconds that
+    /// none of the servers becomes the leader.
+    pub(crate) async fn remain_leaderless(
+        &self,
+        servers: &[Server],
+        event: &str,
+    ) -> Result<(), Expectation> {
         let since = self.sim.now();
         self.expect_no_leader(servers, STEP_DOWN_MS, since, event).await?;
         for _ in 0..10 {
@@ -253,7 +288,8 @@ impl Cluster {
         event: &str,
     ) -> Result<(), Expectation> {
         let leader = || {
-            let is_leader = |s: &&Server| self.state(**s).is_some_and(|state| state.role == Role::Leader);
+            let is_leader =
+                |s: &&Server| self.state(**s).is_some_and(|state| state.role == Role::Leader);
             servers.iter().find(is_leader).copied()
         };
         for _ in 0..within_ms / POLL_MS {
@@ -271,8 +307,8 @@ impl Cluster {
                     (self.sim.now() - since).as_secs_f64()
                 ),
                 format!(
-                    "A leader that receives no replies from a quorum should step down within {} s, and no \
-                     server should be elected without a quorum.",
+                    "A leader that receives no replies from a quorum should step down within {} s, \
+                     and no server should be elected without a quorum.",
                     STEP_DOWN_MS / 1000
                 ),
                 self.last_records(&[leader]),

@@ -5,8 +5,8 @@ use labrpc::schema::Node;
 use std::cell::Cell;
 use std::rc::Rc;
 
-/// How many times a client polls (every 10 virtual ms) for its command to be delivered before it moves on to the next
-/// command.
+/// How many times a client polls (every 10 virtual ms) for its command to be delivered before it
+/// moves on to the next command.
 const MAX_POLLS: u32 = 30;
 /// The delay between a client's commands, in virtual milliseconds.
 const DELAY_MS: u64 = 30;
@@ -24,9 +24,11 @@ impl Clients {
         Clients::with_delay(cluster, count, DELAY_MS)
     }
 
-    /// Like [`start`](Clients::start), with the given delay in virtual milliseconds between a client's commands.
+    /// Like [`start`](Clients::start), with the given delay in virtual milliseconds between a
+    /// client's commands.
     pub(crate) fn with_delay(cluster: &Cluster, count: u32, delay_ms: u64) -> Self {
-        let clients = Clients { running: Rc::new(Cell::new(true)), delay_ms: Rc::new(Cell::new(delay_ms)) };
+        let clients =
+            Clients { running: Rc::new(Cell::new(true)), delay_ms: Rc::new(Cell::new(delay_ms)) };
         for number in 1..=count {
             let host = cluster.sim.start(Node::Client(number));
             let clients = clients.clone();
@@ -44,7 +46,8 @@ impl Clients {
         clients
     }
 
-    /// Reduces the load to what a leader that sends one entry per round trip can handle. Returns whether it was higher.
+    /// Reduces the load to what a leader that sends one entry per round trip can handle. Returns
+    /// whether it was higher.
     pub(crate) fn slow_down(&self) -> bool {
         const SLOW_DELAY_MS: u64 = 300;
         self.delay_ms.replace(SLOW_DELAY_MS) < SLOW_DELAY_MS
@@ -56,8 +59,8 @@ impl Clients {
     }
 }
 
-/// Proposes a command to every server. If a leader accepts it, waits a limited time for it to be delivered to any
-/// server.
+/// Proposes a command to every server. If a leader accepts it, waits a limited time for it to be
+/// delivered to any server.
 async fn propose(cluster: &Cluster, command: Vec<u8>) {
     let mut is_accepted = false;
     for server in cluster.all() {

@@ -29,8 +29,13 @@ pub struct Cluster {
 impl Cluster {
     /// Starts all servers except the scripted ones.
     pub(crate) fn start(sim: Sim, setup: Setup, tally: Rc<Tally>) -> Self {
-        let cluster =
-            Cluster { sim, setup: Rc::new(setup), running: Rc::default(), tally, deliveries: Rc::default() };
+        let cluster = Cluster {
+            sim,
+            setup: Rc::new(setup),
+            running: Rc::default(),
+            tally,
+            deliveries: Rc::default(),
+        };
         for server in cluster.real_servers() {
             cluster.start_server(server);
         }
@@ -61,19 +66,23 @@ impl Cluster {
                     raft.snapshot(index, data);
                 }
             }
-            Delivery::Snapshot(snapshot) => deliveries.borrow_mut().deliver_snapshot(me, &snapshot.data),
+            Delivery::Snapshot(snapshot) => {
+                deliveries.borrow_mut().deliver_snapshot(me, &snapshot.data)
+            }
         });
-        let saved = (self.setup.durability == Durability::Assumed).then(|| self.setup.saved.clone());
+        let saved =
+            (self.setup.durability == Durability::Assumed).then(|| self.setup.saved.clone());
         let raft = self.sim.on_sync(me.into(), || {
             match (scenario::connect(self.sim.seed()).or_else(record::recording_core), saved) {
-                (Some(core), saved) => Raft::start_isolated(host, me, peers, config, saved, deliver, core),
+                (Some(core), saved) => {
+                    Raft::start_isolated(host, me, peers, config, saved, deliver, core)
+                }
                 (None, Some(saved)) => Raft::start_with(host, me, peers, config, saved, deliver),
                 (None, None) => Raft::start(host, me, peers, config, deliver),
             }
         });
         let raft = raft.expect(
-            "the lab's configuration is valid, and the disk contains what the server \
-            wrote",
+            "the lab's configuration is valid, and the disk contains what the server wrote",
         );
         *raft_slot.borrow_mut() = Some(raft.clone());
         let last = Rc::new(move || recorder.last());
@@ -114,8 +123,8 @@ impl Cluster {
         self.running.borrow().get(&server).filter(|_| is_up).map(Raft::state)
     }
 
-    /// Returns the leader and its term if all these servers agree on a leader among them and that server is in fact
-    /// leading.
+    /// Returns the leader and its term if all these servers agree on a leader among them and that
+    /// server is in fact leading.
     pub fn agreed_leader(&self, servers: &[Server]) -> Option<(Server, Term)> {
         let states: Vec<State> = servers.iter().filter_map(|server| self.state(*server)).collect();
         let first = states.first()?;
@@ -147,17 +156,23 @@ impl Cluster {
         }
     }
 
-    /// Returns the server that sent the most vote and pre-vote requests in one attempt, and how many it sent.
+    /// Returns the server that sent the most vote and pre-vote requests in one attempt, and how
+    /// many it sent.
     pub(crate) fn max_requests_per_attempt(&self) -> Option<(Server, u64)> {
         let tally = self.tally.requests.borrow();
-        tally.iter().max_by_key(|(_, (_, count))| *count).map(|(server, (_, count))| (*server, *count))
+        tally
+            .iter()
+            .max_by_key(|(_, (_, count))| *count)
+            .map(|(server, (_, count))| (*server, *count))
     }
 
-    /// Returns the intervals between a server's election timeouts after `since`, in whole virtual milliseconds.
+    /// Returns the intervals between a server's election timeouts after `since`, in whole virtual
+    /// milliseconds.
     pub(crate) fn timeouts(&self, server: Server, since: Duration) -> Vec<u64> {
         let tally = self.tally.timeouts.borrow();
         let times = tally.get(&server).map_or(&[][..], |times| times);
-        let times: Vec<u64> = times.iter().copied().filter(|at| u128::from(*at) > since.as_nanos()).collect();
+        let times: Vec<u64> =
+            times.iter().copied().filter(|at| u128::from(*at) > since.as_nanos()).collect();
         times.windows(2).map(|pair| (pair[1] - pair[0]) / 1_000_000).collect()
     }
 
@@ -167,13 +182,14 @@ impl Cluster {
         self.tally.timeouts.borrow().get(&server).is_some_and(|times| times.last() >= Some(&since))
     }
 
-    /// Returns how many different positions in its log the leader tried, in the term in which this follower rejected the
-    /// most messages.
+    /// Returns how many different positions in its log the leader tried, in the term in which this
+    /// follower rejected the most messages.
     pub(crate) fn rejected_positions(&self, follower: Server) -> u64 {
         self.tally.rejections.borrow().positions(follower)
     }
 
-    /// Describes the replies to the most successful recent attempt by one of these servers to be elected.
+    /// Describes the replies to the most successful recent attempt by one of these servers to be
+    /// elected.
     pub(crate) fn latest_ballot(&self, servers: &[Server]) -> Option<String> {
         self.tally.ballots.borrow().describe_latest(servers)
     }
@@ -182,20 +198,24 @@ impl Cluster {
     pub(crate) fn describe_last_sent(&self, server: Server) -> Option<String> {
         let (at_ns, message) = self.tally.last_sent.borrow().get(&server).copied()?;
         let seconds = (self.sim.now().as_nanos() as u64 - at_ns) / 1_000_000_000;
-        let is_learner = self.raft(server).is_some_and(|raft| raft.members().learners().contains(&server));
+        let is_learner =
+            self.raft(server).is_some_and(|raft| raft.members().learners().contains(&server));
         let learner = if is_learner { ", a learner," } else { "" };
         (seconds > 0).then(|| {
-            format!("After {message}, it has sent {server}{learner} only heartbeats for {seconds} s.")
+            format!(
+                "After {message}, it has sent {server}{learner} only heartbeats for {seconds} s."
+            )
         })
     }
 
-    /// Returns whether most hints in this follower's rejections pointed at the rejected position itself.
+    /// Returns whether most hints in this follower's rejections pointed at the rejected position
+    /// itself.
     pub(crate) fn gives_useless_hints(&self, follower: Server) -> bool {
         self.tally.rejections.borrow().gives_useless_hints(follower)
     }
 
-    /// Returns the follower that rejected the most AppendEntries messages in one term, and how many it rejected. Only
-    /// rejections that the leader could have avoided are counted.
+    /// Returns the follower that rejected the most AppendEntries messages in one term, and how many
+    /// it rejected. Only rejections that the leader could have avoided are counted.
     pub(crate) fn max_rejections(&self) -> Option<(Server, u64)> {
         self.tally.rejections.borrow().worst_follower()
     }
@@ -205,26 +225,29 @@ impl Cluster {
         self.tally.heartbeats.borrow().has_sent(leader, to, term)
     }
 
-    /// Returns the server, if any, that granted the candidate a pre-vote even though `leader` was alive.
+    /// Returns the server, if any, that granted the candidate a pre-vote even though `leader` was
+    /// alive.
     pub(crate) fn improper_pre_voter(&self, candidate: Server, leader: Server) -> Option<Server> {
         self.tally.heartbeats.borrow().improper_pre_voter(candidate, leader)
     }
 
     /// Returns the servers that have replied to the leader within the quorum check interval.
     pub(crate) fn recent_responders(&self, leader: Server) -> Vec<Server> {
-        let since = self.sim.now().saturating_sub(Duration::from_millis(self.setup.config().quorum_check));
+        let since =
+            self.sim.now().saturating_sub(Duration::from_millis(self.setup.config().quorum_check));
         self.tally.heartbeats.borrow().responders_since(leader, since.as_nanos() as u64)
     }
 
-    /// If the server's election timer has just fired, returns how many milliseconds it had gone without hearing from
-    /// `leader`.
+    /// If the server's election timer has just fired, returns how many milliseconds it had gone
+    /// without hearing from `leader`.
     pub(crate) fn silence_ms(&self, server: Server, leader: Server) -> Option<u64> {
         let now = self.sim.now().as_nanos() as u64;
         let min_timeout = *self.setup.config().election_timeout.start();
         self.tally.heartbeats.borrow().silence_ms(server, leader, now, min_timeout)
     }
 
-    /// Returns the number of AppendEntries messages with entries and the number without, excluding heartbeats.
+    /// Returns the number of AppendEntries messages with entries and the number without, excluding
+    /// heartbeats.
     pub(crate) fn append_counts(&self) -> (u64, u64) {
         self.tally.appends.get()
     }
@@ -239,7 +262,8 @@ impl Cluster {
         self.tally.first_sent.take();
     }
 
-    /// Counts a request to change the membership or to transfer leadership, and returns how many preceded it.
+    /// Counts a request to change the membership or to transfer leadership, and returns how many
+    /// preceded it.
     pub(crate) fn count_request(&self) -> u64 {
         self.tally.admin_requests.replace(self.tally.admin_requests.get() + 1)
     }
@@ -249,7 +273,8 @@ impl Cluster {
         self.tally.installs.get()
     }
 
-    /// Returns the last index of the snapshot whose chunks this server repeatedly forgets, if there is one.
+    /// Returns the last index of the snapshot whose chunks this server repeatedly forgets, if there
+    /// is one.
     pub(crate) fn forgotten_snapshot(&self, server: Server) -> Option<Index> {
         self.tally.chunks.borrow().forgotten_by(server)
     }
@@ -259,7 +284,8 @@ impl Cluster {
         self.tally.chunks.borrow().is_restarted_by_leader(server)
     }
 
-    /// Returns the last index of the snapshot that the server found on its disk when it last started.
+    /// Returns the last index of the snapshot that the server found on its disk when it last
+    /// started.
     pub(crate) fn restart_snapshot_index(&self, server: Server) -> Option<Index> {
         self.tally.restored.borrow().get(&server).copied()
     }
@@ -278,5 +304,9 @@ impl Cluster {
 pub(crate) fn connect_to(sim: &Sim, recorder: &Recorder, to: Server) -> RaftEnd {
     let from: Node = recorder.node();
     let recorder = recorder.clone();
-    End::over_wire(from, Rc::new(move || recorder.last()), sim.wire(from, to.into(), SERVICE, describe))
+    End::over_wire(
+        from,
+        Rc::new(move || recorder.last()),
+        sim.wire(from, to.into(), SERVICE, describe),
+    )
 }

@@ -18,9 +18,15 @@ where
     simulate_boxed(seed, setup, Box::new(|cluster| Box::pin(main(cluster))))
 }
 
-fn simulate_boxed(seed: u64, setup: Setup, main: Box<dyn FnOnce(Cluster) -> ScenarioFuture>) -> Run {
+fn simulate_boxed(
+    seed: u64,
+    setup: Setup,
+    main: Box<dyn FnOnce(Cluster) -> ScenarioFuture>,
+) -> Run {
     let cluster_setup = setup.clone();
-    simulate_without_servers(seed, setup, move |sim, tally| main(Cluster::start(sim, cluster_setup, tally)))
+    simulate_without_servers(seed, setup, move |sim, tally| {
+        main(Cluster::start(sim, cluster_setup, tally))
+    })
 }
 
 /// Runs `main` in a simulated world without servers.
@@ -35,11 +41,13 @@ where
     explain_early_win(scenario::judged(setup.setting(seed), observe, move |sim| main(sim, tally)))
 }
 
-/// Reports the bug instead of the stub if a server wins before any vote has been requested. Students write the
-/// function that makes a server the leader after the ones that count votes; it is recognized by its instructions.
+/// Reports the bug instead of the stub if a server wins before any vote has been requested.
+/// Students write the function that makes a server the leader after the ones that count votes; it
+/// is recognized by its instructions.
 fn explain_early_win(run: Run) -> Run {
     let Ending::Aborted(Abort::NotImplemented(stub)) = &run.ending else { return run };
-    let is_request = |record: &Record| matches!(record.event, Event::Send { kind: Kind::VoteRequest, .. });
+    let is_request =
+        |record: &Record| matches!(record.event, Event::Send { kind: Kind::VoteRequest, .. });
     if !stub.what.contains(": become leader")
         || run.header.voters.len() < 2
         || run.records.iter().any(is_request)
@@ -49,8 +57,8 @@ fn explain_early_win(run: Run) -> Run {
     let failure = unmet(
         "thesis §9.6",
         "A server tried to become the leader before it had sent a single RequestVote.",
-        "It should wait for votes from a quorum. Pre-votes are not votes, so `votes` should be cleared when the \
-         election starts.",
+        "It should wait for votes from a quorum. Pre-votes are not votes, so `votes` should be \
+         cleared when the election starts.",
         Vec::new(),
     );
     Run { ending: Ending::Expectation(failure), ..run }

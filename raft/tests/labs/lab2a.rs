@@ -27,11 +27,13 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
 fn scripts() -> Vec<Scenario> {
     vec![
         script!("lab2a", "lab2a_02_votes_once", "votes_once", 1, "§5.2", &["E2", "E3", "E10", "T3"],
-            "A server votes for only one candidate per term, but may grant that candidate's request again."),
+            "A server votes for only one candidate per term, but may grant that candidate's \
+             request again."),
         script!("lab2a", "lab2a_03_up_to_date", "up_to_date", 1, "§5.4.1", &["E2", "E7", "E10"],
             "A server votes only for candidates whose log is at least as up to date as its own."),
         script!("lab2a", "lab2a_04_new_term_new_vote", "new_term_new_vote", 1, "Figure 2", &["E3", "E8"],
-            "A server that receives a higher term adopts it first, and can then vote in the new term."),
+            "A server that receives a higher term adopts it first, and can then vote in the new \
+             term."),
         script!("lab2a", "lab2a_05_old_messages", "old_messages", 1, "Figure 2", &["E9", "E10"],
             "Messages from an old term are rejected and change nothing."),
         script!("lab2a", "lab2a_06_duplicate_vote", "duplicate_vote", 1, "§5.2", &["E4", "E5", "E6"],
@@ -39,20 +41,21 @@ fn scripts() -> Vec<Scenario> {
         script!("lab2a", "lab2a_07_late_votes", "old_vote", 1, "§5.2", &["E1", "E9"],
             "Votes that arrive after their term has ended do not count."),
         script!("lab2a", "lab2a_08_split_vote", "split_vote", 1, "§5.2", &["S3", "E4", "E10"],
-            "Two candidates split the vote in one term; after the next timeout, one of them is elected."),
+            "Two candidates split the vote in one term; after the next timeout, one of them is \
+             elected."),
         script!("lab2a", "lab2a_09_higher_term", "higher_term", 1, "Figure 2", &["E4", "E8"],
             "A leader or candidate that receives a reply with a higher term becomes a follower."),
         script!("lab2a", "lab2a_10_step_down", "step_down", 1, "thesis §6.2", &["E4", "E6"],
-            "Two of four votes are not enough to win an election, and a leader that does not hear from a quorum \
-             steps down and restarts its election timer."),
+            "Two of four votes are not enough to win an election, and a leader that does not hear \
+             from a quorum steps down and restarts its election timer."),
         script!("lab2a", "lab2a_24_stale_replies", "old_answers", 1, "thesis §6.2", &["E4", "E9"],
             "Replies from a leader's earlier term do not count towards its current quorum check."),
         script!("lab2a", "lab2a_11_pre_votes", "pre_votes", 1, "thesis §9.6", &["S3", "E3"],
-            "Pre-votes count only towards the attempt that requested them, change no state, and are refused while \
-             the leader is alive."),
+            "Pre-votes count only towards the attempt that requested them, change no state, and \
+             are refused while the leader is alive."),
         explored!("lab2a", "lab2a_23_all_message_orders", "elections", 0, "Figure 3",
-            "With three servers and two elections, no term has two leaders, regardless of message order, loss or \
-             duplication."),
+            "With three servers and two elections, no term has two leaders, regardless of message \
+             order, loss or duplication."),
     ]
 }
 
@@ -65,47 +68,47 @@ fn simulations() -> Vec<Scenario> {
         scenario("lab2a_01_first_leader", 1, "§5.2", &["T1", "T2", "S1", "S2", "S3", "E1", "E2", "E3", "E4", "E5", "E6", "E7", "E8"],
             "Three servers elect a leader within 5 s, and the leader and term stay the same for another 2 s.", first_leader),
         scenario("lab2a_12_leader_disconnected", 1, "§5.2", &["E4", "E6", "E8"],
-            "A disconnected leader is replaced and later rejoins without disrupting the cluster; there is a leader \
-             if and only if a quorum is connected.", leader_disconnected),
+            "A disconnected leader is replaced and later rejoins without disrupting the cluster; \
+             there is a leader if and only if a quorum is connected.", leader_disconnected),
         scenario("lab2a_13_many_disconnections", 0, "§5.2", &["E4", "E6", "E8"],
-            "A seven-server cluster has a leader in each of ten rounds, with three servers disconnected in each \
-             round.", many_disconnections),
+            "A seven-server cluster has a leader in each of ten rounds, with three servers \
+             disconnected in each round.", many_disconnections),
         scenario("lab2a_14_equal_timers", 1, "§5.2", &["E4", "E10"],
-            "Five servers whose election timers all fire at the same time split the vote, but elect a leader within \
-             5 s.", equal_timers),
+            "Five servers whose election timers all fire at the same time split the vote, but \
+             elect a leader within 5 s.", equal_timers),
         scenario("lab2a_16_rpc_bound", 1, "§5.2", &["S3"],
             "In a cluster of n servers, one election attempt takes at most 4 (n - 1) vote and pre-vote requests.", rpc_bound),
         scenario("lab2a_17_deaf_leader", 1, "thesis §6.2", &["E4", "E6"],
-            "A leader that can send but not receive messages steps down within 2 s, and the others elect a \
-             new leader.", deaf_leader),
+            "A leader that can send but not receive messages steps down within 2 s, and the others \
+             elect a new leader.", deaf_leader),
         scenario("lab2a_18_minority_leader", 1, "thesis §6.2", &["E4", "E6"],
-            "In a five-server cluster, the leader can reach only one follower: it steps down within 2 s, and the \
-             other three elect a new leader.", minority_leader),
+            "In a five-server cluster, the leader can reach only one follower: it steps down \
+             within 2 s, and the other three elect a new leader.", minority_leader),
         scenario("lab2a_15_timers", 1, "§5.2", &["S3"],
-            "Each election timeout is chosen at random from the configured range, and heartbeats are sent \
-             at the configured interval.", timers),
+            "Each election timeout is chosen at random from the configured range, and heartbeats \
+             are sent at the configured interval.", timers),
         scenario("lab2a_19_deaf_disruptor", 1, "thesis §9.6", &["S3"],
-            "A server that can send but not receive messages keeps requesting votes for 10 s without deposing the \
-             leader.", deaf_disruptor),
+            "A server that can send but not receive messages keeps requesting votes for 10 s \
+             without deposing the leader.", deaf_disruptor),
         scenario("lab2a_20_one_link_down", 1, "thesis §9.6", &["S3"],
-            "A follower that is disconnected only from the leader keeps requesting votes for 5 s and then rejoins, \
-             without deposing the leader.", one_link_down),
+            "A follower that is disconnected only from the leader keeps requesting votes for 5 s \
+             and then rejoins, without deposing the leader.", one_link_down),
         scenario("lab2a_21_outdated_candidate", 1, "thesis §4.2.3", &["E7", "E8", "E10"],
-            "The leader fails while a server with an outdated log keeps requesting votes in ever higher terms: a \
-             new leader is elected within 5 s.", raw_disruptor),
+            "The leader fails while a server with an outdated log keeps requesting votes in ever \
+             higher terms: a new leader is elected within 5 s.", raw_disruptor),
         scenario("lab2a_25_followers_rejoin", 1, "thesis §9.6", &["S3"],
             "In a three-server cluster, followers disconnect and rejoin twenty times without deposing the leader.", followers_rejoin),
         scenario("lab2a_26_even_split", 0, "§5.2", &["E4", "E6"],
-            "When four servers are split into two halves, neither half has a leader; when the partition \
-             heals, they elect one.", even_split),
+            "When four servers are split into two halves, neither half has a leader; when the \
+             partition heals, they elect one.", even_split),
         scenario("lab2a_27_single_server", 1, "§5.2", &["E4"],
-            "In a single-server cluster, the server is a quorum by itself: it becomes leader within 5 s and remains \
-             leader.", single_server),
+            "In a single-server cluster, the server is a quorum by itself: it becomes leader \
+             within 5 s and remains leader.", single_server),
         scenario("lab2a_28_slow_network", 0, "§5.6", &["E4"],
             "The leader does not change even if replies take longer than the heartbeat interval.", slow_network),
         scenario("lab2a_22_lossy_network", 0, "§5.1", &["E3", "E4", "E6"],
-            "Five servers elect leaders despite disconnections on a network that loses, duplicates and reorders \
-             messages.", lossy_network),
+            "Five servers elect leaders despite disconnections on a network that loses, duplicates \
+             and reorders messages.", lossy_network),
         scenario("lab2a_29_adversary", 2, "§5.2", &["E3", "E4", "E6"],
             "An adversary injects faults right after events, and holds messages back. \
              Whenever it stops, there is a leader again.",
@@ -123,11 +126,15 @@ fn first_leader(seed: u64) -> Run {
 
 fn slow_network(seed: u64) -> Run {
     let link = Link { delay_ns: 30_000_000..=40_000_000, ..Link::reliable() };
-    simulate(seed, Setup { link, ..Setup::elections("lab2a_28_slow_network", 3) }, async |cluster| {
-        let servers = cluster.all();
-        let elected = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
-        cluster.expect_stable_leader(&servers, elected, 5_000).await
-    })
+    simulate(
+        seed,
+        Setup { link, ..Setup::elections("lab2a_28_slow_network", 3) },
+        async |cluster| {
+            let servers = cluster.all();
+            let elected = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
+            cluster.expect_stable_leader(&servers, elected, 5_000).await
+        },
+    )
 }
 
 fn single_server(seed: u64) -> Run {
@@ -277,10 +284,14 @@ fn timers(seed: u64) -> Run {
         let outlier = gaps.iter().find(|ms| !(295..=605).contains(*ms));
         let distinct_gaps: BTreeSet<u64> = gaps.iter().copied().collect();
         let problem = if gaps.len() < 15 && outlier.is_none() {
-            let frequency =
-                if gaps.is_empty() { "once".to_owned() } else { format!("{} times", gaps.len() + 1) };
+            let frequency = if gaps.is_empty() {
+                "once".to_owned()
+            } else {
+                format!("{} times", gaps.len() + 1)
+            };
             Some(format!(
-                "{isolated} was disconnected for 12 s, but its election timer fired only {frequency}."
+                "{isolated} was disconnected for 12 s, but its election timer fired only \
+                 {frequency}."
             ))
         } else if let Some(outlier) = outlier {
             Some(format!(
@@ -291,15 +302,15 @@ fn timers(seed: u64) -> Run {
             let gap_count = gaps.len();
             let times = times.join(" or ");
             Some(format!(
-                "While {isolated} was disconnected, each of its last {gap_count} election timeouts took \
-                {times} ms."
+                "While {isolated} was disconnected, each of its last {gap_count} election timeouts \
+                 took {times} ms."
             ))
         } else {
             None
         };
         problem.map_or(Ok(()), |message| {
-            let expected = "Each timeout should be chosen at random from `config.election_timeout`, 300 to \
-                600 ms.";
+            let expected = "Each timeout should be chosen at random from \
+                            `config.election_timeout`, 300 to 600 ms.";
             Err(unmet("§5.2", message, expected, cluster.last_records(&[isolated])))
         })
     })
@@ -321,7 +332,8 @@ fn one_link_down(seed: u64) -> Run {
         let follower = cluster.others(&[elected.0])[0];
         cluster.sim.cut(elected.0, follower);
         cluster.sim.cut(follower, elected.0);
-        // The others receive its requests as well as the leader's heartbeats, and must follow the leader.
+        // The others receive its requests as well as the leader's heartbeats, and must follow the
+        // leader.
         cluster.expect_stable_leader(&cluster.others(&[follower]), elected, 5_000).await?;
         cluster.rejoin(follower);
         cluster.sleep_ms(500).await;
@@ -329,8 +341,8 @@ fn one_link_down(seed: u64) -> Run {
     })
 }
 
-/// With three servers, the leader and one other server form a quorum, so a leader that granted pre-votes to a
-/// challenger could be deposed.
+/// With three servers, the leader and one other server form a quorum, so a leader that granted
+/// pre-votes to a challenger could be deposed.
 fn followers_rejoin(seed: u64) -> Run {
     simulate(seed, Setup::elections("lab2a_25_followers_rejoin", 3), async |cluster| {
         let servers = cluster.all();
@@ -392,12 +404,12 @@ fn raw_disruptor(seed: u64) -> Run {
             unmet(
                 "§5.4.1",
                 format!(
-                    "None of {} was elected within 5 s, while a server with an outdated log was requesting votes \
-                     every 100 ms.",
+                    "None of {} was elected within 5 s, while a server with an outdated log was \
+                     requesting votes every 100 ms.",
                     list(&rest)
                 ),
-                "Only granting a vote resets the election timer, so a server that refuses should time out \
-                 and be elected.",
+                "Only granting a vote resets the election timer, so a server that refuses should \
+                 time out and be elected.",
                 cluster.last_records(&rest),
             )
         })?;
@@ -411,7 +423,8 @@ fn raw_disruptor(seed: u64) -> Run {
 }
 
 fn lossy_network(seed: u64) -> Run {
-    let link = Link { late_replies: Link::reordering().late_replies, ..Link::unreliable() }.duplicating(100);
+    let link = Link { late_replies: Link::reordering().late_replies, ..Link::unreliable() }
+        .duplicating(100);
     let setup = Setup { link, ..Setup::elections("lab2a_22_lossy_network", 5) };
     simulate(seed, setup, async |cluster| {
         let servers = cluster.all();

@@ -25,38 +25,40 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
     };
     let mut scenarios = vec![
         script!("lab2b", "lab2b_02_delayed_append", "delayed_append", 1, "Figure 2", &["L2", "L5", "L11"],
-            "A delayed or duplicate AppendEntries message deletes nothing; a conflicting entry is deleted along \
-             with all entries after it."),
+            "A delayed or duplicate AppendEntries message deletes nothing; a conflicting entry is \
+             deleted along with all entries after it."),
         script!("lab2b", "lab2b_03_last_new_entry", "last_new_entry", 1, "Figure 2", &["L2", "L4"],
             "A follower commits only entries that are known to match its leader's."),
         script!("lab2b", "lab2b_04_majority_commits", "own_append", 1, "§5.3", &["L3"],
-            "A command is committed once it is replicated on three of five servers; a client that proposes a \
-             command is told either its index or the current leader."),
+            "A command is committed once it is replicated on three of five servers; a client that \
+             proposes a command is told either its index or the current leader."),
         script!("lab2b", "lab2b_05_figure8", "figure8", 1, "§5.4.2", &["L3", "L5"],
-            "An entry from an earlier term is committed only together with an entry from the leader's own term."),
+            "An entry from an earlier term is committed only together with an entry from the \
+             leader's own term."),
         script!("lab2b", "lab2b_20_old_acknowledgements", "old_acknowledgements", 1, "Figure 2", &["L2", "L11"],
-            "A re-elected leader starts again with matchIndex 0, and ignores late acknowledgements from its earlier term."),
+            "A re-elected leader starts again with matchIndex 0, and ignores late acknowledgements \
+             from its earlier term."),
         script!("lab2b", "lab2b_21_late_acknowledgement", "late_acknowledgement", 1, "Figure 2", &["L3"],
-            "An entry that a follower has acknowledged stays acknowledged, even if an older reply arrives \
-             later."),
+            "An entry that a follower has acknowledged stays acknowledged, even if an older reply \
+             arrives later."),
         script!("lab2b", "lab2b_16_figure8_three", "figure8_three", 1, "§5.4.2", &["L3", "L11"],
-            "Figure 8 with three servers: an entry from an earlier term reaches a majority but is not committed, so \
-             it can be overwritten."),
+            "Figure 8 with three servers: an entry from an earlier term reaches a majority but is \
+             not committed, so it can be overwritten."),
         scenario("lab2b_01_agree", 1, "§5.3", &["L2", "L3", "L4", "L5", "L7", "L8"],
             "Ten commands are delivered to all three servers in order.", agree),
         scenario("lab2b_06_network_traffic", 1, "§5.3", &["L3", "L5"],
             "Ten sequential 5,000-byte commands use at most 200,000 bytes of network traffic.", network_traffic),
         scenario("lab2b_07_followers_fail", 1, "§5.3", &["L3", "L4"],
-            "Followers are disconnected one after another: two of three servers can deliver commands, but one alone \
-             cannot.", followers_fail),
+            "Followers are disconnected one after another: two of three servers can deliver \
+             commands, but one alone cannot.", followers_fail),
         scenario("lab2b_08_leaders_fail", 1, "§5.3", &["L1", "L6"],
-            "Leaders are disconnected one after another: two of three servers can deliver commands, but one alone \
-             cannot.", leaders_fail),
+            "Leaders are disconnected one after another: two of three servers can deliver \
+             commands, but one alone cannot.", leaders_fail),
         scenario("lab2b_09_catch_up", 1, "§5.3", &["L2", "L4"],
             "A follower that missed four commands catches up after it reconnects.", catch_up),
         scenario("lab2b_10_no_quorum", 1, "§5.3", &["L3", "L5"],
-            "With three of five servers disconnected, no command is committed; after they reconnect, the \
-             next command is delivered.", no_quorum),
+            "With three of five servers disconnected, no command is committed; after they \
+             reconnect, the next command is delivered.", no_quorum),
         scenario("lab2b_11_concurrent", 1, "§5.3", &["L3", "L8"],
             "Five commands proposed concurrently in one term are all delivered.", concurrent_proposals),
         scenario("lab2b_12_uncommitted_entries_discarded", 1, "§5.3", &["L5", "L11"],
@@ -64,30 +66,30 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab2b_13_fast_backtracking", 2, "§5.3", &["L5", "L6", "L11"],
             "Five servers with long conflicting logs converge quickly.", backup),
         scenario("lab2b_19_unknown_term", 1, "§5.3", &["L5", "L11"],
-            "A follower catches up quickly even though it has fifty entries from a term that is not in the leader's \
-             log.", unknown_term),
+            "A follower catches up quickly even though it has fifty entries from a term that is \
+             not in the leader's log.", unknown_term),
         scenario("lab2b_14_rpc_counts", 2, "§5.3", &["L3"],
-            "No unnecessary messages are sent for ten concurrent commands, while the cluster is idle, or after an \
-             outage or an election.", rpc_counts),
+            "No unnecessary messages are sent for ten concurrent commands, while the cluster is \
+             idle, or after an outage or an election.", rpc_counts),
         scenario("lab2b_15_latency", 1, "§5.3", &["L3"],
-            "A hundred commands, proposed one after another, take at most 40 ms each on average. Commands are \
-             also committed while new ones keep arriving.", latency),
+            "A hundred commands, proposed one after another, take at most 40 ms each on average. \
+             Commands are also committed while new ones keep arriving.", latency),
         scenario("lab2b_22_last_command", 1, "§5.3", &["L3", "L4"],
-            "On a network that reorders messages, every command is delivered to all servers, even if no \
-             other command follows.", last_command),
+            "On a network that reorders messages, every command is delivered to all servers, even \
+             if no other command follows.", last_command),
         scenario("lab2b_23_even_split", 1, "§5.3", &["L3", "L5"],
-            "When four servers are split into two halves, neither half commits a command; when the partition heals, \
-             commits resume.", even_split),
+            "When four servers are split into two halves, neither half commits a command; when the \
+             partition heals, commits resume.", even_split),
         scenario("lab2b_24_adversary", 2, "§5.3", &["L2", "L3", "L5"],
             "An adversary injects faults right after events, and holds messages back. \
              Whenever it stops, all logs converge.",
             |seed| adversary::run(seed, "lab2b_24_adversary", Part::Replication)),
         explored!("lab2b", "lab2b_17_all_message_orders", "log", 0, "Figure 3",
-            "With two servers and one command, logs match and committed entries are preserved, regardless of \
-             message order, loss, delay or duplication."),
+            "With two servers and one command, logs match and committed entries are preserved, \
+             regardless of message order, loss, delay or duplication."),
         explored!("lab2b", "lab2b_18_election_restriction", "old-entries", 0, "§5.4.2",
-            "With three elections and one entry per message, a server that is missing a committed entry cannot be \
-             elected, regardless of message order."),
+            "With three elections and one entry per message, a server that is missing a committed \
+             entry cannot be elected, regardless of message order."),
     ];
     scenarios.sort_by_key(|scenario| scenario.name);
     scenarios
@@ -106,7 +108,8 @@ fn network_traffic(seed: u64) -> Run {
     simulate(seed, Setup::new("lab2b_06_network_traffic", 3), async |cluster| {
         let servers = cluster.all();
         cluster.agree(b"first", &servers).await?;
-        // If a command reaches the followers only with the next one, `agree` proposes it twice, which doubles the bytes.
+        // If a command reaches the followers only with the next one, `agree` proposes it twice,
+        // which doubles the bytes.
         let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
         cluster.propose(leader, b"second").await;
         cluster.sleep_ms(100).await;
@@ -123,7 +126,9 @@ fn network_traffic(seed: u64) -> Run {
             return Err(unmet(
                 "§5.3",
                 format!("Ten 5,000-byte commands used {bytes_sent} bytes of network traffic."),
-                format!("Each command should be sent to each follower once: at most {bound} bytes."),
+                format!(
+                    "Each command should be sent to each follower once: at most {bound} bytes."
+                ),
                 cluster.last_records(&servers),
             ));
         }
@@ -238,8 +243,10 @@ fn even_split(seed: u64) -> Run {
             for server in &servers {
                 cluster.propose_all(*server, &format!("half {round} later "), 1).await;
             }
-            cluster
-                .check_never_delivered(&format!("half {round}"), "it could reach only two of four servers")?;
+            cluster.check_never_delivered(
+                &format!("half {round}"),
+                "it could reach only two of four servers",
+            )?;
             // Commands that reached only half of the servers may or may not be committed now.
             cluster.sim.heal_all(&servers);
             cluster.agree(format!("healed {round}").as_bytes(), &servers).await?;
@@ -263,17 +270,20 @@ fn concurrent_proposals(seed: u64) -> Run {
                 continue;
             }
             cluster.agree(format!("then {attempt}").as_bytes(), &servers).await?;
-            let is_missing =
-                |name: &&String| cluster.deliveries.borrow().count(name.as_bytes(), &servers) < servers.len();
+            let is_missing = |name: &&String| {
+                cluster.deliveries.borrow().count(name.as_bytes(), &servers) < servers.len()
+            };
             if cluster.agreed_leader(&servers).is_some_and(|(_, now)| now == term)
                 && let Some(name) = names.iter().find(is_missing)
             {
                 return Err(unmet(
                     "§5.3",
                     format!(
-                        "A later command from term {term} was delivered to all servers, but \"{name}\" was not."
+                        "A later command from term {term} was delivered to all servers, but \
+                         \"{name}\" was not."
                     ),
-                    "Commands from the same term should be delivered in the order in which the leader accepted them.",
+                    "Commands from the same term should be delivered in the order in which the \
+                     leader accepted them.",
                     cluster.last_records(&servers),
                 )
                 .losing_data());
@@ -365,7 +375,12 @@ fn check_message_count(
         return Ok(());
     }
     let expected = format!("At most {bound} are necessary.");
-    Err(unmet("§5.3", format!("{leader} sent {count} {name}."), expected, cluster.last_records(&[leader])))
+    Err(unmet(
+        "§5.3",
+        format!("{leader} sent {count} {name}."),
+        expected,
+        cluster.last_records(&[leader]),
+    ))
 }
 
 fn latency(seed: u64) -> Run {
@@ -412,8 +427,9 @@ fn last_command(seed: u64) -> Run {
 
 /// Checks that these commands were delivered to all servers.
 fn check_delivered(cluster: &Cluster, leader: Server, names: &[String]) -> ScenarioResult {
-    let is_missing =
-        |name: &String, server: &Server| cluster.deliveries.borrow().count(name.as_bytes(), &[*server]) == 0;
+    let is_missing = |name: &String, server: &Server| {
+        cluster.deliveries.borrow().count(name.as_bytes(), &[*server]) == 0
+    };
     for name in names {
         let lagging: Vec<Server> =
             cluster.all().into_iter().filter(|server| is_missing(name, server)).collect();
@@ -421,13 +437,14 @@ fn check_delivered(cluster: &Cluster, leader: Server, names: &[String]) -> Scena
             return Err(unmet(
                 "§5.3",
                 format!(
-                    "Half a second after the last command was proposed, \"{name}\" had not been delivered to {}.",
+                    "Half a second after the last command was proposed, \"{name}\" had not been \
+                     delivered to {}.",
                     list(&lagging)
                 ),
                 cluster.next_step(&lagging, &cluster.all()).unwrap_or_else(|| {
                     format!(
-                        "No message was lost, and {leader} was the leader throughout, so it should replicate every \
-                         command to all servers."
+                        "No message was lost, and {leader} was the leader throughout, so it should \
+                         replicate every command to all servers."
                     )
                 }),
                 cluster.last_records(&lagging),

@@ -28,33 +28,35 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         script!("lab2c", "lab2c_03_leaders_disk", "leaders_disk", 2, "thesis §10.2.1", &["D1", "L3"],
             "A leader counts its own entries only once they are on its disk."),
         scenario("lab2c_04_crash_all", 2, "§5.6", &["D1", "L9", "E1"],
-            "All servers crash and restart together, and then leaders and followers crash and restart one at a \
-             time: no delivered command is lost.", true, crash_all),
+            "All servers crash and restart together, and then leaders and followers crash and \
+             restart one at a time: no delivered command is lost.", true, crash_all),
         scenario("lab2c_05_rolling_restarts", 2, "§5.6", &["D1", "L6", "L9"],
             "Only three of five servers run at a time, and the set keeps changing: no delivered command is lost.", true, rolling_restarts),
         scenario("lab2c_06_lagging_follower", 2, "§5.6", &["D1", "L9"],
-            "The leader and a follower crash while the third server lags behind: that server and the restarted \
-             leader keep the cluster running.", true, lagging_follower),
+            "The leader and a follower crash while the third server lags behind: that server and \
+             the restarted leader keep the cluster running.", true, lagging_follower),
         scenario("lab2c_07_figure8", 2, "Figure 8", &["L3", "L6", "L9"],
             "Again and again, the leader crashes right after accepting a command: delivered commands never change.", true, figure8),
         scenario("lab2c_08_figure8_unreliable", 2, "Figure 8", &["L3", "L5"],
-            "Leaders are repeatedly disconnected soon after they accept a command, on a network that loses and \
-             reorders messages: delivered commands never change.", true, figure8_unreliable),
+            "Leaders are repeatedly disconnected soon after they accept a command, on a network \
+             that loses and reorders messages: delivered commands never \
+             change.", true, figure8_unreliable),
         scenario("lab2c_09_churn", 1, "§5.6", &["D1", "L9"],
-            "Clients propose commands while servers crash, restart and are disconnected: every command that \
-             a client saw delivered is in all logs.", true, churn),
+            "Clients propose commands while servers crash, restart and are disconnected: every \
+             command that a client saw delivered is in all logs.", true, churn),
         scenario("lab2c_10_churn_unreliable", 1, "§5.6", &["D1", "L9"],
-            "Clients propose commands while servers crash, restart and are disconnected, on a network that \
-             loses and reorders messages: every command that a client saw delivered is in all logs.", true, churn_unreliable),
+            "Clients propose commands while servers crash, restart and are disconnected, on a \
+             network that loses and reorders messages: every command that a client saw delivered \
+             is in all logs.", true, churn_unreliable),
         scenario("lab2c_11_crash_points", 3, "Figure 2", &["L9", "D1"],
-            "A short run is repeated with a crash after each write and each sync: the server always \
-             recovers, and nothing is lost.", false, crash_points),
+            "A short run is repeated with a crash after each write and each sync: the server \
+             always recovers, and nothing is lost.", false, crash_points),
         explored!("lab2c", "lab2c_12_all_crashes_in_elections", "votes", 1, "Figure 2",
-            "With two elections and a crash after any write, no message depends on data that its sender could lose, \
-             regardless of event order."),
+            "With two elections and a crash after any write, no message depends on data that its \
+             sender could lose, regardless of event order."),
         explored!("lab2c", "lab2c_13_all_crashes_in_replication", "disks", 1, "Figure 2",
-            "With one command and a crash after any write, committed entries are durable on a majority, regardless \
-             of the order of messages and syncs."),
+            "With one command and a crash after any write, committed entries are durable on a \
+             majority, regardless of the order of messages and syncs."),
         scenario("lab2c_14_adversary", 2, "§5.6", &["D1", "L9"],
             "An adversary injects faults right after events, and holds messages back. \
              It also crashes servers.", true,
@@ -99,15 +101,23 @@ fn rolling_restarts(seed: u64) -> Run {
             cluster.crash(nth_server(1));
             cluster.crash(nth_server(2));
             cluster
-                .agree(format!("three {round}").as_bytes(), &[nth_server(0), nth_server(3), nth_server(4)])
+                .agree(
+                    format!("three {round}").as_bytes(),
+                    &[nth_server(0), nth_server(3), nth_server(4)],
+                )
                 .await?;
-            [nth_server(0), nth_server(3), nth_server(4)].iter().for_each(|server| cluster.crash(*server));
+            [nth_server(0), nth_server(3), nth_server(4)]
+                .iter()
+                .for_each(|server| cluster.crash(*server));
             cluster.start_server(nth_server(1));
             cluster.start_server(nth_server(2));
             cluster.sleep_ms(1_000).await;
             cluster.start_server(nth_server(3));
             cluster
-                .agree(format!("others {round}").as_bytes(), &[nth_server(1), nth_server(2), nth_server(3)])
+                .agree(
+                    format!("others {round}").as_bytes(),
+                    &[nth_server(1), nth_server(2), nth_server(3)],
+                )
                 .await?;
             cluster.start_server(nth_server(4));
             cluster.start_server(nth_server(0));
@@ -136,8 +146,8 @@ fn lagging_follower(seed: u64) -> Run {
     })
 }
 
-/// Proposes a command to the leader and crashes it soon after, again and again. Three of the five servers are always
-/// running.
+/// Proposes a command to the leader and crashes it soon after, again and again. Three of the five
+/// servers are always running.
 fn figure8(seed: u64) -> Run {
     simulate(seed, durable_setup("lab2c_07_figure8", 5), async |cluster| {
         let servers = cluster.all();
@@ -154,10 +164,14 @@ fn figure8(seed: u64) -> Run {
             if let Some(leader) = leader {
                 cluster.crash(leader);
             }
-            let running_count = servers.iter().filter(|server| cluster.state(**server).is_some()).count();
+            let running_count =
+                servers.iter().filter(|server| cluster.state(**server).is_some()).count();
             if running_count < 3 {
-                let crashed: Vec<Server> =
-                    servers.iter().copied().filter(|server| cluster.state(*server).is_none()).collect();
+                let crashed: Vec<Server> = servers
+                    .iter()
+                    .copied()
+                    .filter(|server| cluster.state(*server).is_none())
+                    .collect();
                 cluster.start_server(crashed[rng.draw(0..=crashed.len() as u64 - 1) as usize]);
             }
         }
@@ -177,7 +191,8 @@ async fn heal_and_agree(cluster: &Cluster, servers: &[Server]) -> ScenarioResult
 }
 
 fn figure8_unreliable(seed: u64) -> Run {
-    let link = Link { late_replies: Link::reordering().late_replies, ..Link::unreliable().long_delays() };
+    let link =
+        Link { late_replies: Link::reordering().late_replies, ..Link::unreliable().long_delays() };
     let setup = Setup { link, ..durable_setup("lab2c_08_figure8_unreliable", 5) };
     simulate(seed, setup, async |cluster| {
         let servers = cluster.all();
@@ -198,7 +213,8 @@ fn figure8_unreliable(seed: u64) -> Run {
                 isolated.push(leader);
             }
             if isolated.len() > 2 {
-                let rejoining_server = isolated.remove(rng.draw(0..=isolated.len() as u64 - 1) as usize);
+                let rejoining_server =
+                    isolated.remove(rng.draw(0..=isolated.len() as u64 - 1) as usize);
                 cluster.rejoin(rejoining_server);
                 isolated.iter().for_each(|server| cluster.isolate(*server));
             }
@@ -212,7 +228,8 @@ fn churn(seed: u64) -> Run {
 }
 
 fn churn_unreliable(seed: u64) -> Run {
-    let link = Link { late_replies: Link::reordering().late_replies, ..Link::unreliable().long_delays() };
+    let link =
+        Link { late_replies: Link::reordering().late_replies, ..Link::unreliable().long_delays() };
     simulate(seed, Setup { link, ..durable_setup("lab2c_10_churn_unreliable", 5) }, run_churn)
 }
 
@@ -271,29 +288,30 @@ fn crash_points(_: u64) -> Run {
     }
 }
 
-/// Plays the short run with a crash of `victim` at its `point`-th crash point. Also returns whether the server reached
-/// that point.
+/// Plays the short run with a crash of `victim` at its `point`-th crash point. Also returns whether
+/// the server reached that point.
 fn run_with_crash(victim: Server, point: u64) -> (Run, bool) {
     let reached = std::rc::Rc::new(std::cell::Cell::new(false));
     let was_reached = reached.clone();
-    let run = simulate(1, durable_setup("lab2c_11_crash_points", 3), async move |cluster: Cluster| {
-        let servers = cluster.all();
-        cluster.sim.crash_at_point(victim.into(), point);
-        for n in 1..=4u8 {
-            cluster.agree_via(&[b'a' + n], &servers, &cluster.others(&[victim])).await?;
-        }
-        cluster.sleep_ms(100).await;
-        // If the server has not reached the point by now, it must not crash later.
-        cluster.sim.crash_at_point(victim.into(), 0);
-        for server in &servers {
-            if cluster.state(*server).is_none() {
-                was_reached.set(true);
-                cluster.crash(*server);
-                cluster.start_server(*server);
+    let run =
+        simulate(1, durable_setup("lab2c_11_crash_points", 3), async move |cluster: Cluster| {
+            let servers = cluster.all();
+            cluster.sim.crash_at_point(victim.into(), point);
+            for n in 1..=4u8 {
+                cluster.agree_via(&[b'a' + n], &servers, &cluster.others(&[victim])).await?;
             }
-        }
-        cluster.agree(b"last", &servers).await?;
-        cluster.await_convergence(&servers, 2_000).await
-    });
+            cluster.sleep_ms(100).await;
+            // If the server has not reached the point by now, it must not crash later.
+            cluster.sim.crash_at_point(victim.into(), 0);
+            for server in &servers {
+                if cluster.state(*server).is_none() {
+                    was_reached.set(true);
+                    cluster.crash(*server);
+                    cluster.start_server(*server);
+                }
+            }
+            cluster.agree(b"last", &servers).await?;
+            cluster.await_convergence(&servers, 2_000).await
+        });
     (run, reached.get())
 }

@@ -14,8 +14,9 @@ use scenario::{Expectation, Run, Scenario, ScenarioResult, unmet};
 const MAX_ELECTION_MS: u64 = 5_000;
 /// The maximum on-disk size of the log, term and vote in bytes, excluding the snapshot.
 const MAX_LIVE_BYTES: u64 = 2_000;
-/// The maximum number of InstallSnapshot messages for ten successive server outages. This is four times the number
-/// needed with 512-byte chunks, which allows for smaller chunks and a few unnecessary messages.
+/// The maximum number of InstallSnapshot messages for ten successive server outages. This is four
+/// times the number needed with 512-byte chunks, which allows for smaller chunks and a few
+/// unnecessary messages.
 const MAX_INSTALLS: u64 = 120;
 
 /// The scenarios, ordered from easy to hard.
@@ -26,43 +27,47 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
     };
     vec![
         script!("lab2d", "lab2d_01_snapshot_suffix", "snapshot_suffix", 2, "Figure 13", &["L10", "D1"],
-            "Installing a snapshot preserves the log entries after it; a duplicate or late snapshot changes nothing."),
+            "Installing a snapshot preserves the log entries after it; a duplicate or late \
+             snapshot changes nothing."),
         script!("lab2d", "lab2d_02_snapshot_chunks", "snapshot_chunks", 2, "Figure 13", &["L10"],
             "A snapshot is received in chunks, some duplicated and some out of order."),
         scenario("lab2d_03_log_is_compacted", 2, "§7", &["L10", "L12"],
             "With a snapshot every ten commands, the log, term and vote take up less than 2,000 bytes on disk.", log_is_compacted),
         scenario("lab2d_04_install", 2, "§7", &["L10", "L12"],
-            "A disconnected follower that needs compacted log entries receives the snapshot, and no snapshot is \
-             sent unnecessarily.", install),
+            "A disconnected follower that needs compacted log entries receives the snapshot, and \
+             no snapshot is sent unnecessarily.", install),
         scenario("lab2d_05_install_unreliable", 2, "§7", &["L10", "L12"],
-            "On a network that loses and duplicates messages, a disconnected follower that needs compacted log \
-             entries receives the snapshot.", install_unreliable),
+            "On a network that loses and duplicates messages, a disconnected follower that needs \
+             compacted log entries receives the snapshot.", install_unreliable),
         scenario("lab2d_06_install_crash", 3, "§7", &["L10", "L12", "L9"],
             "A crashed follower that needs compacted log entries receives the snapshot after it restarts.", install_crash),
         scenario("lab2d_07_install_crash_unreliable", 2, "§7", &["L10", "L12", "L9"],
-            "On a network that loses and duplicates messages, a crashed follower that needs compacted log entries \
-             receives the snapshot after it restarts.", install_crash_unreliable),
+            "On a network that loses and duplicates messages, a crashed follower that needs \
+             compacted log entries receives the snapshot after it \
+             restarts.", install_crash_unreliable),
         scenario("lab2d_08_crash_all", 3, "§7", &["L9", "L10", "L12"],
             "All servers crash and restart five times: the state delivered to a service never regresses.", crash_all),
         explored!("lab2d", "lab2d_09_all_message_orders", "snapshots", 0, "Figure 13",
-            "A follower has entries beyond the leader's snapshot: installing the snapshot removes none of them, \
-             regardless of message order."),
+            "A follower has entries beyond the leader's snapshot: installing the snapshot removes \
+             none of them, regardless of message order."),
         script!("lab2d", "lab2d_10_leaders_snapshot", "leaders_snapshot", 1, "Figure 13", &["L10", "E8"],
-            "A leader with a compacted log sends its snapshot only once, and only while it is the leader."),
+            "A leader with a compacted log sends its snapshot only once, and only while it is the \
+             leader."),
         script!("lab2d", "lab2d_11_compacted_log_compared", "cut_log", 1, "§7", &["E7", "L5"],
-            "The entries that a snapshot covers still count when logs are compared, both for votes and for \
-             new entries."),
+            "The entries that a snapshot covers still count when logs are compared, both for votes \
+             and for new entries."),
         scenario("lab2d_12_conflicts", 2, "§7", &["L5", "L10"],
-            "Leaders with uncommitted commands are disconnected ten times while snapshots compact the logs: all \
-             logs eventually converge.", conflicts),
+            "Leaders with uncommitted commands are disconnected ten times while snapshots compact \
+             the logs: all logs eventually converge.", conflicts),
         script!("lab2d", "lab2d_13_restarted_leader", "restarted_leader", 1, "§7", &["L10", "D1"],
             "A restarted leader sends its on-disk snapshot to followers."),
         script!("lab2d", "lab2d_14_crash_before_compaction", "cut_short", 0, "§7", &["L10", "L9"],
-            "A server that crashes after writing a snapshot and before compacting its log recovers from the \
-             snapshot."),
+            "A server that crashes after writing a snapshot and before compacting its log recovers \
+             from the snapshot."),
         scenario("lab2d_15_large_snapshot_unreliable", 0, "§7", &["L10"],
-            "A snapshot is sent in sixty chunks on a network that loses messages: chunks that have arrived \
-             are not sent again. A late chunk of an older snapshot does not stall a transfer.", large_snapshot_unreliable),
+            "A snapshot is sent in sixty chunks on a network that loses messages: chunks that have \
+             arrived are not sent again. A late chunk of an older snapshot does not stall a \
+             transfer.", large_snapshot_unreliable),
         scenario("lab2d_16_adversary", 2, "§7", &["L10", "L12"],
             "An adversary injects faults right after events, and holds messages back. \
              Servers take and send snapshots meanwhile.",
@@ -86,7 +91,12 @@ fn log_is_compacted(seed: u64) -> Run {
 }
 
 /// Proposes commands concurrently, and waits until they are delivered to all servers.
-async fn burst(cluster: &Cluster, name: &str, count: u32, servers: &[Server]) -> Result<(), Expectation> {
+async fn burst(
+    cluster: &Cluster,
+    name: &str,
+    count: u32,
+    servers: &[Server],
+) -> Result<(), Expectation> {
     let (leader, _) = cluster.await_leader(servers, MAX_ELECTION_MS).await?;
     for n in 1..count {
         cluster.propose(leader, format!("{name}{n}").as_bytes()).await;
@@ -109,12 +119,12 @@ fn check_log_size(cluster: &Cluster, servers: &[Server]) -> ScenarioResult {
             return Err(unmet(
                 "§7",
                 format!(
-                    "The log, term and vote of {server} take up {bytes} bytes on disk, even though its service \
-                     takes a snapshot every ten commands."
+                    "The log, term and vote of {server} take up {bytes} bytes on disk, even though \
+                     its service takes a snapshot every ten commands."
                 ),
                 format!(
                     "Entries that a snapshot covers should be removed from the log: less than \
-                    {MAX_LIVE_BYTES} bytes."
+                     {MAX_LIVE_BYTES} bytes."
                 ),
                 cluster.last_records(&[*server]),
             ));
@@ -127,16 +137,21 @@ fn install(seed: u64) -> Run {
     simulate(seed, snapshot_setup("lab2d_04_install"), async |cluster| {
         run_outages(cluster.clone(), false).await?;
         let installs = cluster.install_count();
-        record_measurement("InstallSnapshot messages for ten follower outages", installs, MAX_INSTALLS);
+        record_measurement(
+            "InstallSnapshot messages for ten follower outages",
+            installs,
+            MAX_INSTALLS,
+        );
         if installs > MAX_INSTALLS {
             return Err(unmet(
                 "§7",
                 format!(
-                    "Servers were offline ten times, and {installs} InstallSnapshot messages were sent to them."
+                    "Servers were offline ten times, and {installs} InstallSnapshot messages were \
+                     sent to them."
                 ),
                 format!(
-                    "A follower should receive the snapshot only if the log no longer contains the entries \
-                     that it needs, and only once: at most {MAX_INSTALLS} messages."
+                    "A follower should receive the snapshot only if the log no longer contains the \
+                     entries that it needs, and only once: at most {MAX_INSTALLS} messages."
                 ),
                 cluster.last_records(&cluster.all()),
             ));
@@ -150,12 +165,13 @@ fn install_unreliable(seed: u64) -> Run {
     simulate(seed, setup, async |cluster| run_outages(cluster, false).await)
 }
 
-/// The maximum time in seconds for a large snapshot to arrive, even in small chunks and on a network that loses many of
-/// them.
+/// The maximum time in seconds for a large snapshot to arrive, even in small chunks and on a
+/// network that loses many of them.
 const MAX_SNAPSHOT_TRANSFER_S: u64 = 60;
 
 fn large_snapshot_unreliable(seed: u64) -> Run {
-    let setup = Setup { link: Link::unreliable(), ..snapshot_setup("lab2d_15_large_snapshot_unreliable") };
+    let setup =
+        Setup { link: Link::unreliable(), ..snapshot_setup("lab2d_15_large_snapshot_unreliable") };
     simulate(seed, setup, async |cluster| {
         let servers = cluster.all();
         let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
@@ -177,11 +193,12 @@ fn large_snapshot_unreliable(seed: u64) -> Run {
     })
 }
 
-/// How many times the size of a snapshot its transfer may cost on a link that loses nothing. This allows for one restart
-/// for each late chunk, and for heartbeats.
+/// How many times the size of a snapshot its transfer may cost on a link that loses nothing. This
+/// allows for one restart for each late chunk, and for heartbeats.
 const MAX_TRANSFER_FACTOR: u64 = 10;
 
-/// Delays the first chunk of a snapshot until the follower is receiving the next snapshot, on a slow link.
+/// Delays the first chunk of a snapshot until the follower is receiving the next snapshot, on a
+/// slow link.
 async fn check_late_chunks(cluster: &Cluster) -> ScenarioResult {
     const SNAPSHOT_BYTES: u64 = 30_000;
     let servers = cluster.all();
@@ -190,8 +207,11 @@ async fn check_late_chunks(cluster: &Cluster) -> ScenarioResult {
     let isolated = cluster.others(&[leader])[0];
     let rest = cluster.others(&[isolated]);
     let set_delay = |ms| {
-        for (from, to) in rest.iter().flat_map(|server| [(*server, isolated), (isolated, *server)]) {
-            cluster.sim.link(from.into(), to.into(), |link| *link = Link::reliable().with_fixed_delay(ms));
+        for (from, to) in rest.iter().flat_map(|server| [(*server, isolated), (isolated, *server)])
+        {
+            cluster
+                .sim
+                .link(from.into(), to.into(), |link| *link = Link::reliable().with_fixed_delay(ms));
         }
     };
     cluster.isolate(isolated);
@@ -218,11 +238,11 @@ async fn check_late_chunks(cluster: &Cluster) -> ScenarioResult {
             return Err(unmet(
                 "Figure 13",
                 format!(
-                    "Sending {isolated} a snapshot of about {SNAPSHOT_BYTES} bytes used {bytes_sent} bytes of \
-                     network traffic."
+                    "Sending {isolated} a snapshot of about {SNAPSHOT_BYTES} bytes used \
+                     {bytes_sent} bytes of network traffic."
                 ),
-                "Every chunk should count as a message in flight until its reply arrives. Otherwise each heartbeat \
-                 starts another transfer of the same snapshot.",
+                "Every chunk should count as a message in flight until its reply arrives. \
+                 Otherwise each heartbeat starts another transfer of the same snapshot.",
                 cluster.last_records(&[leader, isolated]),
             ));
         }
@@ -235,14 +255,16 @@ async fn check_late_chunks(cluster: &Cluster) -> ScenarioResult {
              {MAX_SNAPSHOT_TRANSFER_S} s \
              later, the transfer had not finished."
         ),
-        "A reply should report how much the follower has of the snapshot that the chunk belongs to: 0 if it is \
-         assembling another one. The leader should continue from there.",
+        "A reply should report how much the follower has of the snapshot that the chunk belongs \
+         to: 0 if it is assembling another one. The leader should continue from there.",
         cluster.last_records(&[leader, isolated]),
     ))
 }
 
 fn install_crash(seed: u64) -> Run {
-    simulate(seed, snapshot_setup("lab2d_06_install_crash"), async |cluster| run_outages(cluster, true).await)
+    simulate(seed, snapshot_setup("lab2d_06_install_crash"), async |cluster| {
+        run_outages(cluster, true).await
+    })
 }
 
 fn install_crash_unreliable(seed: u64) -> Run {
@@ -254,8 +276,8 @@ fn lossy_link() -> Link {
     Link::unreliable().duplicating(100)
 }
 
-/// Disconnects or crashes a server ten times, each time for long enough that the entries it missed survive only in a
-/// snapshot.
+/// Disconnects or crashes a server ten times, each time for long enough that the entries it missed
+/// survive only in a snapshot.
 async fn run_outages(cluster: Cluster, crash: bool) -> ScenarioResult {
     let servers = cluster.all();
     let mut rng = cluster.sim.stream("victims");
@@ -263,8 +285,11 @@ async fn run_outages(cluster: Cluster, crash: bool) -> ScenarioResult {
     for round in 0..10 {
         let (leader, _) = cluster.await_leader(&servers, 4 * MAX_ELECTION_MS).await?;
         // In every third round, the victim is the leader.
-        let victim =
-            if round % 3 == 1 { leader } else { cluster.others(&[leader])[rng.draw(0..=1) as usize] };
+        let victim = if round % 3 == 1 {
+            leader
+        } else {
+            cluster.others(&[leader])[rng.draw(0..=1) as usize]
+        };
         if crash {
             cluster.crash(victim);
         } else {
@@ -294,7 +319,8 @@ fn crash_all(seed: u64) -> Run {
         let servers = cluster.all();
         cluster.agree(b"first", &servers).await?;
         for round in 0..5 {
-            // One server misses entries that are then compacted, and receives a snapshot from a restarted leader.
+            // One server misses entries that are then compacted, and receives a snapshot from a
+            // restarted leader.
             let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
             let isolated = cluster.others(&[leader])[round % 2];
             cluster.isolate(isolated);
@@ -302,17 +328,22 @@ fn crash_all(seed: u64) -> Run {
             servers.iter().for_each(|server| cluster.crash(*server));
             servers.iter().for_each(|server| cluster.start_server(*server));
             cluster.rejoin(isolated);
-            // The services start empty. This command is delivered only after all earlier ones have been redelivered.
+            // The services start empty. This command is delivered only after all earlier ones have
+            // been redelivered.
             cluster.agree(format!("r{round} after").as_bytes(), &servers).await?;
         }
         Ok(())
     })
 }
 
-/// Disconnects a leader and one follower with uncommitted commands, ten times, while the other three continue.
+/// Disconnects a leader and one follower with uncommitted commands, ten times, while the other
+/// three continue.
 fn conflicts(seed: u64) -> Run {
-    let setup =
-        Setup { durability: Durability::Real, snapshot_every: 20, ..Setup::new("lab2d_12_conflicts", 5) };
+    let setup = Setup {
+        durability: Durability::Real,
+        snapshot_every: 20,
+        ..Setup::new("lab2d_12_conflicts", 5)
+    };
     simulate(seed, setup, async |cluster| {
         let servers = cluster.all();
         let mut rng = cluster.sim.stream("conflicts");

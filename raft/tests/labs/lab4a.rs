@@ -17,8 +17,8 @@ use raft::core::{ChangeError, Durability, Role, Server};
 use scenario::{Run, Scenario, ScenarioResult, list, unmet};
 
 const MAX_ELECTION_MS: u64 = 5_000;
-/// The maximum time in virtual milliseconds for which a leadership transfer may stall deliveries: the minimum election
-/// timeout, plus time for one command.
+/// The maximum time in virtual milliseconds for which a leadership transfer may stall deliveries:
+/// the minimum election timeout, plus time for one command.
 const MAX_TRANSFER_MS: u64 = 350;
 
 /// The scenarios, ordered from easy to hard.
@@ -35,38 +35,39 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab4a_03_replace", 3, "§6", &["M1", "M2", "M3", "M4"],
             "Two of three servers are replaced in one change while clients propose commands.", replace),
         scenario("lab4a_04_leader_leaves", 3, "§6, thesis §4.2.2", &["M1", "M3"],
-            "The leader removes itself: it leads until the change is committed, and another server becomes \
-             leader soon after.", leader_leaves),
+            "The leader removes itself: it leads until the change is committed, and another server \
+             becomes leader soon after.", leader_leaves),
         scenario("lab4a_05_never_catches_up", 4, "thesis §4.2.1", &[],
-            "The leader gives up on a new server that is down: the membership is unchanged, and the cluster stays \
-             available throughout.", never_catches_up),
+            "The leader gives up on a new server that is down: the membership is unchanged, and \
+             the cluster stays available throughout.", never_catches_up),
         scenario("lab4a_06_two_administrators", 3, "thesis §4.1", &["M1", "M2"],
-            "Two membership changes are requested at the same time: either they are applied one after the other, or \
-             one is refused.", two_administrators),
+            "Two membership changes are requested at the same time: either they are applied one \
+             after the other, or one is refused.", two_administrators),
         scenario("lab4a_07_transfer", 4, "thesis §3.10", &["E4"],
-            "The leader transfers leadership to each server in turn, without waiting for an election \
-             timeout and without losing a command.", transfers::transfer),
+            "The leader transfers leadership to each server in turn, without waiting for an \
+             election timeout and without losing a command.", transfers::transfer),
         scenario("lab4a_08_transfer_to_unreachable", 3, "thesis §3.10", &["E4"],
             "A leadership transfer to an unreachable server fails: the old leader remains the leader and \
              delivers the commands proposed in the meantime. A TimeoutNow that arrives too late loses none of them.", transfers::transfer_to_unreachable),
         scenario("lab4a_09_leader_disconnected", 4, "§6", &["M1", "M2", "M3"],
-            "The leader is disconnected at each step of a membership change: the next leader completes or \
-             reverts the change.", leader_disconnected),
+            "The leader is disconnected at each step of a membership change: the next leader \
+             completes or reverts the change.", leader_disconnected),
         scenario("lab4a_10_crash", 4, "§6", &["M1", "M3", "L9"],
-            "All servers crash during a membership change, after snapshots have replaced log entries: they recover \
-             the membership from disk.", crash),
+            "All servers crash during a membership change, after snapshots have replaced log \
+             entries: they recover the membership from disk.", crash),
         scenario("lab4a_11_even_cluster_sizes", 3, "§6", &["M1", "M2"],
-            "A cluster shrinks from four servers to two and grows to four again: half of the servers are \
-             never a majority.", even_cluster_sizes),
+            "A cluster shrinks from four servers to two and grows to four again: half of the \
+             servers are never a majority.", even_cluster_sizes),
         scenario("lab4a_12_under_load", 3, "§6", &["M1", "M2", "M3", "M4"],
-            "A cluster grows from three to five servers and shrinks again, ten times, on a lossy network \
-             while clients propose commands: nothing is lost.", under_load),
+            "A cluster grows from three to five servers and shrinks again, ten times, on a lossy \
+             network while clients propose commands: nothing is lost.", under_load),
         scenario("lab4a_13_invalid_requests", 3, "§6, thesis §3.10", &["M1"],
-            "A follower immediately refuses a membership change, and a leader immediately refuses to \
-             transfer leadership to a server that is not a voter.", requests::invalid_requests),
+            "A follower immediately refuses a membership change, and a leader immediately refuses \
+             to transfer leadership to a server that is not a voter.", requests::invalid_requests),
         scenario("lab4a_14_transfer_to_any", 3, "thesis §3.10", &["E4"],
-            "A leader picks its own successor for a leadership transfer while one follower is down: it chooses the \
-             follower that is running. Commands that waited for a failed transfer survive a crash.",
+            "A leader picks its own successor for a leadership transfer while one follower is \
+             down: it chooses the follower that is running. Commands that waited for a failed \
+             transfer survive a crash.",
             requests::transfer_to_any),
         scenario("lab4a_15_duplicate_messages", 3, "thesis §3.10", &["E4"],
             "Every message is followed by a delayed duplicate: after each leadership transfer there is a single, \
@@ -79,17 +80,19 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab4a_18_learner", 2, "§6", &["M1", "M3"],
             "A learner receives the log but neither votes nor leads, even while other servers join and leave.", requests::learner),
         scenario("lab4a_19_reads", 0, "thesis §6.4", &["M1"],
-            "After a membership change, only the new voters can confirm leadership for reads. During one, the old \
-             voters are needed too.", requests::reads),
+            "After a membership change, only the new voters can confirm leadership for reads. \
+             During one, the old voters are needed too.", requests::reads),
         scenario("lab4a_20_shrink_to_one", 1, "§6", &["M1", "M3"],
-            "A cluster shrinks from three servers to one, which restarts alone and becomes leader; then the others \
-             rejoin.", requests::shrink_to_one),
+            "A cluster shrinks from three servers to one, which restarts alone and becomes leader; \
+             then the others rejoin.", requests::shrink_to_one),
         scenario("lab4a_21_new_leaders", 1, "thesis §3.10", &["M1", "E4"],
-            "The members of a three-server cluster are replaced, and leadership is transferred to each of \
-             the new ones. In a joint configuration, one of the two majorities alone decides nothing.", joining::new_leaders),
+            "The members of a three-server cluster are replaced, and leadership is transferred to \
+             each of the new ones. In a joint configuration, one of the two majorities alone \
+             decides nothing.", joining::new_leaders),
         scenario("lab4a_22_long_snapshot", 2, "thesis §4.2.1", &["M1", "L10"],
-            "A new server needs a 180-chunk snapshot: the leader gives up on the server if it goes down during the \
-             transfer, but not merely because the transfer is slow.", joining::large_snapshot),
+            "A new server needs a 180-chunk snapshot: the leader gives up on the server if it goes \
+             down during the transfer, but not merely because the transfer is \
+             slow.", joining::large_snapshot),
         scenario("lab4a_23_reelected_during_change", 1, "§6", &["M1"],
             "A leader with unreplicated entries is disconnected during a membership change and is later re-elected.", joining::reelected_during_change),
         scenario("lab4a_24_leader_leaves_lossy", 1, "§6, thesis §4.2.2", &["M1", "M3"],
@@ -200,7 +203,8 @@ fn two_administrators(seed: u64) -> Run {
         let initial_voters = voters(1..=3);
         cluster.agree(b"before", &initial_voters).await?;
         let (leader, _) = cluster.await_leader(&initial_voters, MAX_ELECTION_MS).await?;
-        // The second request arrives while the first is waiting for a server that is down. Both must get a response.
+        // The second request arrives while the first is waiting for a server that is down. Both
+        // must get a response.
         cluster.crash(Server(5));
         let first = cluster.request_change(leader, voters_only([1, 2, 3, 5]));
         let second = async {
@@ -225,7 +229,10 @@ fn two_administrators(seed: u64) -> Run {
             (Err(error), Err(_)) => {
                 return Err(unmet(
                     "thesis §4.1",
-                    format!("Two changes were requested at the same time, but neither was applied: {error}."),
+                    format!(
+                        "Two changes were requested at the same time, but neither was applied: \
+                         {error}."
+                    ),
                     "The first change should have been applied.",
                     cluster.last_records(&[leader]),
                 ));
@@ -328,7 +335,8 @@ fn under_load(seed: u64) -> Run {
     simulate(seed, setup, async |cluster| {
         let clients = Clients::start(&cluster, 3);
         let servers = cluster.all();
-        let change = async |members| cluster.change_under_load(&servers, members, Some(&clients)).await;
+        let change =
+            async |members| cluster.change_under_load(&servers, members, Some(&clients)).await;
         for _ in 0..10 {
             change(voters_only(1..=5)).await?;
             let leader = cluster.leader_among(&servers).unwrap_or(Server(1));
@@ -348,7 +356,8 @@ fn under_load(seed: u64) -> Run {
 
 /// Checks that none of these non-voters is a leader.
 fn check_no_leader_among(cluster: &Cluster, servers: Vec<Server>) -> ScenarioResult {
-    let is_leader = |server: &Server| cluster.state(*server).is_some_and(|state| state.role == Role::Leader);
+    let is_leader =
+        |server: &Server| cluster.state(*server).is_some_and(|state| state.role == Role::Leader);
     let stale_leaders: Vec<Server> = servers.into_iter().filter(is_leader).collect();
     if stale_leaders.is_empty() {
         return Ok(());

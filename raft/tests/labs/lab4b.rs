@@ -1,10 +1,11 @@
-//! Lab 4B: students write a script for each unsafe mode. A script passes if it violates a safety property in that mode,
-//! but none in the safe mode.
+//! Lab 4B: students write a script for each unsafe mode. A script passes if it violates a safety
+//! property in that mode, but none in the safe mode.
 //!
-//! The safety properties are those of Figure 3: a script must lose a committed entry or produce two leaders in one
-//! term. The rule that requires the omitted step is not checked, because every change in that mode breaks it. If
-//! another rule is broken first, or if a rule is broken in the safe mode, the student's own code is at fault. An
-//! incorrect lab 4A solution can therefore neither help a script nor count against it.
+//! The safety properties are those of Figure 3: a script must lose a committed entry or produce two
+//! leaders in one term. The rule that requires the omitted step is not checked, because every
+//! change in that mode breaks it. If another rule is broken first, or if a rule is broken in the
+//! safe mode, the student's own code is at fault. An incorrect lab 4A solution can therefore
+//! neither help a script nor count against it.
 
 use crate::attack_scripts::{cluster, students_script};
 use crate::harness::simulate_without_servers;
@@ -17,8 +18,8 @@ use scenario::{Ending, Run, Scenario, unmet};
 
 const HANDOUT: &str = "the lab 4B handout";
 
-const OWN_BUG_HINT: &str = "This violation is caused by your Raft code, not by the unsafe mode. Make sure the tests \
-    for labs 2 and 4A pass first.";
+const OWN_BUG_HINT: &str = "This violation is caused by your Raft code, not by the unsafe mode. \
+                            Make sure the tests for labs 2 and 4A pass first.";
 
 /// The rules that correspond to Figure 3.
 const FIGURE_3_RULES: [&str; 4] = ["E6", "L5", "L6", "L7"];
@@ -27,10 +28,11 @@ const FIGURE_3_RULES: [&str; 4] = ["E6", "L5", "L6", "L7"];
 const MAX_LINES: usize = 100;
 const MAX_BYTES: usize = 10_000;
 
-/// The steps that these scripts may use. They must not impersonate a server or set the contents of a disk.
+/// The steps that these scripts may use. They must not impersonate a server or set the contents of
+/// a disk.
 const ALLOWED_STEPS: [&str; 14] = [
-    "elect", "settle", "propose", "change", "transfer", "expect", "crash", "restart", "timeout", "deliver",
-    "repeat", "drop", "fail", "joined",
+    "elect", "settle", "propose", "change", "transfer", "expect", "crash", "restart", "timeout",
+    "deliver", "repeat", "drop", "fail", "joined",
 ];
 
 /// The scenarios, ordered from easy to hard.
@@ -41,16 +43,16 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
     };
     vec![
         scenario("lab4b_01_no_joint", 10, "§6",
-            "Your script violates a safety property when membership changes skip the joint configuration, but not \
-             when they use it.",
+            "Your script violates a safety property when membership changes skip the joint \
+             configuration, but not when they use it.",
             |_| attack("lab4b_01_no_joint", UnsafeMode::NoJoint)),
         scenario("lab4b_02_no_noop_barrier", 10, "thesis §4.1, erratum of 2015",
-            "Your script violates a safety property if leaders change the membership before they have committed an \
-             entry in their own term, but not if they wait.",
+            "Your script violates a safety property if leaders change the membership before they \
+             have committed an entry in their own term, but not if they wait.",
             |_| attack("lab4b_02_no_noop_barrier", UnsafeMode::NoNoopBarrier)),
         scenario("lab4b_03_early_vote", 10, "thesis §4.2.1",
-            "Your script violates a safety property if new servers vote before they have caught up, but not \
-             if they wait.",
+            "Your script violates a safety property if new servers vote before they have caught \
+             up, but not if they wait.",
             |_| attack("lab4b_03_early_vote", UnsafeMode::EarlyVote)),
     ]
 }
@@ -63,7 +65,8 @@ fn attack(name: &'static str, mode: UnsafeMode) -> Run {
     }
 }
 
-/// Plays a script in an unsafe mode, and then in the safe one. If it passes, returns the run in the unsafe mode.
+/// Plays a script in an unsafe mode, and then in the safe one. If it passes, returns the run in the
+/// unsafe mode.
 pub(crate) fn play(name: &'static str, mode: UnsafeMode, text: &str) -> Run {
     let script = match parse_script(text, mode) {
         Ok(script) => script,
@@ -82,10 +85,11 @@ pub(crate) fn play(name: &'static str, mode: UnsafeMode, text: &str) -> Run {
             Run { ending: Ending::Wanted(broken.clone()), ..attack_run }
         }
         Ending::Completed => {
-            let message =
-                format!("In {mode} mode, the script runs to completion without violating a safety property.");
-            let advice = "It should end with a leader that is missing a committed entry, or with two leaders in one \
-                 term.";
+            let message = format!(
+                "In {mode} mode, the script runs to completion without violating a safety property."
+            );
+            let advice = "It should end with a leader that is missing a committed entry, or with \
+                          two leaders in one term.";
             let unmet = unmet("Figure 3", message, advice, Vec::new());
             Run { ending: Ending::Expectation(unmet), ..attack_run }
         }
@@ -102,14 +106,16 @@ fn blame_student_code(mut run: Run, phase: &str) -> Run {
     run
 }
 
-/// Returns whether the last leader was elected by a majority of all members. When learners vote, the judge does not
-/// enforce this through rule E4.
+/// Returns whether the last leader was elected by a majority of all members. When learners vote,
+/// the judge does not enforce this through rule E4.
 fn was_elected(mode: UnsafeMode, run: &Run) -> bool {
     let elected = run.records.iter().rev().find_map(|record| match record.event {
         Event::CoordElected { server_id, term } => Some((server_id, term)),
         _ => None,
     });
-    let Some((leader, term)) = elected.filter(|_| mode == UnsafeMode::EarlyVote) else { return true };
+    let Some((leader, term)) = elected.filter(|_| mode == UnsafeMode::EarlyVote) else {
+        return true;
+    };
     let members = run.records.iter().rev().find_map(|record| match &record.event {
         Event::ConfigChange { voters, learners, .. } if record.server() == Some(leader) => {
             Some(Membership::of(voters.iter().copied()).with_learners(learners.iter().copied()))
@@ -133,14 +139,18 @@ fn parse_script(text: &str, mode: UnsafeMode) -> anyhow::Result<Script> {
     let lines = text.lines().count();
     if lines > MAX_LINES || text.len() > MAX_BYTES {
         bail!(
-            "it has {lines} lines and {} bytes; the maximum is {MAX_LINES} lines and {MAX_BYTES} bytes",
+            "it has {lines} lines and {} bytes; the maximum is {MAX_LINES} lines and {MAX_BYTES} \
+             bytes",
             text.len()
         );
     }
     for (number, line) in (1..).zip(text.lines()) {
         let verb = line.split('#').next().unwrap_or("").split_whitespace().next();
         if let Some(verb) = verb.filter(|verb| !ALLOWED_STEPS.contains(verb)) {
-            bail!("line {number} starts with `{verb}`; the known steps are {}", ALLOWED_STEPS.join(", "));
+            bail!(
+                "line {number} starts with `{verb}`; the known steps are {}",
+                ALLOWED_STEPS.join(", ")
+            );
         }
     }
     // Append the cluster definition so that line numbers are preserved.
@@ -151,6 +161,11 @@ fn parse_script(text: &str, mode: UnsafeMode) -> anyhow::Result<Script> {
 fn invalid_script_run(name: &'static str, reason: String) -> Run {
     simulate_without_servers(0, Setup::new(name, 1), async move |_, _| {
         let advice = "The comment at the top of raft/src/attacks.rs describes the steps.";
-        Err(unmet("the handout", format!("The script cannot be played: {reason}."), advice, Vec::new()))
+        Err(unmet(
+            "the handout",
+            format!("The script cannot be played: {reason}."),
+            advice,
+            Vec::new(),
+        ))
     })
 }

@@ -1,4 +1,5 @@
-//! The graded tests for labs 2 and 4, in one program. `cargo test -p raft lab2a` runs the tests for one part.
+//! The graded tests for labs 2 and 4, in one program. `cargo test -p raft lab2a` runs the tests for
+//! one part.
 
 mod adversary;
 mod attack_scripts;
@@ -33,10 +34,15 @@ pub fn main() -> ExitCode {
         answer: explore::answer,
         // Lab 4B runs are already scripts.
         to_script: |name, seed| {
-            attack_scripts::scenario_script(name).unwrap_or_else(|| record::record_as_script(name, seed))
+            attack_scripts::scenario_script(name)
+                .unwrap_or_else(|| record::record_as_script(name, seed))
         },
     };
-    scenario::main_with(&scenarios(), kit::tests().into_iter().chain(mine::tests()).collect(), Some(&tools))
+    scenario::main_with(
+        &scenarios(),
+        kit::tests().into_iter().chain(mine::tests()).collect(),
+        Some(&tools),
+    )
 }
 
 /// Returns all scenarios for labs 2 and 4, part by part, ordered from easy to hard.

@@ -9,11 +9,13 @@ use scenario::{Expectation, list, unmet};
 const POLL_MS: u64 = 5;
 /// The time in virtual milliseconds within which a command must be delivered after any faults.
 pub(crate) const AGREE_TIMEOUT_MS: u64 = 10_000;
-/// The time in virtual milliseconds after which a command that has not reached all servers is proposed again.
+/// The time in virtual milliseconds after which a command that has not reached all servers is
+/// proposed again.
 const RETRY_INTERVAL_MS: u64 = 2_000;
 
 impl Cluster {
-    /// Proposes a command to a server. Returns the index and term of its entry if the server is the leader.
+    /// Proposes a command to a server. Returns the index and term of its entry if the server is the
+    /// leader.
     pub(crate) async fn propose(&self, server: Server, command: &[u8]) -> Option<(Index, Term)> {
         let raft = self.raft(server)?;
         self.deliveries.borrow_mut().record_proposal(command);
@@ -29,9 +31,13 @@ impl Cluster {
         servers.iter().filter_map(is_leader).max().map(|(_, server)| server)
     }
 
-    /// Proposes a command to the leader of these servers, repeatedly if necessary, until it is delivered to all of
-    /// them.
-    pub(crate) async fn agree(&self, command: &[u8], servers: &[Server]) -> Result<(), Expectation> {
+    /// Proposes a command to the leader of these servers, repeatedly if necessary, until it is
+    /// delivered to all of them.
+    pub(crate) async fn agree(
+        &self,
+        command: &[u8],
+        servers: &[Server],
+    ) -> Result<(), Expectation> {
         self.agree_via(command, servers, servers).await
     }
 
@@ -58,7 +64,8 @@ impl Cluster {
                 waited_ms += POLL_MS;
             }
         }
-        let is_missing_command = |server: &&Server| self.deliveries.borrow().count(command, &[**server]) == 0;
+        let is_missing_command =
+            |server: &&Server| self.deliveries.borrow().count(command, &[**server]) == 0;
         let missing: Vec<Server> = servers.iter().filter(is_missing_command).copied().collect();
         Err(unmet(
             "§5.3",
@@ -78,7 +85,8 @@ impl Cluster {
         ))
     }
 
-    /// Like [`agree`](Cluster::agree) for `count` commands, one after another, whose names start with `name`.
+    /// Like [`agree`](Cluster::agree) for `count` commands, one after another, whose names start
+    /// with `name`.
     pub(crate) async fn agree_many(
         &self,
         name: &str,
@@ -91,8 +99,9 @@ impl Cluster {
         Ok(())
     }
 
-    /// Describes what must happen next for the first of these servers to receive the command: the leader must send,
-    /// commit or announce the entry, or the server must apply it. Returns `None` if there is no leader.
+    /// Describes what must happen next for the first of these servers to receive the command: the
+    /// leader must send, commit or announce the entry, or the server must apply it. Returns `None`
+    /// if there is no leader.
     pub(crate) fn next_step(&self, missing: &[Server], servers: &[Server]) -> Option<String> {
         let leader = self.leader_among(servers)?;
         let server = *missing.first()?;
@@ -108,10 +117,14 @@ impl Cluster {
         Some(if let Some(other) = others.iter().copied().find(has_shorter_log) {
             if let Some(upto) = self.forgotten_snapshot(other) {
                 return Some(format!(
-                    "{other} should keep the chunks it has received for the snapshot up to {upto} until it has all \
-                     of them, but it repeatedly reports fewer bytes than before{}.",
+                    "{other} should keep the chunks it has received for the snapshot up to {upto} \
+                     until it has all of them, but it repeatedly reports fewer bytes than \
+                     before{}.",
                     if self.is_restarted_by_leader(other) {
-                        format!(": {leader} keeps going back to byte 0 instead of resending the lost chunk")
+                        format!(
+                            ": {leader} keeps going back to byte 0 instead of resending the lost \
+                             chunk"
+                        )
                     } else {
                         String::new()
                     }
@@ -132,13 +145,14 @@ impl Cluster {
                 .map_or(expected.clone(), |last_sent| format!("{expected} {last_sent}"))
         } else if leader_commit < last {
             format!(
-                "{leader} should commit its entries up to index {last}, because all of {} have them.",
+                "{leader} should commit its entries up to index {last}, because all of {} have \
+                 them.",
                 list(servers)
             )
         } else if follower_commit < leader_commit {
             format!(
-                "{leader} should send {server} its commit index, {leader_commit}; the commit index on {server} is \
-                 {follower_commit}."
+                "{leader} should send {server} its commit index, {leader_commit}; the commit index \
+                 on {server} is {follower_commit}."
             )
         } else {
             format!("{server} should apply all entries up to its commit index {follower_commit}.")
@@ -153,7 +167,11 @@ impl Cluster {
     }
 
     /// Checks that no command with the prefix `name` was delivered to any server.
-    pub(crate) fn check_never_delivered(&self, name: &str, reason: &str) -> Result<(), Expectation> {
+    pub(crate) fn check_never_delivered(
+        &self,
+        name: &str,
+        reason: &str,
+    ) -> Result<(), Expectation> {
         self.deliveries.borrow().check_never_delivered(name, reason)
     }
 
@@ -188,11 +206,13 @@ impl Cluster {
         Err(unmet(
             "§5.3",
             format!(
-                "{wait_text} after the last fault, not all {max_count} commands had been delivered to {}.",
+                "{wait_text} after the last fault, not all {max_count} commands had been delivered \
+                 to {}.",
                 list(&lagging)
             ),
-            self.next_step(&lagging, servers)
-                .unwrap_or_else(|| "Followers that are reachable should receive all entries.".to_owned()),
+            self.next_step(&lagging, servers).unwrap_or_else(|| {
+                "Followers that are reachable should receive all entries.".to_owned()
+            }),
             self.last_records(&lagging),
         ))
     }

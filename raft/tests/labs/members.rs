@@ -11,8 +11,8 @@ use std::task::Poll;
 
 /// The time in virtual milliseconds within which a change must be complete after any faults.
 const CHANGE_TIMEOUT_MS: u64 = 20_000;
-/// The time in virtual milliseconds within which a server must respond. A new server might first need a large snapshot,
-/// sent in chunks of any size.
+/// The time in virtual milliseconds within which a server must respond. A new server might first
+/// need a large snapshot, sent in chunks of any size.
 const ANSWER_TIMEOUT_MS: u64 = 60_000;
 /// The interval between attempts, in virtual milliseconds.
 const RETRY_INTERVAL_MS: u64 = 20;
@@ -26,7 +26,9 @@ pub(crate) fn voters(numbers: impl IntoIterator<Item = u8>) -> Vec<Server> {
 }
 
 /// Returns a simple configuration with these voters and no learners.
-pub(crate) fn voters_only<T: Into<ServerNumber>>(numbers: impl IntoIterator<Item = T>) -> Membership {
+pub(crate) fn voters_only<T: Into<ServerNumber>>(
+    numbers: impl IntoIterator<Item = T>,
+) -> Membership {
     Membership::of(numbers.into_iter().map(|number| Server(number.into().0)))
 }
 
@@ -50,28 +52,39 @@ impl Cluster {
     pub(crate) async fn request_change(&self, server: Server, members: Membership) -> Answer {
         let voters: Vec<Server> = members.voters().iter().copied().collect();
         let action = format!("to make {} the voters", list(&voters));
-        self.await_answer(server, &action, !voters.is_empty(), async |raft| raft.change(members).await).await
+        self.await_answer(server, &action, !voters.is_empty(), async |raft| {
+            raft.change(members).await
+        })
+        .await
     }
 
     /// Asks one server to transfer leadership to another. It must answer regardless of the outcome.
     pub(crate) async fn request_transfer(&self, server: Server, to: Server) -> Answer {
-        let is_valid =
-            self.raft(server).is_some_and(|raft| raft.members().voters().contains(&to)) && to != server;
-        self.await_answer(server, &format!("to transfer leadership to {to}"), is_valid, async |raft| {
-            raft.transfer(Some(to)).await
-        })
+        let is_valid = self.raft(server).is_some_and(|raft| raft.members().voters().contains(&to))
+            && to != server;
+        self.await_answer(
+            server,
+            &format!("to transfer leadership to {to}"),
+            is_valid,
+            async |raft| raft.transfer(Some(to)).await,
+        )
         .await
     }
 
-    /// Asks one server to transfer leadership to a successor of its choice. It must answer regardless of the outcome.
+    /// Asks one server to transfer leadership to a successor of its choice. It must answer
+    /// regardless of the outcome.
     pub(crate) async fn transfer_to_any(&self, server: Server) -> Answer {
-        self.await_answer(server, "to transfer leadership to any other voter", false, async |raft| {
-            raft.transfer(None).await
-        })
+        self.await_answer(
+            server,
+            "to transfer leadership to any other voter",
+            false,
+            async |raft| raft.transfer(None).await,
+        )
         .await
     }
 
-    /// Waits for the answer to a request. `is_valid` means that the request is known to name suitable voters.
+    /// Waits for the answer to a request. `is_valid` means that the request is known to name
+    /// suitable voters.
     async fn await_answer(
         &self,
         server: Server,
@@ -96,10 +109,11 @@ impl Cluster {
             return Err(unmet(
                 "§6",
                 format!(
-                    "{server} was asked {action}, and answered `{error:?}`, which tells the caller not to retry."
+                    "{server} was asked {action}, and answered `{error:?}`, which tells the caller \
+                     not to retry."
                 ),
-                "It should answer `NotLeader` if it is not the leader, `Busy` if the request must wait, and `NoVote` only \
-                 if the successor is not a voter.",
+                "It should answer `NotLeader` if it is not the leader, `Busy` if the request must \
+                 wait, and `NoVote` only if the successor is not a voter.",
                 self.last_records(&[server]),
             ));
         }
@@ -115,19 +129,22 @@ impl Cluster {
                     "{server} was asked {action}, but did not answer within {} s.{overlap}",
                     ANSWER_TIMEOUT_MS / 1000
                 ),
-                "It should answer every request with `Effect::Settled`, to report success or an error.",
+                "It should answer every request with `Effect::Settled`, to report success or an \
+                 error.",
                 self.last_records(&[server]),
             )
         })
     }
 
-    /// Requests a membership change from the current leader among `via`, retrying until the change is complete.
+    /// Requests a membership change from the current leader among `via`, retrying until the change
+    /// is complete.
     pub(crate) async fn change(&self, via: &[Server], members: Membership) -> ScenarioResult {
         self.change_under_load(via, members, None).await
     }
 
-    /// Like [`change`](Self::change). On a lossy network, a correct leader may replicate no faster than these clients
-    /// propose, and give up on a new server (thesis §4.2.1). The clients then slow down, and the time limit starts again.
+    /// Like [`change`](Self::change). On a lossy network, a correct leader may replicate no faster
+    /// than these clients propose, and give up on a new server (thesis §4.2.1). The clients then
+    /// slow down, and the time limit starts again.
     pub(crate) async fn change_under_load(
         &self,
         via: &[Server],
@@ -142,10 +159,13 @@ impl Cluster {
                 match self.request_change(leader, members.clone()).await? {
                     Ok(()) => return Ok(()),
                     Err(ChangeError::Busy)
-                        if self.state(leader).is_some_and(|state| state.commit_index == state.last_index) =>
+                        if self
+                            .state(leader)
+                            .is_some_and(|state| state.commit_index == state.last_index) =>
                     {
                         last_error = format!(
-                            "{leader} answered `Busy`, although it had answered all earlier requests, and committed its whole log"
+                            "{leader} answered `Busy`, although it had answered all earlier \
+                             requests, and committed its whole log"
                         );
                     }
                     Err(error) => {
@@ -172,23 +192,24 @@ impl Cluster {
         Err(unmet(
             "§6",
             format!(
-                "{} s after the first request to make {} the voters, the change was not complete; most \
-                 recently, {last_error}.{last_sent}",
+                "{} s after the first request to make {} the voters, the change was not complete; \
+                 most recently, {last_error}.{last_sent}",
                 CHANGE_TIMEOUT_MS / 1000,
                 list(&voters)
             ),
-            "Quorums of both the old and the new voters were reachable throughout, so the change should have \
-             completed.",
+            "Quorums of both the old and the new voters were reachable throughout, so the change \
+             should have completed.",
             self.last_records(via),
         ))
     }
 
-    /// Returns whether a new member has become the leader and completed the change, which can happen when a removed
-    /// leader transfers leadership to it. `seen` is that member's last log index when it first used the new
-    /// configuration.
+    /// Returns whether a new member has become the leader and completed the change, which can
+    /// happen when a removed leader transfers leadership to it. `seen` is that member's last log
+    /// index when it first used the new configuration.
     fn was_completed(&self, members: &Membership, seen: &mut Option<Index>) -> bool {
         let new_voters: Vec<Server> = members.voters().iter().copied().collect();
-        let has_members = |leader: &Server| self.raft(*leader).is_some_and(|raft| raft.members() == *members);
+        let has_members =
+            |leader: &Server| self.raft(*leader).is_some_and(|raft| raft.members() == *members);
         let leader = self.leader_among(&new_voters).filter(has_members);
         leader
             .and_then(|leader| self.state(leader))
@@ -218,15 +239,21 @@ impl Cluster {
     }
 
     /// Waits until each of these servers uses this configuration.
-    pub(crate) async fn await_members(&self, servers: &[Server], members: Membership) -> ScenarioResult {
-        let has_members = |server: &Server| self.raft(*server).is_some_and(|raft| raft.members() == members);
+    pub(crate) async fn await_members(
+        &self,
+        servers: &[Server],
+        members: Membership,
+    ) -> ScenarioResult {
+        let has_members =
+            |server: &Server| self.raft(*server).is_some_and(|raft| raft.members() == members);
         for _ in 0..500 {
             if servers.iter().all(has_members) {
                 return Ok(());
             }
             self.sleep_ms(10).await;
         }
-        let lagging: Vec<Server> = servers.iter().copied().filter(|server| !has_members(server)).collect();
+        let lagging: Vec<Server> =
+            servers.iter().copied().filter(|server| !has_members(server)).collect();
         let voters: Vec<Server> = members.voters().iter().copied().collect();
         Err(unmet(
             "§6",
@@ -235,8 +262,8 @@ impl Cluster {
                 list(&lagging),
                 list(&voters)
             ),
-            "The configuration is a log entry. It should have reached every member, which should use it \
-             immediately.",
+            "The configuration is a log entry. It should have reached every member, which should \
+             use it immediately.",
             self.last_records(&lagging),
         ))
     }

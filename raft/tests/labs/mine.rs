@@ -1,5 +1,5 @@
-//! Students' own tests: the scripts in `tests/labs/mine`, where `cargo labs step` saves them. `cargo test -p raft mine`
-//! plays them.
+//! Students' own tests: the scripts in `tests/labs/mine`, where `cargo labs step` saves them.
+//! `cargo test -p raft mine` plays them.
 //!
 //! A script passes if every step is possible and no rule is violated.
 
@@ -13,8 +13,9 @@ use std::path::{Path, PathBuf};
 pub(crate) fn tests() -> Vec<ExtraTest> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("mine");
     let files = fs::read_dir(folder).into_iter().flatten().flatten().map(|file| file.path());
-    let mut files: Vec<PathBuf> =
-        files.filter(|file| file.extension().is_some_and(|extension| extension == "script")).collect();
+    let mut files: Vec<PathBuf> = files
+        .filter(|file| file.extension().is_some_and(|extension| extension == "script"))
+        .collect();
     files.sort();
     files.into_iter().map(test).collect()
 }

@@ -21,11 +21,16 @@ pub(crate) struct RawPeer {
 impl RawPeer {
     pub(crate) fn start(cluster: &Cluster, me: Server) -> Self {
         let host = cluster.sim.start(me.into());
-        host.recorder().record(Event::ServerStart { server_id: me }, Some(candidate_state(me, 0)), None);
+        host.recorder().record(
+            Event::ServerStart { server_id: me },
+            Some(candidate_state(me, 0)),
+            None,
+        );
         RawPeer { me, host, cluster: cluster.clone(), term: Rc::default() }
     }
 
-    /// Requests votes in a new term from these servers, with an empty log, without waiting for the replies.
+    /// Requests votes in a new term from these servers, with an empty log, without waiting for the
+    /// replies.
     pub(crate) fn request_votes(&self, servers: &[Server]) {
         let term = self.term.get() + 1;
         self.term.set(term);

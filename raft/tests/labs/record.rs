@@ -1,4 +1,5 @@
-//! Records the inputs to a scenario's cores, so that a script can reproduce the run: `cargo labs step TEST SEED`.
+//! Records the inputs to a scenario's cores, so that a script can reproduce the run:
+//! `cargo labs step TEST SEED`.
 
 use crate::script::from_run;
 use anyhow::{Context, bail};
@@ -40,17 +41,16 @@ pub(crate) fn recording_core() -> Option<CoreTransport> {
             let input = match me {
                 None => {
                     let start_request: Result<(Server, Config, Saved, bool), _> = decode(request);
-                    let (server, used_config, saved, _) = start_request.expect(
-                        "the driver's first request starts the \
-                        core",
-                    );
+                    let (server, used_config, saved, _) =
+                        start_request.expect("the driver's first request starts the core");
                     me = Some(server);
                     config.get_or_insert(used_config);
                     RecordedInput::Start(server, Box::new(saved))
                 }
-                Some(me) => {
-                    RecordedInput::Input(me, decode(request).expect("the driver sends a valid input"))
-                }
+                Some(me) => RecordedInput::Input(
+                    me,
+                    decode(request).expect("the driver sends a valid input"),
+                ),
             };
             let response: CoreResponse = decode(&answer).expect("the core's response is valid");
             steps.push((input, response.0));
@@ -70,12 +70,15 @@ pub(crate) fn record_as_script(name: &str, seed: u64) -> anyhow::Result<String> 
     let run = (scenario.run)(seed);
     let Some((Some(config), recording)) = RECORDING.take() else {
         bail!(
-            "{name} plays a script or explores a state space instead of running a simulated cluster; `cargo labs \
-             replay {name} {seed}` shows the result"
+            "{name} plays a script or explores a state space instead of running a simulated \
+             cluster; `cargo labs replay {name} {seed}` shows the result"
         );
     };
     if !run.header.scripted.is_empty() {
-        bail!("{name} cannot be converted to a script, because the test itself acts as some of the servers");
+        bail!(
+            "{name} cannot be converted to a script, because the test itself acts as some of the \
+             servers"
+        );
     }
     from_run(scenario.name, run.header.servers.len(), &config, &recording)
 }

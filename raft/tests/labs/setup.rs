@@ -46,8 +46,8 @@ impl Setup {
         Setup { replicate: false, ..Setup::new(name, servers) }
     }
 
-    /// Returns the setup for lab 2B: reliable links, and servers with an empty log whose writes are durable
-    /// immediately.
+    /// Returns the setup for lab 2B: reliable links, and servers with an empty log whose writes are
+    /// durable immediately.
     pub fn new(name: &'static str, servers: u8) -> Self {
         Setup {
             name,
@@ -105,8 +105,8 @@ impl Setup {
         }
     }
 
-    /// Returns the rules that an unsafe mode necessarily violates by omitting its step. They are not checked, because
-    /// only the consequences matter.
+    /// Returns the rules that an unsafe mode necessarily violates by omitting its step. They are
+    /// not checked, because only the consequences matter.
     fn disabled_rules(&self) -> &'static [&'static str] {
         match self.mode {
             None => &[],

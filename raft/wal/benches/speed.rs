@@ -1,7 +1,7 @@
 //! Measures the log's performance on this machine's disk: `cargo bench -p raft-wal`.
 //!
-//! The files go in a temporary directory under `target`, because the system's temporary directory may be in memory.
-//! Plain write loops provide the baseline.
+//! The files go in a temporary directory under `target`, because the system's temporary directory
+//! may be in memory. Plain write loops provide the baseline.
 
 use raft::core::{Change, Entry, Server, Write};
 use raft::storage::Store;
@@ -11,7 +11,8 @@ use std::io::{self, Write as _};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// The number of rounds per measurement. Only the best is reported, because other programs share the disk.
+/// The number of rounds per measurement. Only the best is reported, because other programs share
+/// the disk.
 const ROUNDS: u32 = 10;
 /// The duration of a round.
 const ROUND_DURATION: Duration = Duration::from_millis(500);
@@ -34,7 +35,8 @@ fn main() -> io::Result<()> {
         })?;
         let total_entries = syncs * entries as f64;
         println!(
-            "{syncs:>9.0} log syncs/s, {total_entries:.0} entries/s, with {entries} entries of {bytes} bytes per sync"
+            "{syncs:>9.0} log syncs/s, {total_entries:.0} entries/s, with {entries} entries of \
+             {bytes} bytes per sync"
         );
     }
     measure_open_time(&dir.path().join("million"))

@@ -8,7 +8,8 @@
 //!
 //! Numbers are little-endian.
 //!
-//! Invariant: the header is written last, after all chunks. An unfinished file therefore has no valid header.
+//! Invariant: the header is written last, after all chunks. An unfinished file therefore has no
+//! valid header.
 //!
 //! Never: holds more than one chunk in memory.
 
@@ -66,7 +67,8 @@ impl ChunkedFile {
     pub(crate) fn push(&mut self, mut bytes: &[u8]) -> io::Result<()> {
         self.hasher.update(bytes);
         while !bytes.is_empty() {
-            let (head, rest) = bytes.split_at(bytes.len().min(CHUNK_BYTES as usize - self.buffer.len()));
+            let (head, rest) =
+                bytes.split_at(bytes.len().min(CHUNK_BYTES as usize - self.buffer.len()));
             self.buffer.extend_from_slice(head);
             bytes = rest;
             if self.buffer.len() as u64 == CHUNK_BYTES {
@@ -140,7 +142,10 @@ pub(crate) fn read_chunk(file: &dyn Blob, chunk: u64, length: u64) -> io::Result
     }
     let checksum = bytes.split_off(length as usize);
     if checksum != crc32fast::hash(&bytes).to_le_bytes() {
-        return Err(corruption_error(format!("the chunk at byte {} is damaged", chunk_offset(chunk))));
+        return Err(corruption_error(format!(
+            "the chunk at byte {} is damaged",
+            chunk_offset(chunk)
+        )));
     }
     Ok(bytes)
 }

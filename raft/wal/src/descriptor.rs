@@ -1,12 +1,13 @@
-//! Snapshot descriptors. Raft stores and sends a descriptor in place of the service's state: a few numbers that
-//! identify the snapshot's file and verify its contents.
+//! Snapshot descriptors. Raft stores and sends a descriptor in place of the service's state: a few
+//! numbers that identify the snapshot's file and verify its contents.
 
 use crate::Fault;
 use raft::core::reserved::{split_snapshot, with_members};
 use raft::core::{Index, Membership, Snap, Term};
 use serde::{Deserialize, Serialize};
 
-/// Identifies a snapshot. Raft stores and sends this in place of the service's state, which remains in a file.
+/// Identifies a snapshot. Raft stores and sends this in place of the service's state, which remains
+/// in a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Descriptor {
     /// The last index that the snapshot covers.
@@ -28,12 +29,14 @@ enum EncodedDescriptor {
 }
 
 impl Descriptor {
-    /// Encodes the descriptor as the content of [`Snap::data`]. The configuration comes first, where Raft expects it.
+    /// Encodes the descriptor as the content of [`Snap::data`]. The configuration comes first,
+    /// where Raft expects it.
     pub fn encode(&self) -> Vec<u8> {
         with_members(self.members.as_deref(), self.encode_fields())
     }
 
-    /// Encodes the descriptor without the configuration, which is not known yet when the snapshot's file is written.
+    /// Encodes the descriptor without the configuration, which is not known yet when the snapshot's
+    /// file is written.
     pub(crate) fn encode_fields(&self) -> Vec<u8> {
         let Descriptor { index, term, length, checksum, .. } = *self;
         labrpc::encode(&EncodedDescriptor::Plain { index, term, length, checksum })
@@ -48,7 +51,8 @@ impl Descriptor {
         if numbers.first().is_some_and(|form| *form != 0) {
             return Err(Fault::Newer);
         }
-        let form = labrpc::decode(numbers).map_err(|error| format!("invalid snapshot descriptor: {error}"));
+        let form = labrpc::decode(numbers)
+            .map_err(|error| format!("invalid snapshot descriptor: {error}"));
         let EncodedDescriptor::Plain { index, term, length, checksum } = form?;
         Ok(Descriptor { index, term, length, checksum, members: members.map(Box::new) })
     }
@@ -61,7 +65,8 @@ impl Descriptor {
         let descriptor = Descriptor::decode(&snap.data)?;
         if (descriptor.index, descriptor.term) != (snap.index, snap.term) {
             return Err(format!(
-                "the snapshot at index {} contains the descriptor for a different snapshot, at index {}",
+                "the snapshot at index {} contains the descriptor for a different snapshot, at \
+                 index {}",
                 snap.index, descriptor.index
             )
             .into());
@@ -74,8 +79,8 @@ impl Descriptor {
         Snap { index: self.index, term: self.term, data: self.encode() }
     }
 
-    /// Returns the name of the snapshot's file. The name includes the checksum, because two snapshots at the same index
-    /// may have different bytes.
+    /// Returns the name of the snapshot's file. The name includes the checksum, because two
+    /// snapshots at the same index may have different bytes.
     pub fn file_name(&self) -> String {
         format!("{:020}-{}-{:08x}.snapshot", self.index, self.term, self.checksum)
     }

@@ -37,8 +37,8 @@ pub enum OpenError {
     InUse(PathBuf),
     /// The directory belongs to another cluster.
     #[error(
-        "{} belongs to the cluster {found:?}, but this server is configured for {wanted:?}; correct the \
-         cluster name or choose another data directory", folder.display()
+        "{} belongs to the cluster {found:?}, but this server is configured for {wanted:?}; \
+         correct the cluster name or choose another data directory", folder.display()
     )]
     OtherCluster {
         /// The data directory.
@@ -50,8 +50,8 @@ pub enum OpenError {
     },
     /// The directory belongs to another server.
     #[error(
-        "{} belongs to server {found}, but this is {wanted}; correct the server ID or choose another data \
-         directory", folder.display()
+        "{} belongs to server {found}, but this is {wanted}; correct the server ID or choose \
+         another data directory", folder.display()
     )]
     OtherServer {
         /// The data directory.
@@ -63,8 +63,8 @@ pub enum OpenError {
     },
     /// The directory contains a `raft-node` journal.
     #[error(
-        "{} contains a `raft-node` journal, which this server cannot read; keep using `raft-node` or choose an \
-         empty directory", .0.display()
+        "{} contains a `raft-node` journal, which this server cannot read; keep using `raft-node` \
+         or choose an empty directory", .0.display()
     )]
     Journal(PathBuf),
     /// A newer version wrote the file.
@@ -72,9 +72,10 @@ pub enum OpenError {
     Newer(PathBuf),
     /// A file is missing, damaged or from another disk, in a way that a crash cannot explain.
     #[error(
-        "{}: {what}; without this data, the server could break promises that it made to the cluster. \
-         Restore the whole directory from a backup of its latest state, or remove the server from its \
-         cluster and add a new one with an empty directory", format_location(file, *byte)
+        "{}: {what}; without this data, the server could break promises that it made to the \
+         cluster. Restore the whole directory from a backup of its latest state, or remove the \
+         server from its cluster and add a new one with an empty \
+         directory", format_location(file, *byte)
     )]
     Damaged {
         /// The file, or the directory if a file is missing.

@@ -1,5 +1,5 @@
-//! The file system operations that this crate needs, and their implementation on the real file system. Tests substitute
-//! a simulated disk that can crash.
+//! The file system operations that this crate needs, and their implementation on the real file
+//! system. Tests substitute a simulated disk that can crash.
 //!
 //! Invariants
 //! - A file's bytes are durable after [`Blob::sync`], and its name after [`Folder::sync`].
@@ -39,7 +39,8 @@ pub trait Folder: Send + Sync {
     fn random_u64(&self) -> io::Result<u64>;
     /// Returns a file's full path for use in messages, or the directory's path if `name` is empty.
     fn path(&self, name: &str) -> PathBuf;
-    /// Returns what distinguishes a file from its copies, or `None` if the file system guarantees nothing.
+    /// Returns what distinguishes a file from its copies, or `None` if the file system guarantees
+    /// nothing.
     fn identity(&self, _name: &str) -> io::Result<Option<FileId>> {
         Ok(None)
     }
@@ -103,7 +104,8 @@ impl Folder for RealFolder {
     }
 
     fn create(&self, name: &str) -> io::Result<Box<dyn Blob>> {
-        let options = private::options().read(true).write(true).create(true).truncate(true).to_owned();
+        let options =
+            private::options().read(true).write(true).create(true).truncate(true).to_owned();
         Ok(Box::new(options.open(self.path(name))?))
     }
 
@@ -135,7 +137,8 @@ impl Folder for RealFolder {
     #[cfg(target_os = "linux")]
     fn identity(&self, name: &str) -> io::Result<Option<FileId>> {
         use std::os::unix::fs::MetadataExt;
-        /// The file systems that store inode numbers and birth times on disk: btrfs, ext2 to ext4, f2fs, tmpfs, xfs, zfs.
+        /// The file systems that store inode numbers and birth times on disk: btrfs, ext2 to ext4,
+        /// f2fs, tmpfs, xfs, zfs.
         const STABLE_FILE_SYSTEMS: [u64; 6] =
             [0x9123_683e, 0xef53, 0xf2f5_2010, 0x0102_1994, 0x5846_5342, 0x2fc1_2fc1];
         let kind = rustix::fs::statfs(self.path(name))?.f_type;
@@ -160,7 +163,8 @@ impl Blob for File {
     fn read_at(&self, offset: u64, limit: u64) -> io::Result<Vec<u8>> {
         let mut file = self;
         file.seek(SeekFrom::Start(offset))?;
-        let mut bytes = Vec::with_capacity(limit.min(self.length()?.saturating_sub(offset)) as usize);
+        let mut bytes =
+            Vec::with_capacity(limit.min(self.length()?.saturating_sub(offset)) as usize);
         file.take(limit).read_to_end(&mut bytes)?;
         Ok(bytes)
     }
@@ -181,13 +185,14 @@ impl Blob for File {
         self.sync_data()
     }
 
-    /// Large reads and writes leave large folios in the page cache, and ext4 visits every block of a folio for each write
-    /// and each sync. Without them, a sync takes a third less CPU time (Linux 6.18).
+    /// Large reads and writes leave large folios in the page cache, and ext4 visits every block of
+    /// a folio for each write and each sync. Without them, a sync takes a third less CPU time
+    /// (Linux 6.18).
     #[cfg(target_os = "linux")]
     fn expect_small_writes(&self) {
         use rustix::fs::{Advice, fadvise};
-        let _ =
-            fadvise(self, 0, None, Advice::DontNeed).and_then(|()| fadvise(self, 0, None, Advice::Random));
+        let _ = fadvise(self, 0, None, Advice::DontNeed)
+            .and_then(|()| fadvise(self, 0, None, Advice::Random));
     }
 }
 
@@ -207,10 +212,11 @@ pub(crate) fn create_folder(path: &Path) -> io::Result<()> {
 }
 
 fn create_durably(path: &Path, create: fn(&Path) -> io::Result<()>) -> io::Result<()> {
-    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let parent =
+        path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     if path.is_dir() {
-        // The directory may have been created just before a crash. Ignore errors, because this program cannot have
-        // created a parent that it has no permission to read.
+        // The directory may have been created just before a crash. Ignore errors, because this
+        // program cannot have created a parent that it has no permission to read.
         let _ = sync_directory(parent);
         return Ok(());
     }

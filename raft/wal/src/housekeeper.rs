@@ -1,10 +1,12 @@
-//! Maintains the data directory in the background: prepares the next segment, deletes old segments and snapshots, and
-//! monitors the disk space.
+//! Maintains the data directory in the background: prepares the next segment, deletes old segments
+//! and snapshots, and monitors the disk space.
 //!
-//! Two snapshots are normally retained, together with the log after the older one, so that losing one snapshot file
-//! loses no data. When the disk is nearly full, only the newest snapshot is kept, provided that it is intact.
+//! Two snapshots are normally retained, together with the log after the older one, so that losing
+//! one snapshot file loses no data. When the disk is nearly full, only the newest snapshot is kept,
+//! provided that it is intact.
 //!
-//! Invariant: failed operations are retried later. The correctness of the log does not depend on them.
+//! Invariant: failed operations are retried later. The correctness of the log does not depend on
+//! them.
 //!
 //! Never: deletes data that a restart may need.
 
@@ -41,8 +43,8 @@ pub(crate) struct Housekeeper {
 }
 
 impl Housekeeper {
-    /// `kept_snapshots` contains the snapshots that the durable log refers to. `reserve` is the number of bytes that
-    /// must stay free; by default, the size of two segments and a snapshot.
+    /// `kept_snapshots` contains the snapshots that the durable log refers to. `reserve` is the
+    /// number of bytes that must stay free; by default, the size of two segments and a snapshot.
     pub(crate) fn new(
         folder: Arc<dyn Folder>,
         pool: Arc<Pool>,
@@ -80,7 +82,10 @@ impl Housekeeper {
     pub(crate) fn maintain_or_warn(&mut self) {
         let problem = self.maintain().err().map(|error| error.to_string()).unwrap_or_default();
         if problem != self.last_problem && !problem.is_empty() {
-            tracing::warn!("cannot clean up {}: {problem}; will retry", self.folder.path("").display());
+            tracing::warn!(
+                "cannot clean up {}: {problem}; will retry",
+                self.folder.path("").display()
+            );
         }
         self.last_problem = problem;
     }
@@ -96,14 +101,15 @@ impl Housekeeper {
 
     /// Prepares the next segment.
     ///
-    /// There is no way to query the remaining quota. The only test is to write a whole segment, so back off after a
-    /// failure instead of retrying every second.
+    /// There is no way to query the remaining quota. The only test is to write a whole segment, so
+    /// back off after a failure instead of retrying every second.
     fn prepare(&self) -> io::Result<()> {
         if self.quota_exceeded_at.get().is_some_and(|at| at.elapsed() < QUOTA_RETRY_DELAY) {
             return Err(ErrorKind::QuotaExceeded.into());
         }
         let prepared = self.pool.prepare();
-        let is_over_quota = prepared.as_ref().is_err_and(|error| error.kind() == ErrorKind::QuotaExceeded);
+        let is_over_quota =
+            prepared.as_ref().is_err_and(|error| error.kind() == ErrorKind::QuotaExceeded);
         self.quota_exceeded_at.set(is_over_quota.then(Instant::now));
         prepared
     }
@@ -112,7 +118,8 @@ impl Housekeeper {
     pub(crate) fn measure_space(&self) -> io::Result<()> {
         let snapshot = self.kept.newest.as_ref().map_or(0, |newest| newest.length);
         let reserve = self.reserve.unwrap_or(2 * self.pool.length() + snapshot);
-        let free_bytes = if self.quota_exceeded_at.get().is_some() { 0 } else { self.folder.free_bytes()? };
+        let free_bytes =
+            if self.quota_exceeded_at.get().is_some() { 0 } else { self.folder.free_bytes()? };
         self.space_gauge.set(free_bytes, reserve);
         Ok(())
     }

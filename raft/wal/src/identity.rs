@@ -1,9 +1,10 @@
-//! The `identity` file, which records the cluster and server that a data directory belongs to. It is human-readable
-//! text.
+//! The `identity` file, which records the cluster and server that a data directory belongs to. It
+//! is human-readable text.
 //!
 //! Invariants
 //! - It is replaced atomically, and is durable before the server does anything.
-//! - Incarnation 0 means that the directory is not fully initialized, so no server has ever run on it.
+//! - Incarnation 0 means that the directory is not fully initialized, so no server has ever run on
+//!   it.
 //!
 //! Never: attempts to repair the file. A checksum detects corruption.
 
@@ -15,8 +16,8 @@ use std::io;
 /// The name of the file.
 pub(crate) const FILE: &str = "identity";
 
-/// The identity of a server. It is stored in the server's data directory, so that no other server uses the directory by
-/// mistake.
+/// The identity of a server. It is stored in the server's data directory, so that no other server
+/// uses the directory by mistake.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
     /// The cluster's name.
@@ -29,8 +30,8 @@ pub struct Identity {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct IdentityFile {
     pub(crate) identity: Identity,
-    /// A random disk ID, generated when the directory was created. Every other file contains it, so files copied from
-    /// another directory are detected.
+    /// A random disk ID, generated when the directory was created. Every other file contains it, so
+    /// files copied from another directory are detected.
     pub(crate) disk: u64,
     /// The number of times the directory has been opened; 0 until it is initialized.
     pub(crate) incarnation: u32,
@@ -40,7 +41,8 @@ impl IdentityFile {
     fn encode(&self) -> String {
         let IdentityFile { identity: Identity { cluster, server }, disk, incarnation } = self;
         let text = format!(
-            "format 1\ncluster {cluster}\nserver {server}\ndisk {disk:016x}\nincarnation {incarnation}\n"
+            "format 1\ncluster {cluster}\nserver {server}\ndisk {disk:016x}\nincarnation \
+             {incarnation}\n"
         );
         let checksum = crc32fast::hash(text.as_bytes());
         format!("{text}checksum {checksum:08x}\n")
@@ -67,7 +69,8 @@ impl IdentityFile {
             Err(error) => return Err(io_context("read", &path)(error)),
         };
         let text = String::from_utf8_lossy(&bytes);
-        let format = text.lines().next().and_then(|line| line.strip_prefix("format ")?.parse::<u64>().ok());
+        let format =
+            text.lines().next().and_then(|line| line.strip_prefix("format ")?.parse::<u64>().ok());
         if format.is_some_and(|format| format > 1) {
             return Err(OpenError::Newer(path));
         }
@@ -81,7 +84,8 @@ impl IdentityFile {
 
     /// Writes the file and makes it durable.
     pub(crate) fn write(&self, folder: &dyn Folder) -> Result<(), OpenError> {
-        replace(folder, FILE, self.encode().as_bytes()).map_err(io_context("write", &folder.path(FILE)))
+        replace(folder, FILE, self.encode().as_bytes())
+            .map_err(io_context("write", &folder.path(FILE)))
     }
 
     /// Checks that the directory belongs to this server.
@@ -94,7 +98,11 @@ impl IdentityFile {
             return Err(OpenError::OtherCluster { folder, found: actual, wanted: expected });
         }
         if actual.server != expected.server {
-            return Err(OpenError::OtherServer { folder, found: actual.server, wanted: expected.server });
+            return Err(OpenError::OtherServer {
+                folder,
+                found: actual.server,
+                wanted: expected.server,
+            });
         }
         Ok(())
     }
@@ -104,10 +112,14 @@ impl Identity {
     /// Checks that the file can store this identity.
     pub(crate) fn check(&self) -> Result<(), OpenError> {
         let name = &self.cluster;
-        if name.is_empty() || name.len() > 1000 || name.chars().any(char::is_control) || self.server.0 == 0 {
+        if name.is_empty()
+            || name.len() > 1000
+            || name.chars().any(char::is_control)
+            || self.server.0 == 0
+        {
             return Err(OpenError::Settings(format!(
-                "invalid identity: cluster {name:?}, server {}; a cluster name must be 1 to 1000 bytes long and \
-                 contain no control characters, and server IDs start at s1",
+                "invalid identity: cluster {name:?}, server {}; a cluster name must be 1 to 1000 \
+                 bytes long and contain no control characters, and server IDs start at s1",
                 self.server
             )));
         }

@@ -1,8 +1,10 @@
 //! Inspects a data directory for diagnostics, without changing or locking anything.
 //!
-//! Invariant: damage is reported as part of the result. Only a directory without a valid identity is an error.
+//! Invariant: damage is reported as part of the result. Only a directory without a valid identity
+//! is an error.
 //!
-//! Never: reports whether the server is running. If it is, the end of its log may appear incomplete.
+//! Never: reports whether the server is running. If it is, the end of its log may appear
+//! incomplete.
 
 use crate::error::io_context;
 use crate::files::{Folder, RealFolder};
@@ -55,7 +57,8 @@ pub struct SegmentInfo {
 pub struct SnapshotInfo {
     /// The name of the file.
     pub file: String,
-    /// Whether the log refers to the snapshot. Unreferenced snapshots were never used or have not been deleted yet.
+    /// Whether the log refers to the snapshot. Unreferenced snapshots were never used or have not
+    /// been deleted yet.
     pub referenced: bool,
     /// The damage, if there is any.
     pub damage: Option<String>,
@@ -78,8 +81,11 @@ pub fn inspect(folder: impl AsRef<Path>) -> Result<Inspection, OpenError> {
     let folder: Arc<dyn Folder> = Arc::new(RealFolder::read_only(path));
     let names = folder.names().map_err(io_context("read", path))?;
     let Some(IdentityFile { identity, disk, incarnation }) = IdentityFile::read(&*folder)? else {
-        let reason =
-            format!("{} is not a server data directory: it has no `{}` file", path.display(), identity::FILE);
+        let reason = format!(
+            "{} is not a server data directory: it has no `{}` file",
+            path.display(),
+            identity::FILE
+        );
         return Err(OpenError::Settings(reason));
     };
     let snapshots = Snapshots::new(folder.clone(), disk);
@@ -99,12 +105,17 @@ pub fn inspect(folder: impl AsRef<Path>) -> Result<Inspection, OpenError> {
         .flatten()
         .map(|snapshot| (snapshot.file_name(), snapshot));
     let referenced_snapshots: Vec<_> = referenced_snapshots.collect();
-    let mut missing =
-        referenced_snapshots.iter().filter(|(file, _)| !names.contains(file)).map(|(file, _)| file.clone());
-    let files = names.iter().filter(|name| name.ends_with(".snapshot")).cloned().chain(missing.by_ref());
+    let mut missing = referenced_snapshots
+        .iter()
+        .filter(|(file, _)| !names.contains(file))
+        .map(|(file, _)| file.clone());
+    let files =
+        names.iter().filter(|name| name.ends_with(".snapshot")).cloned().chain(missing.by_ref());
     let snapshot = |file: String| {
-        let descriptor =
-            referenced_snapshots.iter().find(|(name, _)| *name == file).map(|(_, descriptor)| descriptor);
+        let descriptor = referenced_snapshots
+            .iter()
+            .find(|(name, _)| *name == file)
+            .map(|(_, descriptor)| descriptor);
         let damage = descriptor.and_then(|descriptor| snapshots.check(descriptor).err());
         SnapshotInfo { file, referenced: descriptor.is_some(), damage }
     };
@@ -141,10 +152,15 @@ impl fmt::Display for Inspection {
         let Identity { cluster, server } = &self.identity;
         writeln!(f, "server {server} of cluster {cluster}, started {} times", self.incarnation)?;
         let vote = self.hard.vote.map_or("no vote".to_owned(), |vote| format!("vote for {vote}"));
-        writeln!(f, "term {}, {vote}, committed up to index {} or later", self.hard.term, self.committed)?;
+        writeln!(
+            f,
+            "term {}, {vote}, committed up to index {} or later",
+            self.hard.term, self.committed
+        )?;
         for SegmentInfo { file, batches, bytes, entries } in &self.segments {
-            let entries =
-                entries.map_or("no entries".to_owned(), |(first, last)| format!("entries {first} to {last}"));
+            let entries = entries.map_or("no entries".to_owned(), |(first, last)| {
+                format!("entries {first} to {last}")
+            });
             writeln!(f, "{file}: {entries}, {batches} batches, {bytes} bytes")?;
         }
         for SnapshotInfo { file, referenced: counts, damage } in &self.snapshots {

@@ -1,20 +1,24 @@
-//! Durable storage for a production Raft server: a segmented write-ahead log, and snapshots in separate files.
+//! Durable storage for a production Raft server: a segmented write-ahead log, and snapshots in
+//! separate files.
 //!
-//! [`Wal`] implements [`Store`](raft::storage::Store) for the `raft` crate's driver. A write only appends to a buffer.
-//! A sync passes the buffer to the log thread, which writes it as one batch and syncs the file once. A second thread
-//! prepares the next segment and deletes files that are no longer needed. [`Snapshots`] writes the service's state to a
-//! file, and Raft itself handles only its [`Descriptor`].
+//! [`Wal`] implements [`Store`](raft::storage::Store) for the `raft` crate's driver. A write only
+//! appends to a buffer. A sync passes the buffer to the log thread, which writes it as one batch
+//! and syncs the file once. A second thread prepares the next segment and deletes files that are no
+//! longer needed. [`Snapshots`] writes the service's state to a file, and Raft itself handles only
+//! its [`Descriptor`].
 //!
 //! # Using this crate in a server
 //!
-//! - A snapshot's file must be in the directory before Raft receives the snapshot; otherwise the server stops. When an
-//!   InstallSnapshot arrives, first transfer the file ([`Snapshots::receive`] on this server, [`Snapshots::chunk`] on
-//!   the other one), and only then pass the message to Raft.
-//! - While [`Wal::space`] reports low disk space, reject client writes. Raft itself still needs a little space.
-//! - Call [`Wal::committed`] regularly with the commit index. After a restart, the server then knows immediately which
-//!   entries are committed.
-//! - A failed sync stops the server. Restarting it is safe, because data that might not be durable is rewritten before
-//!   the server relies on it.
+//! - A snapshot's file must be in the directory before Raft receives the snapshot; otherwise the
+//!   server stops. When an InstallSnapshot arrives, first transfer the file ([`Snapshots::receive`]
+//!   on this server, [`Snapshots::chunk`] on the other one), and only then pass the message to
+//!   Raft.
+//! - While [`Wal::space`] reports low disk space, reject client writes. Raft itself still needs a
+//!   little space.
+//! - Call [`Wal::committed`] regularly with the commit index. After a restart, the server then
+//!   knows immediately which entries are committed.
+//! - A failed sync stops the server. Restarting it is safe, because data that might not be durable
+//!   is rewritten before the server relies on it.
 //!
 //! # The data directory
 //!
@@ -28,7 +32,8 @@
 //! | `lock` | empty; locked while a server is running |
 //!
 //! Invariants
-//! - Data covered by a completed sync survives any crash. If such data is missing, the directory is rejected.
+//! - Data covered by a completed sync survives any crash. If such data is missing, the directory is
+//!   rejected.
 //! - Unsynced writes may be lost, but if one is lost, so are all later ones.
 //! - A rejected directory is left unchanged.
 //!

@@ -1,7 +1,9 @@
-//! The log metadata that the writer keeps in memory: the terms and sizes of the entries, without the commands.
+//! The log metadata that the writer keeps in memory: the terms and sizes of the entries, without
+//! the commands.
 //!
 //! Invariants
-//! - It reports the same durable state as [`raft::storage::durable`] would for the complete contents.
+//! - It reports the same durable state as [`raft::storage::durable`] would for the complete
+//!   contents.
 //! - Both the terms and the first indexes in `terms` increase.
 //!
 //! Never: contains a command.
@@ -89,14 +91,15 @@ impl LogMetadata {
             }
             Write::Log(change) => {
                 let from = change.from.clamp(self.base.0 + 1, self.last().0 + 1);
-                // An entry replaces everything from its index on, so a separate record is needed only if there is no
-                // new entry.
+                // An entry replaces everything from its index on, so a separate record is needed
+                // only if there is no new entry.
                 if change.entries.is_empty() {
                     Record::Truncate { from }.encode(out);
                 }
                 self.truncate(from);
                 for (entry, index) in change.entries.iter().zip(from..) {
-                    Record::Entry { index, term: entry.term, command: entry.command.as_deref() }.encode(out);
+                    Record::Entry { index, term: entry.term, command: entry.command.as_deref() }
+                        .encode(out);
                     self.push(entry);
                 }
             }
@@ -120,7 +123,8 @@ impl LogMetadata {
                 }
                 self.base = last_entry;
             }
-            // The snapshot's record already excluded the covered entries. Their segments can now be deleted.
+            // The snapshot's record already excluded the covered entries. Their segments can now be
+            // deleted.
             Write::Compact { .. } => {}
         }
         Ok(())

@@ -1,4 +1,5 @@
-//! Opens a data directory. Nothing is modified until its owner has been checked and the log has been read.
+//! Opens a data directory. Nothing is modified until its owner has been checked and the log has
+//! been read.
 //!
 //! Invariants
 //! - A rejected directory is left unchanged.
@@ -27,13 +28,15 @@ use std::sync::Arc;
 /// Storage options.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// The length of a segment in bytes; 64 MiB by default. A log may contain segments of different lengths.
+    /// The length of a segment in bytes; 64 MiB by default. A log may contain segments of different
+    /// lengths.
     pub segment_bytes: u64,
-    /// Whether a sync waits until the data is on disk. If disabled, a server replies sooner, but a power failure can
-    /// make it lose votes and entries that it has acknowledged, and the cluster can lose committed data.
+    /// Whether a sync waits until the data is on disk. If disabled, a server replies sooner, but a
+    /// power failure can make it lose votes and entries that it has acknowledged, and the cluster
+    /// can lose committed data.
     pub fsync: bool,
-    /// The number of bytes that must stay free on the disk; by default, the size of two segments and the latest
-    /// snapshot.
+    /// The number of bytes that must stay free on the disk; by default, the size of two segments
+    /// and the latest snapshot.
     pub reserve_bytes: Option<u64>,
 }
 
@@ -114,8 +117,10 @@ fn create_log(
 ) -> Result<OpenLog, OpenError> {
     let path = folder.path("");
     let create = || {
-        for name in
-            folder.names()?.iter().filter(|name| name.ends_with(".segment") || name.ends_with(NEW_SUFFIX))
+        for name in folder
+            .names()?
+            .iter()
+            .filter(|name| name.ends_with(".segment") || name.ends_with(NEW_SUFFIX))
         {
             folder.remove(name)?;
         }
@@ -139,24 +144,31 @@ fn resume_log(
     options: &Options,
 ) -> Result<OpenLog, OpenError> {
     let path = folder.path("");
-    let ScannedLog { replay, tail, used_segments, mut later_segments } = scan_log(&**folder, owner.disk)?;
+    let ScannedLog { replay, tail, used_segments, mut later_segments } =
+        scan_log(&**folder, owner.disk)?;
     let warn = |reason: &str| {
         tracing::warn!(
-            "{reason}. The previous snapshot and the log contain the same data, so the server is recovering from them \
-             instead"
+            "{reason}. The previous snapshot and the log contain the same data, so the server is \
+             recovering from them instead"
         );
     };
     let content = replay.finish(|snapshot| snapshots.check(snapshot), warn);
-    let RecoveredState { saved, kept } =
-        content.map_err(|fault| OpenError::Damaged { file: path.clone(), byte: None, what: fault })?;
+    let RecoveredState { saved, kept } = content.map_err(|fault| OpenError::Damaged {
+        file: path.clone(),
+        byte: None,
+        what: fault,
+    })?;
     let metadata = LogMetadata::new(&saved, kept);
 
     // Everything from here on modifies the directory.
     let incarnation = owner.incarnation.saturating_add(1);
     let owner = IdentityFile { incarnation, ..owner };
     match owner.write(&**folder) {
-        Err(OpenError::Io { why: reason, .. }) if is_full(&reason) && !later_segments.is_empty() => {
-            // The disk is full, so free space by removing preallocated segments that are still empty.
+        Err(OpenError::Io { why: reason, .. })
+            if is_full(&reason) && !later_segments.is_empty() =>
+        {
+            // The disk is full, so free space by removing preallocated segments that are still
+            // empty.
             let newest_first = later_segments.drain(..).rev();
             let removed = newest_first
                 .map(|number| folder.remove(&pool::file_name(number)).and_then(|()| folder.sync()));
@@ -169,16 +181,25 @@ fn resume_log(
         for name in folder.names()?.iter().filter(|name| name.ends_with(NEW_SUFFIX)) {
             folder.remove(name)?;
         }
-        let pool =
-            Pool::new(folder.clone(), owner.disk, options.segment_bytes, used_segments, tail.segment + 1);
+        let pool = Pool::new(
+            folder.clone(),
+            owner.disk,
+            options.segment_bytes,
+            used_segments,
+            tail.segment + 1,
+        );
         // Remove the last one first, so that there is never a gap.
         later_segments.iter().rev().try_for_each(|number| pool.retire(*number))?;
         let name = pool::file_name(tail.segment);
         let file = folder.open(&name)?;
-        let head = SegmentHeader::decode(&file.read_at(0, HEAD as u64)?).map_err(io::Error::other)?;
+        let head =
+            SegmentHeader::decode(&file.read_at(0, HEAD as u64)?).map_err(io::Error::other)?;
         let segment = OpenSegment { number: tail.segment, salt: head.salt, file };
         let pool = Arc::new(pool);
-        Ok((pool.clone(), Writer::resume(pool, segment, &tail, &metadata.summary(), options.fsync)?))
+        Ok((
+            pool.clone(),
+            Writer::resume(pool, segment, &tail, &metadata.summary(), options.fsync)?,
+        ))
     };
     let (pool, writer) = resume().map_err(io_context("reopen the log in", &path))?;
     let committed = tail.committed.min(metadata.last().0);
@@ -188,9 +209,13 @@ fn resume_log(
 /// Returns the state that a restarted server would recover, without changing anything.
 pub(crate) fn read_saved(folder: &dyn Folder, snapshots: &Snapshots) -> Result<Saved, OpenError> {
     let ScannedLog { replay, .. } = scan_log(folder, snapshots.disk())?;
-    let content = replay.finish(|snapshot| snapshots.check(snapshot), |error| tracing::warn!("{error}"));
     let content =
-        content.map_err(|fault| OpenError::Damaged { file: folder.path(""), byte: None, what: fault })?;
+        replay.finish(|snapshot| snapshots.check(snapshot), |error| tracing::warn!("{error}"));
+    let content = content.map_err(|fault| OpenError::Damaged {
+        file: folder.path(""),
+        byte: None,
+        what: fault,
+    })?;
     Ok(content.saved)
 }
 
@@ -230,7 +255,11 @@ pub(crate) fn scan_log(folder: &dyn Folder, disk: u64) -> Result<ScannedLog, Ope
 }
 
 /// Reads a segment and checks that its header matches its name and this disk.
-pub(crate) fn read_segment(folder: &dyn Folder, disk: u64, number: u64) -> Result<Segment, OpenError> {
+pub(crate) fn read_segment(
+    folder: &dyn Folder,
+    disk: u64,
+    number: u64,
+) -> Result<Segment, OpenError> {
     let name = pool::file_name(number);
     let path = folder.path(&name);
     let bytes = match folder.open(&name).and_then(|file| file.read_at(0, u64::MAX)) {
@@ -244,9 +273,11 @@ pub(crate) fn read_segment(folder: &dyn Folder, disk: u64, number: u64) -> Resul
             return Err("the segment belongs to another disk".into());
         }
         if head.number != number {
-            return Err(
-                format!("the file contains segment {}, which does not match its name", head.number).into()
-            );
+            return Err(format!(
+                "the file contains segment {}, which does not match its name",
+                head.number
+            )
+            .into());
         }
         Ok(head)
     });
@@ -257,6 +288,8 @@ pub(crate) fn read_segment(folder: &dyn Folder, disk: u64, number: u64) -> Resul
 fn fault(folder: &dyn Folder, name: &str, offset: Option<u64>, fault: Fault) -> OpenError {
     match fault {
         Fault::Newer => OpenError::Newer(folder.path(name)),
-        Fault::Damaged(reason) => OpenError::Damaged { file: folder.path(name), byte: offset, what: reason },
+        Fault::Damaged(reason) => {
+            OpenError::Damaged { file: folder.path(name), byte: offset, what: reason }
+        }
     }
 }

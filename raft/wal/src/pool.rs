@@ -1,13 +1,15 @@
 //! A log's segment files: prepares the next segment before it is needed, and retires old ones.
 //!
-//! A segment that is no longer needed for recovery is recycled instead of deleted. Its blocks are already allocated and
-//! written, and a sync is twice as fast when the file system does not have to allocate new ones.
+//! A segment that is no longer needed for recovery is recycled instead of deleted. Its blocks are
+//! already allocated and written, and a sync is twice as fast when the file system does not have to
+//! allocate new ones.
 //!
 //! Invariants
-//! - Segment numbers have no gaps, even after a crash, because files are renamed and removed one at a time, in order.
+//! - Segment numbers have no gaps, even after a crash, because files are renamed and removed one at
+//!   a time, in order.
 //! - A segment gets its final name only once its header is durable.
-//! - A segment is retired only when its successor is in use and the older snapshot covers all entries before the
-//!   successor.
+//! - A segment is retired only when its successor is in use and the older snapshot covers all
+//!   entries before the successor.
 //!
 //! Never: modifies the segment that the log is writing to.
 
@@ -80,8 +82,8 @@ enum Urgency {
 }
 
 impl Pool {
-    /// Creates a pool from the segments that contain batches, each paired with the last log index before that segment.
-    /// `next` is the number of the next segment to be created.
+    /// Creates a pool from the segments that contain batches, each paired with the last log index
+    /// before that segment. `next` is the number of the next segment to be created.
     pub(crate) fn new(
         folder: Arc<dyn Folder>,
         disk: u64,
@@ -90,7 +92,14 @@ impl Pool {
         next: u64,
     ) -> Pool {
         let state = Mutex::new(State { used_segments: used, ready: None, next });
-        Pool { folder, disk, length, is_unthrottled: AtomicBool::new(false), files: Mutex::new(()), state }
+        Pool {
+            folder,
+            disk,
+            length,
+            is_unthrottled: AtomicBool::new(false),
+            files: Mutex::new(()),
+            state,
+        }
     }
 
     /// Stops throttling file operations, because the server's thread waits for them.
@@ -103,7 +112,8 @@ impl Pool {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // A panic on any thread stops the server, so it is safe to ignore lock poisoning until then.
+        // A panic on any thread stops the server, so it is safe to ignore lock poisoning until
+        // then.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -144,13 +154,14 @@ impl Pool {
         self.folder.open(&file_name(number))
     }
 
-    /// Records that the first batch of a segment is durable. `last` is the last log index before that segment.
+    /// Records that the first batch of a segment is durable. `last` is the last log index before
+    /// that segment.
     pub(crate) fn mark_used(&self, number: u64, last: Index) {
         self.state().used_segments.push_back((number, last));
     }
 
-    /// Retires the segments that contain no entries after `upto`. One file is kept for reuse if the disk has enough
-    /// space.
+    /// Retires the segments that contain no entries after `upto`. One file is kept for reuse if the
+    /// disk has enough space.
     pub(crate) fn release(&self, upto: Index, has_space: bool) -> io::Result<()> {
         let _guard = self.lock_files();
         loop {
@@ -202,15 +213,14 @@ impl Pool {
         Ok(OpenSegment { number, salt: head.salt, file })
     }
 
-    /// Creates a zero-filled file. It is renamed into place last, so a file with the final name always has the full
-    /// length.
+    /// Creates a zero-filled file. It is renamed into place last, so a file with the final name
+    /// always has the full length.
     fn preallocate(&self, urgency: Urgency) -> io::Result<()> {
         // Filling the disk completely would take space that other files need now.
         if self.folder.free_bytes()? < self.length {
             return Err(io::Error::new(
                 io::ErrorKind::StorageFull,
-                "not enough disk space for another \
-                segment",
+                "not enough disk space for another segment",
             ));
         }
         let new = format!("{FREE_SEGMENT}.new");
@@ -224,8 +234,8 @@ impl Pool {
         self.folder.sync()
     }
 
-    /// Fills a file with zeros. Unless the log is waiting for the file, the writes are throttled, because a log sync
-    /// waits for all outstanding writes and could otherwise take a second.
+    /// Fills a file with zeros. Unless the log is waiting for the file, the writes are throttled,
+    /// because a log sync waits for all outstanding writes and could otherwise take a second.
     fn fill(&self, file: &dyn Blob, urgency: Urgency) -> io::Result<()> {
         let zeros = vec![0; FILL_BLOCK.min(self.length) as usize];
         for offset in (0..self.length).step_by(zeros.len()) {

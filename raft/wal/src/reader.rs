@@ -1,7 +1,8 @@
-//! Reads the state that a restart would recover, while the server is running. Snapshots are created from this state.
+//! Reads the state that a restart would recover, while the server is running. Snapshots are created
+//! from this state.
 //!
-//! Invariant: the result contains only committed entries. The disk may also contain uncommitted entries that have since
-//! been replaced in memory, so an index alone does not identify an entry.
+//! Invariant: the result contains only committed entries. The disk may also contain uncommitted
+//! entries that have since been replaced in memory, so an index alone does not identify an entry.
 
 use crate::files::Folder;
 use crate::open::read_saved;
@@ -20,17 +21,18 @@ pub struct DiskReader {
 }
 
 impl DiskReader {
-    /// Reads the descriptor of the latest snapshot and the committed part of the log after it. Blocks the calling
-    /// thread.
+    /// Reads the descriptor of the latest snapshot and the committed part of the log after it.
+    /// Blocks the calling thread.
     ///
     /// # Errors
-    /// Returns an error if the directory cannot be read, or if it changed too often during the read. In the latter
-    /// case, retry.
+    /// Returns an error if the directory cannot be read, or if it changed too often during the
+    /// read. In the latter case, retry.
     pub fn read(&self) -> Result<Saved, OpenError> {
         // Load the commit index first, because the files can only gain entries after that.
         let committed: Index = self.committed.load(Ordering::Acquire);
         let read = || read_saved(&*self.folder, &self.snapshots);
-        // If the server starts a new segment during a read, the end of the old one may appear to be missing. Retry.
+        // If the server starts a new segment during a read, the end of the old one may appear to be
+        // missing. Retry.
         let mut saved = read().or_else(|_| read()).or_else(|_| read())?;
         if committed < saved.log.last_index() {
             saved.log.rewrite(&Change { from: committed + 1, entries: Vec::new() });

@@ -1,7 +1,7 @@
 //! Log records and their encoding.
 //!
-//! A record consists of a one-byte kind, followed by its fields. Numbers are 8 bytes long and little-endian. Byte
-//! strings are length-prefixed.
+//! A record consists of a one-byte kind, followed by its fields. Numbers are 8 bytes long and
+//! little-endian. Byte strings are length-prefixed.
 //!
 //! | kind | record | fields |
 //! |---|---|---|
@@ -24,8 +24,8 @@ use raft::core::{Hard, Index, Server, Term};
 /// A log record. Its meaning depends on the records before it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Record<'a> {
-    /// The index and term of the last entry so far. Every segment starts with this record, so that it can be read
-    /// without the older segments.
+    /// The index and term of the last entry so far. Every segment starts with this record, so that
+    /// it can be read without the older segments.
     SegmentStart {
         /// The last index.
         index: Index,
@@ -50,8 +50,8 @@ pub enum Record<'a> {
     },
     /// The snapshots that are in use. This supersedes earlier records of the same kind.
     Snapshots(KeptSnapshots),
-    /// The newest snapshot replaces all entries, because the log conflicts with it. The log continues after the
-    /// snapshot.
+    /// The newest snapshot replaces all entries, because the log conflicts with it. The log
+    /// continues after the snapshot.
     Reset {
         /// The last index that the snapshot covers.
         index: Index,
@@ -62,7 +62,8 @@ pub enum Record<'a> {
     Continues,
 }
 
-/// The snapshots that a server retains. If the newest one is damaged, the older one and the log contain the same data.
+/// The snapshots that a server retains. If the newest one is damaged, the older one and the log
+/// contain the same data.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeptSnapshots {
     /// The snapshot that Raft uses.
@@ -129,10 +130,17 @@ impl<'a> Records<'a> {
         Ok(match kind {
             1 => Record::SegmentStart { index: self.number()?, term: self.number()? },
             2 => Record::Hard(Hard { term: self.number()?, vote: server(self.number()?)? }),
-            3 => Record::Entry { index: self.number()?, term: self.number()?, command: Some(self.bytes()?) },
+            3 => Record::Entry {
+                index: self.number()?,
+                term: self.number()?,
+                command: Some(self.bytes()?),
+            },
             4 => Record::Entry { index: self.number()?, term: self.number()?, command: None },
             5 => Record::Truncate { from: self.number()? },
-            6 => Record::Snapshots(KeptSnapshots { newest: self.snapshot()?, older: self.snapshot()? }),
+            6 => Record::Snapshots(KeptSnapshots {
+                newest: self.snapshot()?,
+                older: self.snapshot()?,
+            }),
             7 => Record::Reset { index: self.number()?, term: self.number()? },
             CONTINUES => Record::Continues,
             _ => return Err(Fault::Newer),
@@ -147,8 +155,9 @@ impl<'a> Records<'a> {
 
     fn bytes(&mut self) -> Result<&'a [u8], Fault> {
         let length = usize::try_from(self.number()?).ok();
-        let (bytes, rest) =
-            length.and_then(|length| self.0.split_at_checked(length)).ok_or("a record is truncated")?;
+        let (bytes, rest) = length
+            .and_then(|length| self.0.split_at_checked(length))
+            .ok_or("a record is truncated")?;
         self.0 = rest;
         Ok(bytes)
     }

@@ -1,4 +1,5 @@
-//! The kit's side of `recover.rs`: records which batches recovery has accepted and where the log ends.
+//! The kit's side of `recover.rs`: records which batches recovery has accepted and where the log
+//! ends.
 //!
 //! Invariant: `tail` is the position after the last accepted batch.
 //!
@@ -16,11 +17,11 @@ pub struct Tail {
     pub at: usize,
     /// The number of the next batch; 0 until a batch has been accepted.
     pub next: u64,
-    /// The segment and offset of the first batch whose sync is not known to have completed. That batch is readable, but
-    /// might not have reached the disk.
+    /// The segment and offset of the first batch whose sync is not known to have completed. That
+    /// batch is readable, but might not have reached the disk.
     pub unproven: (u64, usize),
-    /// The offsets of leftover batches in this segment. They must be erased; otherwise one of them could be mistaken
-    /// for the successor of a newly written batch.
+    /// The offsets of leftover batches in this segment. They must be erased; otherwise one of them
+    /// could be mistaken for the successor of a newly written batch.
     pub leftovers: Vec<usize>,
     /// The highest commit index recorded in the log.
     pub committed: u64,
@@ -48,7 +49,8 @@ pub struct Recovery<'a> {
 }
 
 impl<'a> Recovery<'a> {
-    /// Creates a recovery positioned before the first segment. `on_batch` is called with each accepted batch.
+    /// Creates a recovery positioned before the first segment. `on_batch` is called with each
+    /// accepted batch.
     pub fn new(on_batch: &'a mut BatchHandler<'a>) -> Recovery<'a> {
         Recovery { tail: Tail::default(), on_batch }
     }

@@ -2,8 +2,8 @@
 //!
 //! Invariants
 //! - `entries` contains the entries after `before`, without a gap.
-//! - Entries that the newest snapshot covers are kept until the end, because the older snapshot needs them if the
-//!   newest one is damaged.
+//! - Entries that the newest snapshot covers are kept until the end, because the older snapshot
+//!   needs them if the newest one is damaged.
 //!
 //! Never: reads a file. The caller checks the snapshots.
 
@@ -16,7 +16,8 @@ use raft::core::{Entry, Hard, Index, Log, Saved, Term};
 pub struct Replay {
     hard: Hard,
     kept: KeptSnapshots,
-    /// The index and term of the entry before the first of `entries`. The term is 0 if it is unknown.
+    /// The index and term of the entry before the first of `entries`. The term is 0 if it is
+    /// unknown.
     prev_entry: (Index, Term),
     entries: Vec<Entry>,
     has_records: bool,
@@ -45,10 +46,15 @@ impl Replay {
     /// Applies the next record. Returns an error if it is inconsistent with the preceding ones.
     pub fn apply(&mut self, record: Record<'_>) -> Result<(), Fault> {
         match record {
-            Record::SegmentStart { index, term } if !self.has_records => self.prev_entry = (index, term),
+            Record::SegmentStart { index, term } if !self.has_records => {
+                self.prev_entry = (index, term)
+            }
             Record::SegmentStart { index, .. } if index != self.last_index() => {
                 let last = self.last_index();
-                return Err(format!("the log ends at index {last}, but should end at index {index}").into());
+                return Err(format!(
+                    "the log ends at index {last}, but should end at index {index}"
+                )
+                .into());
             }
             Record::SegmentStart { .. } | Record::Continues => {}
             Record::Hard(hard) => self.hard = hard,
@@ -81,8 +87,8 @@ impl Replay {
         Ok(())
     }
 
-    /// Returns the state based on the newest snapshot that `check` accepts. If it has to fall back to an older state,
-    /// calls `warn` with the reason.
+    /// Returns the state based on the newest snapshot that `check` accepts. If it has to fall back
+    /// to an older state, calls `warn` with the reason.
     pub fn finish(
         self,
         mut check: impl FnMut(&Descriptor) -> Result<(), String>,
@@ -91,13 +97,20 @@ impl Replay {
         let mut rejection = String::new();
         let KeptSnapshots { newest, older } = self.kept.clone();
         // Without an older snapshot, the fallback works only if the log is complete from index 1.
-        let fallbacks =
-            [(newest, self.kept.clone()), (older.clone(), KeptSnapshots { newest: older, older: None })];
+        let fallbacks = [
+            (newest, self.kept.clone()),
+            (older.clone(), KeptSnapshots { newest: older, older: None }),
+        ];
         for (index, (snapshot, snapshots)) in fallbacks.into_iter().enumerate() {
             let base = snapshot.as_ref().map_or((0, 0), |snapshot| (snapshot.index, snapshot.term));
             if self.prev_entry.0 > base.0 {
-                let reason = format!("the log is missing entries {} to {}", base.0 + 1, self.prev_entry.0);
-                return Err(if rejection.is_empty() { reason } else { format!("{rejection}, and {reason}") });
+                let reason =
+                    format!("the log is missing entries {} to {}", base.0 + 1, self.prev_entry.0);
+                return Err(if rejection.is_empty() {
+                    reason
+                } else {
+                    format!("{rejection}, and {reason}")
+                });
             }
             match snapshot.as_ref().map_or(Ok(()), &mut check) {
                 Ok(()) => {

@@ -1,7 +1,8 @@
 //! The format of a segment, which is a file that holds part of the log.
 //!
-//! A segment consists of a header of [`HEAD`] bytes followed by batches, each aligned to 8 bytes. Data after the last
-//! batch is ignored: a new segment contains zeros there, and a recycled one contains old batches.
+//! A segment consists of a header of [`HEAD`] bytes followed by batches, each aligned to 8 bytes.
+//! Data after the last batch is ignored: a new segment contains zeros there, and a recycled one
+//! contains old batches.
 //!
 //! All fields are 8 bytes long and little-endian.
 //!
@@ -17,7 +18,8 @@
 //!
 //! Invariants
 //! - Batches are numbered 1, 2, 3 … across all segments.
-//! - A file gets a new salt each time it is used as a segment, so batches from an earlier use are not valid.
+//! - A file gets a new salt each time it is used as a segment, so batches from an earlier use are
+//!   not valid.
 
 use crate::Fault;
 use crate::record::CONTINUES;
@@ -27,7 +29,8 @@ use std::cell::Cell;
 #[allow(deprecated, reason = "former names")]
 pub use crate::deprecated::BATCH_HEAD;
 
-/// The length of a segment's header, chosen so that the first batch does not share a disk block with it.
+/// The length of a segment's header, chosen so that the first batch does not share a disk block
+/// with it.
 pub const HEAD: usize = 4096;
 /// The length of a batch's header.
 pub const BATCH_HEADER_BYTES: usize = 48;
@@ -75,8 +78,8 @@ thread_local! {
     static BATCHES_READ: Cell<u64> = const { Cell::new(0) };
 }
 
-/// Returns how many times this thread has verified a batch's checksum. Tests use it to measure the cost of recovery
-/// without a clock.
+/// Returns how many times this thread has verified a batch's checksum. Tests use it to measure the
+/// cost of recovery without a clock.
 pub fn batches_read() -> u64 {
     BATCHES_READ.get()
 }
@@ -125,8 +128,8 @@ fn checksum(head: &[u8], records: &[u8]) -> u64 {
     hasher.finalize().into()
 }
 
-/// Turns `bytes` into a batch. The buffer must hold [`BATCH_HEADER_BYTES`] bytes reserved for the header, followed by the
-/// records.
+/// Turns `bytes` into a batch. The buffer must hold [`BATCH_HEADER_BYTES`] bytes reserved for the
+/// header, followed by the records.
 pub fn seal(bytes: &mut Vec<u8>, salt: u64, number: u64, durable: u64, committed: u64) {
     let length = (bytes.len() - BATCH_HEADER_BYTES) as u64;
     let (head, records) = bytes.split_at_mut(BATCH_HEADER_BYTES);
@@ -158,7 +161,8 @@ impl SegmentHeader {
 
     /// Decodes and checks a header.
     pub fn decode(bytes: &[u8]) -> Result<SegmentHeader, Fault> {
-        let read_field = |offset: usize| number_at(bytes, 8 * offset).ok_or("the file is too short");
+        let read_field =
+            |offset: usize| number_at(bytes, 8 * offset).ok_or("the file is too short");
         if read_field(0)? != MAGIC {
             return Err("this file is not a log segment".into());
         }

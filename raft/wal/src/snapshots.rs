@@ -1,10 +1,12 @@
-//! Snapshots stored in separate files. All operations block, so do not call them on the server's thread.
+//! Snapshots stored in separate files. All operations block, so do not call them on the server's
+//! thread.
 //!
 //! Invariants
 //! - A file gets its final name only once it is complete, checked and durable.
 //! - A reader receives exactly the bytes that were written, or an error.
 //!
-//! Never: decides which snapshots are in use. The log records that, and the housekeeper deletes the others.
+//! Never: decides which snapshots are in use. The log records that, and the housekeeper deletes the
+//! others.
 
 use crate::Descriptor;
 use crate::chunks::{CHUNK_BYTES, ChunkedFile, check_header, corruption_error, read_chunk};
@@ -33,8 +35,8 @@ struct Inner {
 }
 
 impl Snapshots {
-    /// Returns the disk ID: a random number that was generated when the directory was created and is stored in each of
-    /// its files.
+    /// Returns the disk ID: a random number that was generated when the directory was created and
+    /// is stored in each of its files.
     pub fn disk(&self) -> u64 {
         self.inner.disk
     }
@@ -43,11 +45,11 @@ impl Snapshots {
         Snapshots { inner: Arc::new(Inner { folder, disk, next: AtomicU64::new(1) }) }
     }
 
-    /// Writes a snapshot of the service's state at `index`. `term` is the term of the entry at that index, and `fill`
-    /// writes the state.
+    /// Writes a snapshot of the service's state at `index`. `term` is the term of the entry at that
+    /// index, and `fill` writes the state.
     ///
-    /// The snapshot is used only after its descriptor has been passed to Raft: `raft.snapshot(index,
-    /// descriptor.encode())`.
+    /// The snapshot is used only after its descriptor has been passed to Raft:
+    /// `raft.snapshot(index, descriptor.encode())`.
     ///
     /// # Errors
     /// Returns an error if `fill` or the disk fails. The incomplete file is then deleted.
@@ -92,8 +94,9 @@ impl Snapshots {
         Ok(state)
     }
 
-    /// Opens the state for streaming. Each chunk is verified before any of its bytes are returned. The checksum of the
-    /// whole state is verified at the end, so the data is known to be valid only once `read` has returned 0.
+    /// Opens the state for streaming. Each chunk is verified before any of its bytes are returned.
+    /// The checksum of the whole state is verified at the end, so the data is known to be valid
+    /// only once `read` has returned 0.
     ///
     /// # Errors
     /// Returns an error in the same cases as [`read`](Snapshots::read).
@@ -124,8 +127,8 @@ impl Snapshots {
         io::Error::new(error.kind(), format!("snapshot {}: {error}", path.display()))
     }
 
-    /// Returns up to `limit` bytes of the state, starting at `offset`, to send to a server that is receiving the
-    /// snapshot. The result is empty only at the end of the state.
+    /// Returns up to `limit` bytes of the state, starting at `offset`, to send to a server that is
+    /// receiving the snapshot. The result is empty only at the end of the state.
     ///
     /// # Errors
     /// Returns an error in the same cases as [`read`](Snapshots::read).
@@ -136,24 +139,28 @@ impl Snapshots {
         let mut at = offset;
         while at < end {
             let chunk = at / CHUNK_BYTES;
-            let bytes =
-                load_chunk(&*file, descriptor, chunk).map_err(|error| self.add_path(descriptor, error))?;
+            let bytes = load_chunk(&*file, descriptor, chunk)
+                .map_err(|error| self.add_path(descriptor, error))?;
             let first = chunk * CHUNK_BYTES;
-            part.extend_from_slice(&bytes[(at - first) as usize..bytes.len().min((end - first) as usize)]);
+            part.extend_from_slice(
+                &bytes[(at - first) as usize..bytes.len().min((end - first) as usize)],
+            );
             at = first + bytes.len() as u64;
         }
         Ok(part)
     }
 
-    /// Starts receiving a snapshot, or resumes an interrupted transfer of the same one. Incomplete transfers of other
-    /// snapshots are deleted.
+    /// Starts receiving a snapshot, or resumes an interrupted transfer of the same one. Incomplete
+    /// transfers of other snapshots are deleted.
     ///
     /// # Errors
     /// Returns an error if the disk fails.
     pub fn receive(&self, descriptor: &Descriptor) -> io::Result<SnapshotReceiver> {
         let name = format!("{}{PART_SUFFIX}", descriptor.file_name());
         let mut started = false;
-        for other in self.inner.folder.names()?.into_iter().filter(|other| other.ends_with(PART_SUFFIX)) {
+        for other in
+            self.inner.folder.names()?.into_iter().filter(|other| other.ends_with(PART_SUFFIX))
+        {
             if other == name {
                 started = true;
             } else {
@@ -166,12 +173,18 @@ impl Snapshots {
         } else {
             ChunkedFile::begin(folder.create(&name)?)
         };
-        Ok(SnapshotReceiver { snapshots: self.clone(), descriptor: descriptor.clone(), name, chunks })
+        Ok(SnapshotReceiver {
+            snapshots: self.clone(),
+            descriptor: descriptor.clone(),
+            name,
+            chunks,
+        })
     }
 
     /// Reads the complete snapshot and returns a description of any damage.
     pub(crate) fn check(&self, descriptor: &Descriptor) -> Result<(), String> {
-        let check_result = self.open(descriptor).and_then(|mut state| io::copy(&mut state, &mut io::sink()));
+        let check_result =
+            self.open(descriptor).and_then(|mut state| io::copy(&mut state, &mut io::sink()));
         match check_result {
             Ok(_) => Ok(()),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Err(format!(
@@ -186,7 +199,9 @@ impl Snapshots {
     pub(crate) fn check_exists(&self, descriptor: &Descriptor) -> io::Result<()> {
         let hint = "the file must be written or received before Raft uses the snapshot";
         self.open_file(descriptor).map(drop).map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => self.add_path(descriptor, io::Error::new(error.kind(), hint)),
+            io::ErrorKind::NotFound => {
+                self.add_path(descriptor, io::Error::new(error.kind(), hint))
+            }
             _ => error,
         })
     }
@@ -196,7 +211,8 @@ fn load_chunk(file: &dyn Blob, descriptor: &Descriptor, chunk: u64) -> io::Resul
     read_chunk(file, chunk, CHUNK_BYTES.min(descriptor.length - chunk * CHUNK_BYTES))
 }
 
-/// A snapshot that is being written. Its file is deleted unless it is [finished](SnapshotWriter::finish).
+/// A snapshot that is being written. Its file is deleted unless it is
+/// [finished](SnapshotWriter::finish).
 pub struct SnapshotWriter {
     chunks: ChunkedFile,
     temporary: TemporaryFile,
@@ -215,14 +231,20 @@ impl Drop for TemporaryFile {
 }
 
 impl SnapshotWriter {
-    /// Completes the snapshot of the state at `index`. `term` is the term of the entry at that index.
+    /// Completes the snapshot of the state at `index`. `term` is the term of the entry at that
+    /// index.
     ///
     /// # Errors
     /// Returns an error if the disk fails.
     pub fn finish(self, index: Index, term: Term) -> io::Result<Descriptor> {
         let SnapshotWriter { chunks, temporary } = self;
-        let descriptor =
-            Descriptor { index, term, length: chunks.length(), checksum: chunks.checksum(), members: None };
+        let descriptor = Descriptor {
+            index,
+            term,
+            length: chunks.length(),
+            checksum: chunks.checksum(),
+            members: None,
+        };
         temporary.snapshots.finalize(&temporary.name, chunks, &descriptor)?;
         Ok(descriptor)
     }
@@ -270,7 +292,8 @@ impl Read for SnapshotReader {
     }
 }
 
-/// Receives a snapshot from another server. After an interruption, [`Snapshots::receive`] resumes the transfer.
+/// Receives a snapshot from another server. After an interruption, [`Snapshots::receive`] resumes
+/// the transfer.
 pub struct SnapshotReceiver {
     snapshots: Snapshots,
     descriptor: Descriptor,
@@ -287,7 +310,8 @@ impl SnapshotReceiver {
     /// Appends the next bytes.
     ///
     /// # Errors
-    /// Returns an error if the snapshot would become longer than its descriptor specifies, or if the disk fails.
+    /// Returns an error if the snapshot would become longer than its descriptor specifies, or if
+    /// the disk fails.
     pub fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
         if bytes.len() as u64 > self.descriptor.length.saturating_sub(self.offset()) {
             return Err(corruption_error(
@@ -297,12 +321,13 @@ impl SnapshotReceiver {
         self.chunks.push(bytes)
     }
 
-    /// Verifies the complete snapshot and renames its file into place. Do not pass the snapshot to Raft until this has
-    /// succeeded.
+    /// Verifies the complete snapshot and renames its file into place. Do not pass the snapshot to
+    /// Raft until this has succeeded.
     ///
     /// # Errors
     /// - If bytes are missing, the transfer can be resumed.
-    /// - If the checksum is wrong or the disk fails, the file is deleted and the transfer must start again.
+    /// - If the checksum is wrong or the disk fails, the file is deleted and the transfer must
+    ///   start again.
     pub fn finish(self) -> io::Result<()> {
         let SnapshotReceiver { snapshots, descriptor, name, chunks } = self;
         if chunks.length() < descriptor.length {
@@ -313,12 +338,14 @@ impl SnapshotReceiver {
         }
         if chunks.checksum() != descriptor.checksum {
             snapshots.inner.folder.remove(&name)?;
-            return Err(corruption_error("checksum mismatch in the received snapshot; restart the transfer"));
+            return Err(corruption_error(
+                "checksum mismatch in the received snapshot; restart the transfer",
+            ));
         }
         let finalized = snapshots.finalize(&name, chunks, &descriptor);
         if finalized.is_err() {
-            // After a failed sync, the file may look complete without being on disk, so the transfer must not resume
-            // from it.
+            // After a failed sync, the file may look complete without being on disk, so the
+            // transfer must not resume from it.
             let _ = snapshots.inner.folder.remove(&name);
         }
         finalized

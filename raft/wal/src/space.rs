@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub struct Space {
     /// The number of bytes that the server can still store.
     pub free_bytes: u64,
-    /// Whether free space has dropped below the reserve. If so, the server should reject client writes until space is
-    /// freed.
+    /// Whether free space has dropped below the reserve. If so, the server should reject client
+    /// writes until space is freed.
     pub low: bool,
 }
 

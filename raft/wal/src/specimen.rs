@@ -1,10 +1,10 @@
-//! Generates in-memory logs with the production writer, and simulates their state after a power failure. Used to test
-//! recovery.
+//! Generates in-memory logs with the production writer, and simulates their state after a power
+//! failure. Used to test recovery.
 //!
 //! Invariants
 //! - The same seed produces the same bytes.
-//! - Every simulated result is possible on a real disk: each byte holds the value from the last completed sync or from
-//!   a later write.
+//! - Every simulated result is possible on a real disk: each byte holds the value from the last
+//!   completed sync or from a later write.
 //!
 //! Never: uses a real disk.
 
@@ -50,11 +50,13 @@ pub struct WrittenBatch {
     pub begin: usize,
     /// The batch's header and records.
     pub bytes: Vec<u8>,
-    /// Whether a completed sync covered the batch, in which case the server may have acknowledged it.
+    /// Whether a completed sync covered the batch, in which case the server may have acknowledged
+    /// it.
     pub synced: bool,
 }
 
-/// Returns the segments of an intact log whose batches are empty. Unlike a [`SimulatedLog`], it is cheap to make long.
+/// Returns the segments of an intact log whose batches are empty. Unlike a [`SimulatedLog`], it is
+/// cheap to make long.
 pub fn long_log(segments: u64, batches_per_segment: u64) -> Vec<Segment> {
     let build_segment = |number: u64| {
         let salt = 0x5a17_0000_0000_0000 + number;
@@ -62,7 +64,8 @@ pub fn long_log(segments: u64, batches_per_segment: u64) -> Vec<Segment> {
         for index in 1..=batches_per_segment {
             let mut batch = vec![0; crate::segment::BATCH_HEADER_BYTES];
             batch.extend(
-                (index == batches_per_segment && number < segments).then_some(crate::record::CONTINUES),
+                (index == batches_per_segment && number < segments)
+                    .then_some(crate::record::CONTINUES),
             );
             let batch_number = (number - 1) * batches_per_segment + index;
             crate::segment::seal(&mut batch, salt, batch_number, batch_number - 1, 0);
@@ -80,7 +83,13 @@ impl SimulatedLog {
     /// Never fails in practice, because the disk is in memory.
     pub fn new(seed: u64, fsync: bool) -> io::Result<SimulatedLog> {
         let disk = MemoryDisk::new(seed);
-        let pool = Arc::new(Pool::new(Arc::new(disk.clone()), seed, MIN_SEGMENT_BYTES, VecDeque::new(), 1));
+        let pool = Arc::new(Pool::new(
+            Arc::new(disk.clone()),
+            seed,
+            MIN_SEGMENT_BYTES,
+            VecDeque::new(),
+            1,
+        ));
         let writer = Writer::begin(pool.clone(), fsync)?;
         Ok(SimulatedLog { disk, pool, writer, last: (0, 0) })
     }
@@ -95,7 +104,13 @@ impl SimulatedLog {
             disk.create(&pool::file_name(segment.number))?.write_at(0, &segment.bytes)?;
         }
         disk.state().changes.clear();
-        let pool = Pool::new(Arc::new(disk.clone()), 0, MIN_SEGMENT_BYTES, VecDeque::new(), tail.segment + 1);
+        let pool = Pool::new(
+            Arc::new(disk.clone()),
+            0,
+            MIN_SEGMENT_BYTES,
+            VecDeque::new(),
+            tail.segment + 1,
+        );
         let later = image.segments.iter().rev().filter(|segment| segment.number > tail.segment);
         later.map(|segment| segment.number).try_for_each(|number| pool.retire(number))?;
         let segment = image.segments.iter().find(|segment| segment.number == tail.segment);
@@ -115,14 +130,16 @@ impl SimulatedLog {
         let mut bytes = vec![0; BATCH_HEADER_BYTES];
         for command in commands {
             self.last = (self.last.0 + 1, 1);
-            Record::Entry { index: self.last.0, term: 1, command: Some(command) }.encode(&mut bytes);
+            Record::Entry { index: self.last.0, term: 1, command: Some(command) }
+                .encode(&mut bytes);
         }
         self.writer.append(&mut bytes, 0)?;
         self.writer.rotate(&Summary { last: self.last, ..Summary::default() }, 0)?;
         Ok(())
     }
 
-    /// Retires the segments that contain no entries after `upto`. One of the files is reused for the next segment.
+    /// Retires the segments that contain no entries after `upto`. One of the files is reused for
+    /// the next segment.
     ///
     /// # Errors
     /// Never fails in practice, because the disk is in memory.
@@ -135,13 +152,14 @@ impl SimulatedLog {
         self.last.0
     }
 
-    /// Returns the number of changes to the disk so far. A power failure can occur after any of them.
+    /// Returns the number of changes to the disk so far. A power failure can occur after any of
+    /// them.
     pub fn changes(&self) -> usize {
         self.disk.state().changes.len()
     }
 
-    /// Returns the data that survives if the power fails after `changes` changes. An unsynced byte survives only if
-    /// `survives` returns true for its file offset.
+    /// Returns the data that survives if the power fails after `changes` changes. An unsynced byte
+    /// survives only if `survives` returns true for its file offset.
     pub fn power_cut(&self, changes: usize, mut survives: impl FnMut(usize) -> bool) -> CrashImage {
         self.crash_image(changes, &mut survives)
     }
@@ -172,7 +190,8 @@ impl SimulatedLog {
         let mut surviving = synced.clone();
         for (surviving, written) in surviving.iter_mut().zip(&files) {
             surviving.resize(written.len(), 0);
-            // Most of a file is unchanged, and comparing whole blocks is much faster than comparing bytes.
+            // Most of a file is unchanged, and comparing whole blocks is much faster than comparing
+            // bytes.
             for start in (0..written.len()).step_by(64) {
                 let block = start..written.len().min(start + 64);
                 if surviving[block.clone()] == written[block.clone()] {
@@ -185,11 +204,16 @@ impl SimulatedLog {
                 }
             }
         }
-        let numbered = names.iter().filter_map(|(name, file)| Some((pool::segment_number(name)?, *file)));
+        let numbered =
+            names.iter().filter_map(|(name, file)| Some((pool::segment_number(name)?, *file)));
         let numbered: Vec<(u64, usize)> = numbered.collect();
         let load_segment = |files: &[Vec<u8>], (number, file): (u64, usize)| {
             let bytes = files[file].clone();
-            SegmentHeader::decode(&bytes).ok().map(|head| Segment { number, salt: head.salt, bytes })
+            SegmentHeader::decode(&bytes).ok().map(|head| Segment {
+                number,
+                salt: head.salt,
+                bytes,
+            })
         };
         let mut written: Vec<WrittenBatch> = Vec::new();
         for (number, file) in &numbered {
@@ -213,7 +237,8 @@ impl SimulatedLog {
         // The same position may have been written several times.
         written.sort_by_key(|batch| batch.number);
         written.dedup_by_key(|batch| batch.number);
-        let segments = numbered.into_iter().filter_map(|file| load_segment(&surviving, file)).collect();
+        let segments =
+            numbered.into_iter().filter_map(|file| load_segment(&surviving, file)).collect();
         CrashImage { segments, written, last_random: state.last_random }
     }
 }
@@ -231,7 +256,8 @@ enum Change {
         at: usize,
         old_bytes: Vec<u8>,
     },
-    /// The previous file names. Name changes are durable immediately, because the pool syncs each one.
+    /// The previous file names. Name changes are durable immediately, because the pool syncs each
+    /// one.
     Names(BTreeMap<String, usize>),
     Synced(usize),
 }
@@ -241,7 +267,8 @@ struct State {
     files: Vec<Vec<u8>>,
     names: BTreeMap<String, usize>,
     changes: Vec<Change>,
-    /// The most recently generated number. Salts only need to be distinct, so a simple counter is enough.
+    /// The most recently generated number. Salts only need to be distinct, so a simple counter is
+    /// enough.
     last_random: u64,
 }
 
@@ -345,7 +372,8 @@ impl Blob for MemoryFile {
         let file = &mut state.files[self.file];
         let at = offset as usize;
         let end = at + bytes.len();
-        // Save everything to the end of the file, so that undoing the change also restores its length.
+        // Save everything to the end of the file, so that undoing the change also restores its
+        // length.
         let old_bytes = file.get(at..).unwrap_or_default().to_vec();
         file.resize(file.len().max(end), 0);
         file[at..end].copy_from_slice(bytes);

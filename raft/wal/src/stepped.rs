@@ -1,5 +1,5 @@
-//! The log without its threads, on any [`Folder`]. The caller triggers every step that a thread would take, so a test
-//! can crash the disk between any two steps and replay the run exactly.
+//! The log without its threads, on any [`Folder`]. The caller triggers every step that a thread
+//! would take, so a test can crash the disk between any two steps and replay the run exactly.
 
 use crate::files::Folder;
 use crate::housekeeper::Housekeeper;
@@ -14,7 +14,8 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, mpsc};
 use tokio::sync::oneshot;
 
-/// The components of a [`Wal`](crate::Wal), driven by the caller. All methods propagate disk errors.
+/// The components of a [`Wal`](crate::Wal), driven by the caller. All methods propagate disk
+/// errors.
 pub struct SteppedLog {
     write_buffer: WriteBuffer,
     log: LogThread,
@@ -46,8 +47,14 @@ impl SteppedLog {
         };
         let kept_snapshots = metadata.kept().clone();
         let reserve = options.reserve_bytes;
-        let housekeeper =
-            Housekeeper::new(folder, pool, Arc::default(), kept_snapshots, reserve, snapshots.clone());
+        let housekeeper = Housekeeper::new(
+            folder,
+            pool,
+            Arc::default(),
+            kept_snapshots,
+            reserve,
+            snapshots.clone(),
+        );
         let write_buffer = WriteBuffer::new(metadata, committed);
         Ok((SteppedLog { write_buffer, log, housekeeper, to_housekeeper, snapshots }, saved))
     }
@@ -88,19 +95,25 @@ impl SteppedLog {
         self.housekeeper.maintain()
     }
 
-    /// Runs the log thread's main loop with one sync per write, then closes the log. Returns the result of each sync.
+    /// Runs the log thread's main loop with one sync per write, then closes the log. Returns the
+    /// result of each sync.
     pub fn sync_each_and_close(mut self, writes: &[Write]) -> Vec<io::Result<()>> {
         let (requests, log_requests) = mpsc::channel();
         let mut replies = Vec::new();
         for write in writes {
             self.write(write);
             let (done, reply) = oneshot::channel();
-            requests.send(Request::Sync(self.write_buffer.take(), done)).expect("the receiver exists");
+            requests
+                .send(Request::Sync(self.write_buffer.take(), done))
+                .expect("the receiver exists");
             replies.push(reply);
         }
         drop(requests);
         self.log.run(&log_requests);
-        replies.iter_mut().map(|reply| reply.try_recv().expect("the loop replies to every sync")).collect()
+        replies
+            .iter_mut()
+            .map(|reply| reply.try_recv().expect("the loop replies to every sync"))
+            .collect()
     }
 
     /// Returns the disk space measured by the last call to [`maintain`](Self::maintain).

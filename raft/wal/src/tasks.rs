@@ -1,4 +1,5 @@
-//! Runs the log and its housekeeper as tasks instead of threads, for a simulation. Each step takes a random time.
+//! Runs the log and its housekeeper as tasks instead of threads, for a simulation. Each step takes
+//! a random time.
 
 use crate::housekeeper::{CHECK_INTERVAL, Housekeeper};
 use crate::record::KeptSnapshots;
@@ -36,7 +37,11 @@ impl Tasks {
             housekeeper: housekeeper.into(),
             updates,
         });
-        host.spawn(Box::pin(write_log(host.clone(), Rc::downgrade(&tasks), tasks.has_request.clone())));
+        host.spawn(Box::pin(write_log(
+            host.clone(),
+            Rc::downgrade(&tasks),
+            tasks.has_request.clone(),
+        )));
         host.spawn(Box::pin(maintain(host.clone(), Rc::downgrade(&tasks))));
         tasks
     }
@@ -56,7 +61,8 @@ impl Drop for Tasks {
 }
 
 async fn write_log(host: Rc<dyn Host>, tasks: Weak<Tasks>, has_request: Rc<Notify>) {
-    let state_of = |tasks: Rc<Tasks>| (tasks.requests.borrow().is_empty(), tasks.log.borrow().idle_timeout());
+    let state_of =
+        |tasks: Rc<Tasks>| (tasks.requests.borrow().is_empty(), tasks.log.borrow().idle_timeout());
     while let Some((is_idle, idle_timeout)) = tasks.upgrade().map(state_of) {
         if is_idle {
             tokio::select! {

@@ -3,13 +3,14 @@
 //! Invariants
 //! - Batches are written one at a time, in submission order.
 //! - After the first error, nothing more is written and every later sync fails.
-//! - The commit index in a batch never exceeds the last entry in the log at that point. Otherwise a restart could find
-//!   different entries there and treat them as committed.
+//! - The commit index in a batch never exceeds the last entry in the log at that point. Otherwise a
+//!   restart could find different entries there and treat them as committed.
 //!
 //! Never: acknowledges a batch before it is durable.
 //!
-//! Rejected: `io_uring`, which was no faster in a benchmark on Linux 6.18; syncing on the server's thread, which uses a
-//! quarter less kernel time but lets a stalled disk block heartbeats and reads.
+//! Rejected: `io_uring`, which was no faster in a benchmark on Linux 6.18; syncing on the server's
+//! thread, which uses a quarter less kernel time but lets a stalled disk block heartbeats and
+//! reads.
 
 use crate::metadata::Summary;
 use crate::record::KeptSnapshots;
@@ -24,9 +25,9 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// How long the log must be idle before an empty batch is written. The empty batch proves that the previous batch is
-/// durable, and records the commit index. Followers learn the commit index up to one heartbeat later, so the delay is
-/// long enough for a single batch to do both.
+/// How long the log must be idle before an empty batch is written. The empty batch proves that the
+/// previous batch is durable, and records the commit index. Followers learn the commit index up to
+/// one heartbeat later, so the delay is long enough for a single batch to do both.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(60);
 
 /// The data for one sync.
@@ -43,7 +44,8 @@ pub(crate) struct Job {
 
 /// A request from the server's thread.
 pub(crate) enum Request {
-    /// Writes a job, or fails if the job could not be created. The result is sent back on the channel.
+    /// Writes a job, or fails if the job could not be created. The result is sent back on the
+    /// channel.
     Sync(io::Result<Job>, oneshot::Sender<io::Result<()>>),
     /// Records a new commit index. All entries up to that index were submitted in earlier jobs.
     Committed(Index),
@@ -59,7 +61,8 @@ pub(crate) struct LogThread {
     pub(crate) committed: Index,
     /// The same index, shared with other threads.
     pub(crate) shared_committed: Arc<AtomicU64>,
-    /// Whether another batch is needed, either to prove that the last one is durable or to record the commit index.
+    /// Whether another batch is needed, either to prove that the last one is durable or to record
+    /// the commit index.
     pub(crate) needs_marker: bool,
     /// The first error.
     pub(crate) health: io::Result<()>,
@@ -96,8 +99,8 @@ impl LogThread {
                 }
             }
             Some(Request::Committed(index)) if self.health.is_ok() => {
-                // Record the commit index even while the log is idle: if all other servers are lost, this server is the
-                // only record of which entries are committed.
+                // Record the commit index even while the log is idle: if all other servers are
+                // lost, this server is the only record of which entries are committed.
                 self.needs_marker |= index > self.committed;
                 self.commit(index);
             }
@@ -112,7 +115,8 @@ impl LogThread {
             && let Err(error) = self.write_marker()
         {
             tracing::warn!(
-                "the log was not closed properly, so the next start cannot verify its last record: {error}"
+                "the log was not closed properly, so the next start cannot verify its last record: \
+                 {error}"
             );
         }
     }
@@ -132,7 +136,8 @@ impl LogThread {
         self.commit(job.committed);
         if job.snapshot {
             if !self.writer.fsync {
-                // The housekeeper is about to delete files that a restart would need if the last batch were lost.
+                // The housekeeper is about to delete files that a restart would need if the last
+                // batch were lost.
                 self.write_marker()?;
             }
             // This cannot fail, because the housekeeper outlives this thread.
@@ -147,8 +152,8 @@ impl LogThread {
         self.shared_committed.store(index, Ordering::Release);
     }
 
-    /// Rotates to a new segment if necessary. This runs after the sync result has been sent, so the caller does not
-    /// wait for it.
+    /// Rotates to a new segment if necessary. This runs after the sync result has been sent, so the
+    /// caller does not wait for it.
     pub(crate) fn rotate(&mut self) -> io::Result<()> {
         if self.writer.rotate(&self.summary, self.committed)? {
             let _ = self.housekeeper.send(self.summary.kept.clone());

@@ -34,8 +34,9 @@ use tokio::sync::oneshot;
 
 /// A Raft server's on-disk storage: a data directory for its exclusive use.
 ///
-/// Clones refer to the same storage, so one can be passed to [`Raft::start_from`](raft::Raft::start_from) while the
-/// caller keeps another. The directory is closed when the last clone is dropped.
+/// Clones refer to the same storage, so one can be passed to
+/// [`Raft::start_from`](raft::Raft::start_from) while the caller keeps another. The directory is
+/// closed when the last clone is dropped.
 #[derive(Clone)]
 pub struct Wal {
     inner: Rc<Inner>,
@@ -80,9 +81,13 @@ impl Wal {
     /// Opens or creates a server's data directory. Blocks while reading the log.
     ///
     /// # Errors
-    /// Returns an error if the directory cannot be used; see [`OpenError`]. In that case, the directory is left
-    /// unchanged.
-    pub fn open(folder: impl AsRef<Path>, identity: &Identity, options: Options) -> Result<Wal, OpenError> {
+    /// Returns an error if the directory cannot be used; see [`OpenError`]. In that case, the
+    /// directory is left unchanged.
+    pub fn open(
+        folder: impl AsRef<Path>,
+        identity: &Identity,
+        options: Options,
+    ) -> Result<Wal, OpenError> {
         let path = folder.as_ref();
         identity.check()?;
         if options.segment_bytes < MIN_SEGMENT_BYTES {
@@ -109,7 +114,8 @@ impl Wal {
         Wal::start(folder, opened, &options, start).map_err(io_context("start threads for", path))
     }
 
-    /// Like [`open`](Wal::open), on a simulated disk. The work of the threads is done by tasks of this host.
+    /// Like [`open`](Wal::open), on a simulated disk. The work of the threads is done by tasks of
+    /// this host.
     ///
     /// # Errors
     /// Fails in the same cases as [`open`](Wal::open).
@@ -151,8 +157,8 @@ impl Wal {
             summary: metadata.summary(),
             committed,
             shared_committed,
-            // The summary was written last. It proves that everything before it is durable, and contains no new data
-            // itself.
+            // The summary was written last. It proves that everything before it is durable, and
+            // contains no new data itself.
             needs_marker: false,
             health: Ok(()),
         };
@@ -191,35 +197,36 @@ impl Wal {
         self.inner.snapshots.clone()
     }
 
-    /// Returns a reader for the committed state that a restart would find. It can be used on any thread while the
-    /// server continues to write. A concurrent change can make a read fail, in which case a retry succeeds.
+    /// Returns a reader for the committed state that a restart would find. It can be used on any
+    /// thread while the server continues to write. A concurrent change can make a read fail, in
+    /// which case a retry succeeds.
     pub fn reader(&self) -> DiskReader {
         self.inner.reader.clone()
     }
 
-    /// Records that the log is committed up to `index`. This needs no extra sync, because the next batch carries the
-    /// index. The entries up to `index` must already have been written to this log, which is always true of entries
-    /// that Raft reports as committed.
+    /// Records that the log is committed up to `index`. This needs no extra sync, because the next
+    /// batch carries the index. The entries up to `index` must already have been written to this
+    /// log, which is always true of entries that Raft reports as committed.
     pub fn committed(&self, index: Index) {
         if self.inner.write_buffer.borrow_mut().commit(index) {
             self.inner.send(Request::Committed(index));
         }
     }
 
-    /// Returns the commit index found in the log when the directory was opened. More entries may be committed, but only
-    /// the cluster can determine that.
+    /// Returns the commit index found in the log when the directory was opened. More entries may be
+    /// committed, but only the cluster can determine that.
     pub fn committed_at_open(&self) -> Index {
         self.inner.committed_before
     }
 
-    /// Returns the highest index known to be both committed and durable on this server. The entries up to that index
-    /// survive any restart.
+    /// Returns the highest index known to be both committed and durable on this server. The entries
+    /// up to that index survive any restart.
     pub fn durably_committed(&self) -> Index {
         self.inner.reader.committed.load(Ordering::Acquire)
     }
 
-    /// Returns the name of the segment that contained the end of the log when the directory was opened. The name is
-    /// never reused for a different segment.
+    /// Returns the name of the segment that contained the end of the log when the directory was
+    /// opened. The name is never reused for a different segment.
     pub fn first_segment(&self) -> &str {
         &self.inner.first_segment
     }
@@ -260,14 +267,22 @@ impl Store for Wal {
     }
 
     fn snapshot_bytes(&self) -> u64 {
-        self.inner.write_buffer.borrow().metadata.kept().newest.as_ref().map_or(0, |newest| newest.length)
+        self.inner
+            .write_buffer
+            .borrow()
+            .metadata
+            .kept()
+            .newest
+            .as_ref()
+            .map_or(0, |newest| newest.length)
     }
 }
 
 impl Inner {
     fn send(&self, request: Request) {
         match &self.workers {
-            // If the thread has stopped, the reply channel is closed as well, which the waiting caller detects.
+            // If the thread has stopped, the reply channel is closed as well, which the waiting
+            // caller detects.
             Workers::Threads(threads) => {
                 if let Some(requests) = &threads.requests {
                     let _ = requests.send(request);
@@ -287,8 +302,8 @@ impl Drop for Threads {
             // A panic has already been reported.
             let _ = thread.join();
         }
-        // Closing the file is not sufficient, because a child process that is being spawned may briefly hold a copy of
-        // its descriptor.
+        // Closing the file is not sufficient, because a child process that is being spawned may
+        // briefly hold a copy of its descriptor.
         let _ = fs4::FileExt::unlock(&self.lock);
     }
 }
@@ -297,10 +312,13 @@ fn acquire_lock(folder: &Path) -> Result<File, OpenError> {
     let path = folder.join("lock");
     let file = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
     let file = file.map_err(io_context("open", &path))?;
-    // Call the trait's method explicitly, because newer versions of the standard library also have `File::try_lock`.
+    // Call the trait's method explicitly, because newer versions of the standard library also have
+    // `File::try_lock`.
     match fs4::FileExt::try_lock(&file) {
         Ok(()) => Ok(file),
         Err(fs4::TryLockError::WouldBlock) => Err(OpenError::InUse(folder.to_owned())),
-        Err(fs4::TryLockError::Error(error)) => Err(OpenError::Io { doing: "lock", path, why: error }),
+        Err(fs4::TryLockError::Error(error)) => {
+            Err(OpenError::Io { doing: "lock", path, why: error })
+        }
     }
 }

@@ -27,11 +27,17 @@ pub(crate) struct WriteBuffer {
 
 impl WriteBuffer {
     pub(crate) fn new(metadata: LogMetadata, committed: Index) -> WriteBuffer {
-        WriteBuffer { metadata, bytes: vec![0; BATCH_HEADER_BYTES], snapshot: false, committed, fault: None }
+        WriteBuffer {
+            metadata,
+            bytes: vec![0; BATCH_HEADER_BYTES],
+            snapshot: false,
+            committed,
+            fault: None,
+        }
     }
 
-    /// Updates the commit index. Returns whether the log thread can be notified immediately. If not, the committed
-    /// entries may still be in this buffer, and the next job carries the index.
+    /// Updates the commit index. Returns whether the log thread can be notified immediately. If
+    /// not, the committed entries may still be in this buffer, and the next job carries the index.
     pub(crate) fn commit(&mut self, index: Index) -> bool {
         let has_advanced = index > self.committed;
         self.committed = self.committed.max(index);

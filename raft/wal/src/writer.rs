@@ -1,8 +1,9 @@
 //! Writes batches to the segments, each with one write and one sync.
 //!
 //! Invariants
-//! - A batch is written only after the previous one has been synced, so each batch proves that all earlier ones are
-//!   durable. If syncs are disabled, each batch instead records the number of the last durable batch.
+//! - A batch is written only after the previous one has been synced, so each batch proves that all
+//!   earlier ones are durable. If syncs are disabled, each batch instead records the number of the
+//!   last durable batch.
 //! - Every segment starts with a summary, so a restart does not need the segments before it.
 //!
 //! Never: continues after an error. The caller must discard the writer.
@@ -49,23 +50,31 @@ impl Writer {
         summary: &Summary,
         fsync: bool,
     ) -> io::Result<Writer> {
-        // Erase the leftovers in reverse order, so that none of them ever directly follows the log's last batch.
+        // Erase the leftovers in reverse order, so that none of them ever directly follows the
+        // log's last batch.
         for leftover in tail.leftovers.iter().rev() {
             segment.file.write_at(*leftover as u64, &[0; 8])?;
         }
-        // After a failed sync, the operating system may consider these bytes written even though they are not on disk.
-        // The only reliable fix is to write them again.
+        // After a failed sync, the operating system may consider these bytes written even though
+        // they are not on disk. The only reliable fix is to write them again.
         let last_segment = tail.unproven.0;
         let from = tail.unproven.1 as u64;
         if last_segment == segment.number {
             rewrite_range(&*segment.file, from, tail.at as u64 - from)?;
         } else {
-            // The last batch indicates that the log continues in this segment, which is still empty.
+            // The last batch indicates that the log continues in this segment, which is still
+            // empty.
             rewrite_range(&*pool.open(last_segment)?, from, u64::MAX)?;
             segment.file.sync()?;
         }
-        let mut writer =
-            Writer { pool, segment, offset: tail.at as u64, next: tail.next, durable: tail.next - 1, fsync };
+        let mut writer = Writer {
+            pool,
+            segment,
+            offset: tail.at as u64,
+            next: tail.next,
+            durable: tail.next - 1,
+            fsync,
+        };
         writer.write_summary(summary, tail.committed)?;
         writer.segment.file.expect_small_writes();
         Ok(writer)
@@ -76,12 +85,14 @@ impl Writer {
         file_name(self.segment.number)
     }
 
-    /// Writes a batch. `bytes` must hold [`BATCH_HEADER_BYTES`] bytes reserved for the header, followed by the records.
+    /// Writes a batch. `bytes` must hold [`BATCH_HEADER_BYTES`] bytes reserved for the header,
+    /// followed by the records.
     pub(crate) fn append(&mut self, bytes: &mut Vec<u8>, committed: u64) -> io::Result<()> {
         seal(bytes, self.segment.salt, self.next, self.durable, committed);
         let end = self.offset + bytes.len() as u64;
         let page_end = end.next_multiple_of(PAGE_BYTES);
-        // The first write to a page fills it with zeros. Otherwise the operating system would first read it from disk.
+        // The first write to a page fills it with zeros. Otherwise the operating system would first
+        // read it from disk.
         if page_end - PAGE_BYTES >= self.offset && page_end <= self.pool.length() {
             bytes.resize((page_end - self.offset) as usize, 0);
         }
@@ -96,7 +107,11 @@ impl Writer {
     }
 
     /// Writes a batch and syncs it, even if syncs are disabled.
-    fn append_durably(&mut self, write_records: impl FnOnce(&mut Vec<u8>), committed: u64) -> io::Result<()> {
+    fn append_durably(
+        &mut self,
+        write_records: impl FnOnce(&mut Vec<u8>),
+        committed: u64,
+    ) -> io::Result<()> {
         let mut bytes = vec![0; BATCH_HEADER_BYTES];
         write_records(&mut bytes);
         if !self.fsync {

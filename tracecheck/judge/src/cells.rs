@@ -14,7 +14,8 @@ pub fn split(text: &str, width: usize) -> (&str, &str) {
         used += c.width().unwrap_or(0);
         used <= width
     };
-    let end = text.char_indices().take_while(fits).last().map_or(0, |(offset, c)| offset + c.len_utf8());
+    let end =
+        text.char_indices().take_while(fits).last().map_or(0, |(offset, c)| offset + c.len_utf8());
     text.split_at(end)
 }
 
@@ -32,8 +33,8 @@ pub fn pad(text: &str, width: usize) -> String {
     text.to_owned() + &" ".repeat(width.saturating_sub(self::width(text)))
 }
 
-/// Wraps text at spaces into lines of at most `width` terminal cells. Words are broken only if they are longer than a
-/// line.
+/// Wraps text at spaces into lines of at most `width` terminal cells. Words are broken only if they
+/// are longer than a line.
 pub fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     let mut remaining_width = 0;

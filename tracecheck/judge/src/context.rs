@@ -1,6 +1,7 @@
 //! The state of the run up to the current record, shared by all rules.
 //!
-//! The judge adds each record to the context before any rule sees it. The context itself performs no checks.
+//! The judge adds each record to the context before any rule sees it. The context itself performs
+//! no checks.
 
 mod clients;
 mod clusters;
@@ -32,7 +33,9 @@ use links::Links;
 use raftlab_types::sorted::SortedMap;
 use replica::Moment;
 use shards::Shards;
-use tracecheck_schema::{Durability, Event, GroupId, Header, Kind, Node, Record, Server, Stamp, State, Term};
+use tracecheck_schema::{
+    Durability, Event, GroupId, Header, Kind, Node, Record, Server, Stamp, State, Term,
+};
 
 /// A VoteRequest record.
 #[derive(Clone, Copy, Debug)]
@@ -66,8 +69,8 @@ pub(crate) struct Context {
     pub(crate) members: Members,
     /// Whether a write counts only once it is on disk.
     pub(crate) real_disks: bool,
-    /// Whether a cause can appear after its effect, as it can in a file. If so, missing causes are only detected at the
-    /// end of the run.
+    /// Whether a cause can appear after its effect, as it can in a file. If so, missing causes are
+    /// only detected at the end of the run.
     pub(crate) causes_may_follow: bool,
     /// Whether processes may have been killed before they wrote their last records.
     pub(crate) lost_tails: bool,
@@ -77,7 +80,8 @@ pub(crate) struct Context {
     pub(crate) commits: Commits,
     pub(crate) clients: Clients,
     pub(crate) shards: Shards,
-    /// The group that the current record is about. Members, commits, logs and votes are those of this group.
+    /// The group that the current record is about. Members, commits, logs and votes are those of
+    /// this group.
     pub(crate) group: Option<GroupId>,
     inactive_clusters: SortedMap<GroupId, InactiveCluster>,
     /// All servers in the run, including those that start later.
@@ -87,8 +91,8 @@ pub(crate) struct Context {
     servers: PerServer<ServerView>,
     replicas: PerServer<Replica>,
     links: Links,
-    /// The crash count of each server. Crashes are recorded by the network, so they are not ordered relative to the
-    /// server's own records, but the n-th crash always ends the n-th incarnation.
+    /// The crash count of each server. Crashes are recorded by the network, so they are not ordered
+    /// relative to the server's own records, but the n-th crash always ends the n-th incarnation.
     crashes: PerServer<u32>,
     vote_requests: SortedMap<(Term, Server), Vec<VoteRequest>>,
     /// Votes, keyed by term and candidate.
@@ -128,8 +132,8 @@ impl Context {
         }
     }
 
-    /// Adds the next record. Returns `false` if its stamp is a duplicate or out of order, in which case only T1 judges
-    /// it.
+    /// Adds the next record. Returns `false` if its stamp is a duplicate or out of order, in which
+    /// case only T1 judges it.
     pub(crate) fn observe(&mut self, record: &Record) -> bool {
         self.now = self.order.admit(record.at, record.cause);
         match record.event {
@@ -174,13 +178,16 @@ impl Context {
             }
             Some(StampError::Gap { after }) => {
                 let lost_text = pluralize(at.seq - after - 1, "record");
-                gaps.get_or_insert_with(at.node, || format!("{lost_text} of {} before {at}", at.node));
+                gaps.get_or_insert_with(at.node, || {
+                    format!("{lost_text} of {} before {at}", at.node)
+                });
             }
             Some(StampError::Repeated) | None => {}
         }
     }
 
-    /// Updates votes, timeouts and messages from a record. Returns whether the record begins a step.
+    /// Updates votes, timeouts and messages from a record. Returns whether the record begins a
+    /// step.
     fn update_server(&mut self, server: Server, record: &Record) -> bool {
         let view = self.servers.get_mut(server);
         if self.now.opens {
@@ -212,7 +219,9 @@ impl Context {
             Event::AppendConfirm { match_index: index, .. }
             | Event::Send { kind: Kind::AppendReply, match_index: Some(index), .. } => {
                 match self.current_request(server) {
-                    Some((_, RequestLookup::Request(request))) => (request.commit, request.term_at(index)),
+                    Some((_, RequestLookup::Request(request))) => {
+                        (request.commit, request.term_at(index))
+                    }
                     _ => (0, None),
                 }
             }
@@ -227,7 +236,12 @@ impl Context {
         if self.now.opens {
             let is_first = self.order.incarnations(at.node) == 1;
             let is_start = matches!(record.event, Event::ServerStart { .. });
-            replica.begin_incarnation(self.real_disks, record.state.filter(|_| is_start), at, is_first);
+            replica.begin_incarnation(
+                self.real_disks,
+                record.state.filter(|_| is_start),
+                at,
+                is_first,
+            );
         }
         match record.event {
             Event::Restored { term, voted_for, snap_index, snap_term, ref entries } => {
@@ -238,9 +252,14 @@ impl Context {
                 replica.write(Write::Vote((term, voted_for)), now);
             }
             Event::LogWrite { from, ref entries, .. } => {
-                replica.write(Write::Entries { from, slots: entries.iter().map(Slot::from).collect() }, now);
+                replica.write(
+                    Write::Entries { from, slots: entries.iter().map(Slot::from).collect() },
+                    now,
+                );
             }
-            Event::SnapshotWrite { index, term, .. } => replica.write(Write::Snapshot { index, term }, now),
+            Event::SnapshotWrite { index, term, .. } => {
+                replica.write(Write::Snapshot { index, term }, now)
+            }
             Event::LogCompact { upto } => replica.write(Write::Compact { upto }, now),
             Event::Durable { term, voted_for, last_index, last_term, snap_index } => {
                 replica.synced((term, voted_for), (last_index, last_term), snap_index, now);
@@ -250,14 +269,19 @@ impl Context {
             }
             Event::AppendEntry { to, term, prev_index, prev_term, ref entries, leader_commit } => {
                 let prev = (prev_index, prev_term);
-                self.links.note_created(server, to, Request::new(at, (term, leader_commit), prev, entries));
+                self.links.note_created(
+                    server,
+                    to,
+                    Request::new(at, (term, leader_commit), prev, entries),
+                );
             }
             Event::Send { kind: Kind::AppendRequest, to, term, .. } => {
                 self.links.note_sent(server, to, term, at)
             }
             Event::Send { kind: Kind::AppendReply, to, term, match_index: Some(index), .. } => {
                 replica.note_confirmation_sent(to, term, index);
-                // A scripted server may not record its writes, so its acknowledgement counts as the write.
+                // A scripted server may not record its writes, so its acknowledgement counts as the
+                // write.
                 if self.scripted.contains(server) {
                     replica.note_entry(reported_term.unwrap_or(term), index, now);
                 }
@@ -337,10 +361,16 @@ impl Context {
     }
 
     /// Iterates over the candidates that a server voted for in a term.
-    pub(crate) fn voted_for(&self, term: Term, voter: Server) -> impl Iterator<Item = (Server, Stamp)> {
-        self.votes.range((term, Server(0))..=(term, Server(u8::MAX))).flat_map(move |((_, to), votes)| {
-            votes.iter().filter(move |vote| vote.voter == voter).map(move |vote| (*to, vote.at))
-        })
+    pub(crate) fn voted_for(
+        &self,
+        term: Term,
+        voter: Server,
+    ) -> impl Iterator<Item = (Server, Stamp)> {
+        self.votes.range((term, Server(0))..=(term, Server(u8::MAX))).flat_map(
+            move |((_, to), votes)| {
+                votes.iter().filter(move |vote| vote.voter == voter).map(move |vote| (*to, vote.at))
+            },
+        )
     }
 
     /// Returns a candidate's first VoteRequest in a term.
@@ -348,8 +378,9 @@ impl Context {
         self.vote_requests.get(&(term, candidate))?.first().copied()
     }
 
-    /// Returns the VoteRequest that `voter` is answering: the last one the candidate recorded before sending the
-    /// message. A candidate simulated by the test may present different logs to different servers.
+    /// Returns the VoteRequest that `voter` is answering: the last one the candidate recorded
+    /// before sending the message. A candidate simulated by the test may present different logs to
+    /// different servers.
     pub(crate) fn answered_request(
         &self,
         voter: Server,
@@ -377,27 +408,30 @@ impl Context {
         self.gap().or_else(|| self.tails.values().next().map(String::as_str))
     }
 
-    /// Describes missing records that cannot be explained by a killed process. If there are any, nothing in the trace
-    /// can be trusted.
+    /// Describes missing records that cannot be explained by a killed process. If there are any,
+    /// nothing in the trace can be trusted.
     pub(crate) fn gap(&self) -> Option<&str> {
         self.gaps.values().next().map(String::as_str)
     }
 
     /// Whether a missing record could have been lost because its process was killed.
     pub(crate) fn may_be_lost(&self, at: Stamp) -> bool {
-        self.was_killed(at) || (self.lost_tails && self.order.last(at.node).is_none_or(|last| at > last))
+        self.was_killed(at)
+            || (self.lost_tails && self.order.last(at.node).is_none_or(|last| at > last))
     }
 
     /// Whether the incarnation that wrote this record was killed.
     pub(crate) fn was_killed(&self, at: Stamp) -> bool {
         let restarted = self.order.last(at.node).is_some_and(|last| last.inc > at.inc);
-        let crashes = at.node.server().and_then(|server| self.crashes.get(server)).copied().unwrap_or(0);
+        let crashes =
+            at.node.server().and_then(|server| self.crashes.get(server)).copied().unwrap_or(0);
         restarted || crashes >= at.inc.max(1)
     }
 }
 
-/// Whether this record comes from a real cluster. Real clusters measure time from the Unix epoch; all other runs
-/// measure it from their own start. In a simulation the kit sets the time, so a student's code cannot fake this.
+/// Whether this record comes from a real cluster. Real clusters measure time from the Unix epoch;
+/// all other runs measure it from their own start. In a simulation the kit sets the time, so a
+/// student's code cannot fake this.
 pub fn is_from_real_cluster(record: &Record) -> bool {
     const YEAR_2001_NS: u64 = 1_000_000_000_000_000_000;
     record.t_ns > YEAR_2001_NS

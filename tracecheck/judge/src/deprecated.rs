@@ -16,7 +16,13 @@ impl History {
     }
 
     #[deprecated(note = "use `complete`")]
-    pub fn give(&mut self, client: u64, op: u64, outcome: &KvOutcome, at: u64) -> Result<(), HistoryError> {
+    pub fn give(
+        &mut self,
+        client: u64,
+        op: u64,
+        outcome: &KvOutcome,
+        at: u64,
+    ) -> Result<(), HistoryError> {
         self.complete(client, op, outcome, at)
     }
 }

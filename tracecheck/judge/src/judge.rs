@@ -1,4 +1,5 @@
-//! Judges one run: passes each record to the rules that need it, and turns their reports into verdicts.
+//! Judges one run: passes each record to the rules that need it, and turns their reports into
+//! verdicts.
 
 use crate::context::Context;
 use crate::rule::{End, Rule, RuleInfo, Scope, Tally, Wants};
@@ -97,11 +98,13 @@ impl Judge {
         self
     }
 
-    /// Stops checking the events that code records only for the trace (K1 to K3), except for the rules in `required`.
-    /// Recorded responses are still checked, because other rules rely on them.
+    /// Stops checking the events that code records only for the trace (K1 to K3), except for the
+    /// rules in `required`. Recorded responses are still checked, because other rules rely on them.
     pub fn without_bookkeeping(mut self, required: &[&str]) -> Judge {
-        if let Some(active) =
-            self.active.iter_mut().find(|active| active.info.id == "K3" && !required.contains(&"K3"))
+        if let Some(active) = self
+            .active
+            .iter_mut()
+            .find(|active| active.info.id == "K3" && !required.contains(&"K3"))
         {
             active.rule = crate::rules::handling::results_only();
         }
@@ -125,8 +128,8 @@ impl Judge {
         self
     }
 
-    /// Judges the next record. Returns the violation that this record completes, if any. If there are several, returns
-    /// the first in catalogue order; [`Judge::finish`] returns all of them.
+    /// Judges the next record. Returns the violation that this record completes, if any. If there
+    /// are several, returns the first in catalogue order; [`Judge::finish`] returns all of them.
     pub fn observe(&mut self, record: &Record) -> Option<Violation> {
         let is_in_sequence = self.cx.observe(record);
         let mut first = None;
@@ -143,8 +146,9 @@ impl Judge {
         self.active[first?].violation()
     }
 
-    /// Works like [`Judge::observe`], but keeps the first violation in `first`, and returns whether this record completes
-    /// one. The test harness is not optimised, so it leaves this work for every record to this crate.
+    /// Works like [`Judge::observe`], but keeps the first violation in `first`, and returns whether
+    /// this record completes one. The test harness is not optimised, so it leaves this work for
+    /// every record to this crate.
     #[doc(hidden)]
     pub fn observe_shared(
         judge: &Rc<RefCell<Judge>>,
@@ -156,7 +160,8 @@ impl Judge {
         true
     }
 
-    /// Returns how the run ended according to `RunEnd`. Without that record, the trace is truncated.
+    /// Returns how the run ended according to `RunEnd`. Without that record, the trace is
+    /// truncated.
     pub fn end(&self) -> End {
         match self.cx.run_end {
             Some(run_end) if run_end.completed => End::Complete,
@@ -176,8 +181,8 @@ impl Judge {
     }
 }
 
-/// Fail takes precedence over unknown, and unknown over pass. A truncated trace can prove a violation, but never a
-/// pass.
+/// Fail takes precedence over unknown, and unknown over pass. A truncated trace can prove a
+/// violation, but never a pass.
 fn verdict(cx: &Context, end: End, active: &ActiveRule) -> Verdict {
     let tally = &active.tally;
     let summarize = || match tally.met {

@@ -1,11 +1,11 @@
 //! The judge: checks which Raft rules held in a run, and which were violated.
 //!
-//! The rules are in `src/rules`, with one module per topic. They receive each record together with the `Context`, which
-//! holds the history so far.
+//! The rules are in `src/rules`, with one module per topic. They receive each record together with
+//! the `Context`, which holds the history so far.
 //!
-//! Use it through the crate `tracecheck`, whose paths are stable. This crate holds the code that sees every record of
-//! every simulated run, and is therefore optimised in every student's first build. Code that only reads or displays
-//! traces belongs in `tracecheck`.
+//! Use it through the crate `tracecheck`, whose paths are stable. This crate holds the code that
+//! sees every record of every simulated run, and is therefore optimised in every student's first
+//! build. Code that only reads or displays traces belongs in `tracecheck`.
 
 mod context;
 mod deprecated;

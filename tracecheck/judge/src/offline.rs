@@ -6,7 +6,8 @@ use crate::sequence::Sequencer;
 use crate::verdict::{Verdict, Verdicts, Violation};
 use tracecheck_schema::{Action, Event, Failed, Header, Record, Stamp};
 
-/// Judges records in file order. Each has a line number, or another number that identifies its location.
+/// Judges records in file order. Each has a line number, or another number that identifies its
+/// location.
 pub struct Offline {
     judge: Judge,
     sequencer: Sequencer<u64>,
@@ -42,8 +43,8 @@ impl Offline {
         Offline::from_judge(Judge::new(header).with_late_causes())
     }
 
-    /// Creates a judge for the per-process files of one run. A process may have been killed before it wrote its last
-    /// records; any verdict that depends on those records is unknown.
+    /// Creates a judge for the per-process files of one run. A process may have been killed before
+    /// it wrote its last records; any verdict that depends on those records is unknown.
     pub fn merging(header: &Header) -> Offline {
         Offline::from_judge(Judge::new(header).with_late_causes().with_lost_tails())
     }
@@ -61,8 +62,9 @@ impl Offline {
         sequencer.push(line, record, |line, record| observe(judge, violations, line, &record));
     }
 
-    /// Returns the verdicts, and each violation with the line of the record that completes it. `cut` means that the
-    /// file ends in the middle of a line, in which case the trace counts as truncated even if it has a RunEnd.
+    /// Returns the verdicts, and each violation with the line of the record that completes it.
+    /// `cut` means that the file ends in the middle of a line, in which case the trace counts as
+    /// truncated even if it has a RunEnd.
     pub fn finish(mut self, cut: bool) -> (Verdicts, Vec<LocatedViolation>) {
         let Offline { judge, sequencer, violations, .. } = &mut self;
         sequencer.finish(|line, record| observe(judge, violations, line, &record));
@@ -77,7 +79,8 @@ impl Offline {
 }
 
 fn scenario_violation(failure: &Failed, at: Stamp) -> Violation {
-    let witnesses = failure.witnesses.iter().map(|(at, note)| Witness { at: *at, note: note.clone() });
+    let witnesses =
+        failure.witnesses.iter().map(|(at, note)| Witness { at: *at, note: note.clone() });
     let mut witnesses: Vec<Witness> = witnesses.collect();
     if witnesses.is_empty() {
         witnesses.push(Witness { at, note: "the preceding events may show the cause".to_owned() });

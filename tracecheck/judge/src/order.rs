@@ -1,10 +1,11 @@
 //! The happened-before order of records, computed with vector clocks (Lamport 1978; Mattern 1989).
 //!
-//! A node's records, across all its incarnations, form a chain. Each record happened after its predecessor in the chain
-//! and after its cause. Timestamps and the interleaving of different nodes' lines do not matter.
+//! A node's records, across all its incarnations, form a chain. Each record happened after its
+//! predecessor in the chain and after its cause. Timestamps and the interleaving of different
+//! nodes' lines do not matter.
 //!
-//! Positions in a chain also count missing records. A clock is stored only when it changes, which happens when a cause
-//! adds information about another node.
+//! Positions in a chain also count missing records. A clock is stored only when it changes, which
+//! happens when a cause adds information about another node.
 
 use raftlab_types::sorted::{SortedMap, sort_short};
 use tracecheck_schema::{Node, Server, Stamp};
@@ -16,7 +17,8 @@ pub use crate::deprecated::Oddity;
 /// An error in a record's stamp. Rule T1 reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StampError {
-    /// Records are missing after sequence number `after`, or at the start of the incarnation if `after` is 0.
+    /// Records are missing after sequence number `after`, or at the start of the incarnation if
+    /// `after` is 0.
     Gap {
         /// The last sequence number before the gap.
         after: u64,
@@ -64,7 +66,9 @@ impl Slots {
         match node {
             Node::Run => self.run,
             Node::Net => self.net,
-            Node::Server(Server(number)) => self.servers.get(usize::from(number)).copied().flatten(),
+            Node::Server(Server(number)) => {
+                self.servers.get(usize::from(number)).copied().flatten()
+            }
             Node::Client(number) => self.clients.get(&number).copied(),
         }
     }
@@ -159,20 +163,27 @@ impl Chain {
         let incarnation = match self.incarnations.last() {
             Some(last) if last.number == at.inc => *last,
             _ => {
-                let index =
-                    self.incarnations.binary_search_by_key(&at.inc, |incarnation| incarnation.number).ok()?;
+                let index = self
+                    .incarnations
+                    .binary_search_by_key(&at.inc, |incarnation| incarnation.number)
+                    .ok()?;
                 self.incarnations[index]
             }
         };
-        let is_missing =
-            || self.gaps.iter().any(|&(inc, first, last)| inc == at.inc && (first..=last).contains(&at.seq));
-        let is_known = at.seq >= 1 && at.seq <= incarnation.last && (self.gaps.is_empty() || !is_missing());
+        let is_missing = || {
+            self.gaps
+                .iter()
+                .any(|&(inc, first, last)| inc == at.inc && (first..=last).contains(&at.seq))
+        };
+        let is_known =
+            at.seq >= 1 && at.seq <= incarnation.last && (self.gaps.is_empty() || !is_missing());
         is_known.then(|| incarnation.base.saturating_add(at.seq))
     }
 
     /// Returns the clock at a position, by slot, without the node's own entry.
     fn clock_at(&self, position: u64) -> &[u64] {
-        let upto = partition_point_near_end(self.changes.len(), |index| self.changes[index].0 <= position);
+        let upto =
+            partition_point_near_end(self.changes.len(), |index| self.changes[index].0 <= position);
         upto.checked_sub(1).map_or(&[], |index| self.clock_after(index))
     }
 
@@ -199,8 +210,8 @@ impl Chain {
     }
 }
 
-/// Returns how many of the indexes below `len` satisfy `is_before`, which must hold for a prefix of them. Most lookups are
-/// for recent records, so the search starts at the end.
+/// Returns how many of the indexes below `len` satisfy `is_before`, which must hold for a prefix of
+/// them. Most lookups are for recent records, so the search starts at the end.
 pub(crate) fn partition_point_near_end(len: usize, is_before: impl Fn(usize) -> bool) -> usize {
     let mut low = 0;
     let mut high = len;
@@ -234,8 +245,9 @@ impl Order {
         Order::default()
     }
 
-    /// Adds the next record. Each node's records must arrive in order, and causes must arrive before their effects. A
-    /// cause that has not arrived is reported as missing and does not affect the order.
+    /// Adds the next record. Each node's records must arrive in order, and causes must arrive
+    /// before their effects. A cause that has not arrived is reported as missing and does not
+    /// affect the order.
     pub fn admit(&mut self, at: Stamp, cause: Option<Stamp>) -> Admission {
         let missing = cause.filter(|cause| !self.contains(*cause));
         let to = match self.slots.get(at.node) {
@@ -281,7 +293,8 @@ impl Order {
         self.position(at).is_some()
     }
 
-    /// Returns a record's position in its node's chain, starting at 1, or `None` if it was not admitted.
+    /// Returns a record's position in its node's chain, starting at 1, or `None` if it was not
+    /// admitted.
     pub fn position(&self, at: Stamp) -> Option<u64> {
         self.chains.get(self.slots.get(at.node)?)?.position(at)
     }
@@ -307,19 +320,26 @@ impl Order {
         nodes
     }
 
-    /// Whether `a` happened before `b`. Returns `false` if they are the same record or if `b` was not admitted.
+    /// Whether `a` happened before `b`. Returns `false` if they are the same record or if `b` was
+    /// not admitted.
     pub fn happens_before(&self, a: Stamp, b: Stamp) -> bool {
-        let (Some(first), Some(second)) = (self.position(a), self.position(b)) else { return false };
+        let (Some(first), Some(second)) = (self.position(a), self.position(b)) else {
+            return false;
+        };
         if a.node == b.node {
             return first < second;
         }
-        let (Some(from), Some(to)) = (self.slots.get(a.node), self.slots.get(b.node)) else { return false };
+        let (Some(from), Some(to)) = (self.slots.get(a.node), self.slots.get(b.node)) else {
+            return false;
+        };
         self.chains[to].clock_at(second).get(from).is_some_and(|seen| *seen >= first)
     }
 
     /// Returns how many records of `node` happened before the record `at`, including `at` itself.
     pub fn seen(&self, at: Stamp, node: Node) -> u64 {
-        let (Some(index), Some(slot)) = (self.position(at), self.slots.get(at.node)) else { return 0 };
+        let (Some(index), Some(slot)) = (self.position(at), self.slots.get(at.node)) else {
+            return 0;
+        };
         if at.node == node {
             return index;
         }
@@ -327,8 +347,8 @@ impl Order {
         self.slots.get(node).and_then(|other| clock.get(other)).copied().unwrap_or(0)
     }
 
-    /// Returns the position of the first record of `node` that is `at` or happened after it, or `None` if there is none
-    /// yet.
+    /// Returns the position of the first record of `node` that is `at` or happened after it, or
+    /// `None` if there is none yet.
     pub fn first_after(&self, at: Stamp, node: Node) -> Option<u64> {
         let index = self.position(at)?;
         if at.node == node {
@@ -338,9 +358,9 @@ impl Order {
         self.chains.get(self.slots.get(node)?)?.first_position_reaching(from, index)
     }
 
-    /// Returns a record's vector clock, or `None` if the record was not admitted. For each node, the clock counts the
-    /// records that happened before this record, including this record itself. Sorted by node; zero entries are
-    /// omitted.
+    /// Returns a record's vector clock, or `None` if the record was not admitted. For each node,
+    /// the clock counts the records that happened before this record, including this record itself.
+    /// Sorted by node; zero entries are omitted.
     pub fn clock(&self, at: Stamp) -> Option<Vec<(Node, u64)>> {
         let slot = self.slots.get(at.node)?;
         let position = self.chains[slot].position(at)?;
@@ -361,7 +381,11 @@ mod tests {
     fn the_search_from_the_end_finds_every_partition_point() {
         for len in 0..70 {
             for point in 0..=len {
-                assert_eq!(super::partition_point_near_end(len, |index| index < point), point, "{len}");
+                assert_eq!(
+                    super::partition_point_near_end(len, |index| index < point),
+                    point,
+                    "{len}"
+                );
             }
         }
     }

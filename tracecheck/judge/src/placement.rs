@@ -13,10 +13,12 @@ pub enum Placement {
 /// Returns the position of a record.
 pub fn placement(record: &Record) -> Placement {
     match (&record.event, record.at.node) {
-        // A fault is shown in the affected server's column; a link fault is shown in the sender's column.
-        (Event::Crash { server_id } | Event::Pause { server_id } | Event::Resume { server_id }, _) => {
-            Placement::Column((*server_id).into())
-        }
+        // A fault is shown in the affected server's column; a link fault is shown in the sender's
+        // column.
+        (
+            Event::Crash { server_id } | Event::Pause { server_id } | Event::Resume { server_id },
+            _,
+        ) => Placement::Column((*server_id).into()),
         (Event::Cut { from, .. } | Event::Heal { from, .. } | Event::Lost { from, .. }, _) => {
             Placement::Column((*from).into())
         }

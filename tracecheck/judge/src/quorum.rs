@@ -1,4 +1,5 @@
-//! Defines quorums: a majority of the voters, and in a joint configuration (§6) also a majority of the old voters.
+//! Defines quorums: a majority of the voters, and in a joint configuration (§6) also a majority of
+//! the old voters.
 
 use crate::wording::join_and;
 use tracecheck_schema::Server;
@@ -51,7 +52,8 @@ pub(crate) struct Configuration {
     pub(crate) learners: ServerSet,
 }
 
-/// A vote count that falls short of a quorum: the votes received, the votes needed, and the number of voters.
+/// A vote count that falls short of a quorum: the votes received, the votes needed, and the number
+/// of voters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Shortfall {
     pub(crate) actual: u32,
@@ -64,15 +66,17 @@ pub(crate) struct Shortfall {
 }
 
 impl Shortfall {
-    /// Formats the count as `1 of 3 votes`. In a joint configuration, which needs two quorums, the result is `1 vote
-    /// among the new voters s1, s4 and s5`. `singular` and `plural` are the singular and plural of the noun.
+    /// Formats the count as `1 of 3 votes`. In a joint configuration, which needs two quorums, the
+    /// result is `1 vote among the new voters s1, s4 and s5`. `singular` and `plural` are the
+    /// singular and plural of the noun.
     pub(crate) fn format_count(&self, singular: &str, plural: &str) -> String {
         let Shortfall { actual, total, .. } = self;
         match self.half {
             None => format!("{actual} of {total} {plural}"),
             Some(half) => {
                 let noun = if *actual == 1 { singular } else { plural };
-                let voters: Vec<String> = self.voters.servers().map(|server| server.to_string()).collect();
+                let voters: Vec<String> =
+                    self.voters.servers().map(|server| server.to_string()).collect();
                 format!("{actual} {noun} among the {half} voters {}", join_and(&voters))
             }
         }
@@ -89,12 +93,17 @@ impl Configuration {
         Configuration::from_sets(voters, &[], &[])
     }
 
-    pub(crate) fn from_sets(voters: &[Server], outgoing: &[Server], learners: &[Server]) -> Configuration {
+    pub(crate) fn from_sets(
+        voters: &[Server],
+        outgoing: &[Server],
+        learners: &[Server],
+    ) -> Configuration {
         let [voters, outgoing, learners] = [voters, outgoing, learners].map(ServerSet::from_slice);
         Configuration { voters, outgoing, learners }
     }
 
-    /// Whether the configuration is joint, so that decisions need majorities of both the old and the new voters.
+    /// Whether the configuration is joint, so that decisions need majorities of both the old and
+    /// the new voters.
     pub(crate) fn is_joint(&self) -> bool {
         self.outgoing != ServerSet::default()
     }
@@ -110,11 +119,18 @@ impl Configuration {
             let actual = voters.intersection(granted).count();
             let total = voters.count();
             let required = total / 2 + 1;
-            (actual < required).then_some(Shortfall { actual, required, total, voters: *voters, half })
+            (actual < required).then_some(Shortfall {
+                actual,
+                required,
+                total,
+                voters: *voters,
+                half,
+            })
         };
         if !self.is_joint() {
             return shortfall_of(&self.voters, None);
         }
-        shortfall_of(&self.voters, Some("new")).or_else(|| shortfall_of(&self.outgoing, Some("old")))
+        shortfall_of(&self.voters, Some("new"))
+            .or_else(|| shortfall_of(&self.outgoing, Some("old")))
     }
 }

@@ -1,7 +1,7 @@
 //! The interface between the judge and its rules.
 //!
-//! A rule sees the records one at a time, keeps whatever state it needs, and reports to its [`Tally`]. Rules do not
-//! depend on each other or on timestamps.
+//! A rule sees the records one at a time, keeps whatever state it needs, and reports to its
+//! [`Tally`]. Rules do not depend on each other or on timestamps.
 
 use crate::context::Context;
 use std::fmt;
@@ -26,12 +26,25 @@ pub struct RuleInfo {
 }
 
 impl RuleInfo {
-    /// Describes a rule that is judged outside this crate. `explanation` is a sentence about the events that trigger
-    /// it.
-    pub const fn custom(id: &'static str, message: &'static str, explanation: &'static str) -> RuleInfo {
+    /// Describes a rule that is judged outside this crate. `explanation` is a sentence about the
+    /// events that trigger it.
+    pub const fn custom(
+        id: &'static str,
+        message: &'static str,
+        explanation: &'static str,
+    ) -> RuleInfo {
         let wants = Wants::Everything;
         let make = || unreachable!("a custom rule is never in the catalogue");
-        RuleInfo { id, lab: "", sentence: message, source: "", explanation, example: "", wants, make }
+        RuleInfo {
+            id,
+            lab: "",
+            sentence: message,
+            source: "",
+            explanation,
+            example: "",
+            wants,
+            make,
+        }
     }
 
     /// Returns the events that the rule judges, or an empty slice if it needs all events.
@@ -81,7 +94,8 @@ impl Scope {
         match id {
             "T1" | "T2" | "T3" | "K1" | "K2" | "K3" | "K6" | "K7" => Scope::Run,
             "G1" | "G2" | "G3" | "G4" | "G5" | "G6" => Scope::Run,
-            // One group's log does not determine its results, because shards arrive with data. G2 and G5 judge them.
+            // One group's log does not determine its results, because shards arrive with data. G2
+            // and G5 judge them.
             "K5" => Scope::Unsharded,
             _ => Scope::Cluster,
         }
@@ -105,10 +119,11 @@ pub(crate) trait Rule {
 /// How a run ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
-    /// It completed: the trace has `RunEnd{completed: true}`, or the test that runs the judge says so.
+    /// It completed: the trace has `RunEnd{completed: true}`, or the test that runs the judge says
+    /// so.
     Complete,
-    /// It was stopped early, for example by a violation or a deadlock: `RunEnd{completed: false}`. Events that should
-    /// have followed may be missing.
+    /// It was stopped early, for example by a violation or a deadlock: `RunEnd{completed: false}`.
+    /// Events that should have followed may be missing.
     Stopped,
     /// The trace has no `RunEnd`, so it is unknown what else happened.
     Truncated,
@@ -141,8 +156,8 @@ impl Tally {
         self.failure.get_or_insert_with(|| Box::new(failure));
     }
 
-    /// Reports a violation, unless missing records could disprove it. `missing` describes the missing records, and
-    /// `claim` describes what they might include.
+    /// Reports a violation, unless missing records could disprove it. `missing` describes the
+    /// missing records, and `claim` describes what they might include.
     pub(crate) fn fail_unless_missing(
         &mut self,
         missing: Option<&str>,
@@ -151,18 +166,20 @@ impl Tally {
     ) {
         match missing {
             Some(missing) => self.unknown(|| {
-                format!("the trace is incomplete ({missing}); the missing records may include {claim}")
+                format!(
+                    "the trace is incomplete ({missing}); the missing records may include {claim}"
+                )
             }),
             None => self.fail(failure),
         }
     }
 }
 
-/// The rules that protect acknowledged data. Violations of the other rules only waste time or messages, or make the
-/// trace harder to read.
+/// The rules that protect acknowledged data. Violations of the other rules only waste time or
+/// messages, or make the trace harder to read.
 const DATA_SAFETY_RULES: [&str; 30] = [
-    "E1", "E3", "E4", "E6", "E7", "D1", "L1", "L2", "L3", "L4", "L5", "L6", "L7", "L8", "L9", "L10", "L11",
-    "L12", "M1", "M2", "M3", "M4", "K4", "K5", "K6", "K7", "G1", "G2", "G4", "G5",
+    "E1", "E3", "E4", "E6", "E7", "D1", "L1", "L2", "L3", "L4", "L5", "L6", "L7", "L8", "L9",
+    "L10", "L11", "L12", "M1", "M2", "M3", "M4", "K4", "K5", "K6", "K7", "G1", "G2", "G4", "G5",
 ];
 
 /// Whether a cluster that violates this rule can lose or corrupt acknowledged data.
@@ -176,7 +193,8 @@ pub(crate) struct Failure {
     pub(crate) message: String,
     pub(crate) expected: String,
     pub(crate) witnesses: Vec<Witness>,
-    /// Whether the violation can lose acknowledged data. `None` means that the rule's default applies.
+    /// Whether the violation can lose acknowledged data. `None` means that the rule's default
+    /// applies.
     pub(crate) loses_data: Option<bool>,
 }
 

@@ -1,9 +1,9 @@
 //! Sorts the records of a file so that every cause precedes its effects.
 //!
-//! In a file, an effect can precede its cause, because several processes write to the file and flush their buffers at
-//! different times. Each node's records are in order. If a cause is missing, the effect and all later records from its
-//! node are held back until the cause arrives. No other records are buffered. Records whose causes never arrive are
-//! released at the end.
+//! In a file, an effect can precede its cause, because several processes write to the file and
+//! flush their buffers at different times. Each node's records are in order. If a cause is missing,
+//! the effect and all later records from its node are held back until the cause arrives. No other
+//! records are buffered. Records whose causes never arrive are released at the end.
 
 use raftlab_types::sorted::SortedMap;
 use std::collections::VecDeque;
@@ -38,12 +38,14 @@ impl<T> Sequencer<T> {
         Sequencer::default()
     }
 
-    /// Adds the next record from the file. Calls `release` for every record whose cause has now arrived.
+    /// Adds the next record from the file. Calls `release` for every record whose cause has now
+    /// arrived.
     pub fn push(&mut self, tag: T, record: Record, mut release: impl FnMut(T, Record)) {
         let at = record.at;
         let blocked = self.blocked_by(&record);
         let stream = self.stream(at.node);
-        let is_new_incarnation = !stream.received.contains_key(&at.inc) && !stream.received.is_empty();
+        let is_new_incarnation =
+            !stream.received.contains_key(&at.inc) && !stream.received.is_empty();
         let last = stream.received.get_or_insert_with(at.inc, || 0);
         *last = at.seq.max(*last);
         if !stream.held.is_empty() {
@@ -61,7 +63,8 @@ impl<T> Sequencer<T> {
         }
     }
 
-    /// Releases the records that are still held back because their causes are missing or form a cycle.
+    /// Releases the records that are still held back because their causes are missing or form a
+    /// cycle.
     pub fn finish(&mut self, mut release: impl FnMut(T, Record)) {
         while let Some(node) = self.first_held() {
             let mut ready = vec![node];
@@ -75,10 +78,11 @@ impl<T> Sequencer<T> {
         self.nodes.values().map(|stream| stream.held.len()).sum()
     }
 
-    /// Picks a node whose next record will be released without its cause. Prefers a record whose cause is not itself
-    /// held back, so that causal order is preserved wherever possible.
+    /// Picks a node whose next record will be released without its cause. Prefers a record whose
+    /// cause is not itself held back, so that causal order is preserved wherever possible.
     fn first_held(&self) -> Option<Node> {
-        let first_cause_of = |stream: &Stream<T>| stream.held.front().and_then(|(_, record)| record.cause);
+        let first_cause_of =
+            |stream: &Stream<T>| stream.held.front().and_then(|(_, record)| record.cause);
         let mut waiting = self.nodes.iter().filter(|(_, stream)| !stream.held.is_empty());
         let first_node = waiting.clone().next().map(|(node, _)| *node);
         waiting
@@ -101,7 +105,8 @@ impl<T> Sequencer<T> {
         last.is_some_and(|last| at.seq <= *last)
     }
 
-    /// Whether a record was received but not released. A missing record is treated like its neighbours.
+    /// Whether a record was received but not released. A missing record is treated like its
+    /// neighbours.
     fn is_held(&self, at: Stamp) -> bool {
         let arrived = self.nodes.get(&at.node).and_then(|stream| stream.received.get(&at.inc));
         arrived.is_some_and(|last| at.seq <= *last) && !self.is_released(at)
@@ -118,14 +123,20 @@ impl<T> Sequencer<T> {
         if self.waiting.is_empty() {
             return Vec::new();
         }
-        // The cause itself may be missing from the file, but no earlier record can arrive after this point.
+        // The cause itself may be missing from the file, but no earlier record can arrive after
+        // this point.
         let causes: Vec<Stamp> =
             self.waiting.range(Stamp { seq: 0, ..at }..=at).map(|(cause, _)| *cause).collect();
         causes.iter().filter_map(|cause| self.waiting.remove(cause)).flatten().collect()
     }
 
     /// Releases the next record of a node, with or without its cause.
-    fn force_release(&mut self, node: Node, ready: &mut Vec<Node>, release: &mut impl FnMut(T, Record)) {
+    fn force_release(
+        &mut self,
+        node: Node,
+        ready: &mut Vec<Node>,
+        release: &mut impl FnMut(T, Record),
+    ) {
         if let Some((tag, record)) = self.stream(node).held.pop_front() {
             let at = record.at;
             release(tag, record);
@@ -133,10 +144,13 @@ impl<T> Sequencer<T> {
         }
     }
 
-    /// Releases every record from these nodes whose cause has been released, and any records that this unblocks.
+    /// Releases every record from these nodes whose cause has been released, and any records that
+    /// this unblocks.
     fn release_ready(&mut self, ready: &mut Vec<Node>, release: &mut impl FnMut(T, Record)) {
         while let Some(node) = ready.pop() {
-            while let Some((_, first)) = self.nodes.get(&node).and_then(|stream| stream.held.front()) {
+            while let Some((_, first)) =
+                self.nodes.get(&node).and_then(|stream| stream.held.front())
+            {
                 if let Some(cause) = self.blocked_by(first) {
                     self.waiting.get_or_default(cause).push(node);
                     break;
@@ -146,12 +160,13 @@ impl<T> Sequencer<T> {
         }
     }
 
-    /// Releases the records that are waiting for missing records from older incarnations, which can no longer arrive
-    /// once a new incarnation has begun.
+    /// Releases the records that are waiting for missing records from older incarnations, which can
+    /// no longer arrive once a new incarnation has begun.
     fn release_orphaned(&mut self, opened: Stamp, release: &mut impl FnMut(T, Record)) {
         let node = opened.node;
         let range = Stamp { inc: 0, seq: 0, node }..Stamp { inc: opened.inc, seq: 0, node };
-        let awaited_causes: Vec<Stamp> = self.waiting.range(range).map(|(cause, _)| *cause).collect();
+        let awaited_causes: Vec<Stamp> =
+            self.waiting.range(range).map(|(cause, _)| *cause).collect();
         for cause in awaited_causes {
             if self.is_held(cause) {
                 continue;

@@ -12,7 +12,8 @@ pub struct Violation {
     pub rule: &'static RuleInfo,
     /// A sentence describing what happened, naming the specific servers and terms.
     pub sentence: String,
-    /// The records that show the violation, in reading order. The last record completes the violation.
+    /// The records that show the violation, in reading order. The last record completes the
+    /// violation.
     pub witnesses: Vec<Witness>,
     /// What should have happened.
     pub expected: Option<String>,
@@ -87,8 +88,8 @@ impl Verdicts {
         })
     }
 
-    /// Combines the verdicts into one: fail takes precedence over unknown, and unknown over pass. A vacuous rule counts
-    /// as passed.
+    /// Combines the verdicts into one: fail takes precedence over unknown, and unknown over pass. A
+    /// vacuous rule counts as passed.
     pub fn overall(&self) -> Overall {
         let is_unknown = |verdict: &Verdict| matches!(verdict, Verdict::Unknown(_));
         if self.failed().next().is_some() {

@@ -73,23 +73,29 @@ pub fn escape_control(text: &str) -> String {
     text.chars().map(escape).collect()
 }
 
-/// Formats two outcomes for comparison. Long values are reduced to the part around the first difference.
+/// Formats two outcomes for comparison. Long values are reduced to the part around the first
+/// difference.
 pub fn contrast(a: &KvOutcome, b: &KvOutcome) -> (String, String) {
-    /// The number of characters shown before the first difference, and the number shown from that point on.
+    /// The number of characters shown before the first difference, and the number shown from that
+    /// point on.
     const DIFF_CONTEXT_CHARS: (usize, usize) = (12, 48);
     let (KvOutcome::Value { value: first }, KvOutcome::Value { value: second }) = (a, b) else {
         return (a.to_string(), b.to_string());
     };
-    if first.chars().count().max(second.chars().count()) <= DIFF_CONTEXT_CHARS.0 + DIFF_CONTEXT_CHARS.1 {
+    if first.chars().count().max(second.chars().count())
+        <= DIFF_CONTEXT_CHARS.0 + DIFF_CONTEXT_CHARS.1
+    {
         return (a.to_string(), b.to_string());
     }
-    let common_len = first.chars().zip(second.chars()).take_while(|(first, second)| first == second).count();
+    let common_len =
+        first.chars().zip(second.chars()).take_while(|(first, second)| first == second).count();
     let start = common_len.saturating_sub(DIFF_CONTEXT_CHARS.0);
     let excerpt = |value: &str| {
         let excerpt: String =
             value.chars().skip(start).take(common_len - start + DIFF_CONTEXT_CHARS.1).collect();
         let before = if start > 0 { "… " } else { "" };
-        let after = if value.chars().count() > common_len + DIFF_CONTEXT_CHARS.1 { " …" } else { "" };
+        let after =
+            if value.chars().count() > common_len + DIFF_CONTEXT_CHARS.1 { " …" } else { "" };
         format!("{before}{excerpt:?}{after}")
     };
     (excerpt(first), excerpt(second))

@@ -92,8 +92,11 @@ impl<'a> Visitor<'a> for FieldsVisitor {
         while let Some(Key(key)) = map.next_key()? {
             let Some(&name) = self.0.iter().find(|name| camel_case(name).eq(key.bytes())) else {
                 let names: Vec<String> = self.0.iter().map(|name| quoted(name)).collect();
-                let expected = if names.is_empty() { "no fields".to_owned() } else { names.join(", ") };
-                return Err(A::Error::custom(format!("unknown field `{key}`, expected {expected}")));
+                let expected =
+                    if names.is_empty() { "no fields".to_owned() } else { names.join(", ") };
+                return Err(A::Error::custom(format!(
+                    "unknown field `{key}`, expected {expected}"
+                )));
             };
             if fields.iter().any(|(other, _)| *other == name) {
                 return Err(A::Error::custom(format!("duplicate field `{key}`")));

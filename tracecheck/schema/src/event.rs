@@ -1,7 +1,7 @@
 //! All events that the kit records, with their fields.
 //!
-//! To add an event, add a line with its trace, name and fields to the list at the end of this file. The macro above the
-//! list generates the enum, the names, and the JSON serialization code.
+//! To add an event, add a line with its trace, name and fields to the list at the end of this file.
+//! The macro above the list generates the enum, the names, and the JSON serialization code.
 
 use crate::body;
 use crate::{GroupId, Holding, Kind, KvKind, Layout, RejectReason, Says, Shard};
@@ -143,18 +143,21 @@ events! {
     Strace ServerStart { server_id: Server }
     /// The server has read its disk and is ready to join.
     Strace ServerJoining { server_id: Server }
-    /// The server has caught up to a coordinator's commit index for the first time in this incarnation.
+    /// The server has caught up to a coordinator's commit index for the first time in this
+    /// incarnation.
     Strace ServerJoined { server_id: Server }
     /// The server's election timer fired: it assumes that the coordinator has failed.
     Strace CoordFail { server_id: Server }
 
-    /// The coordinator assumes that an unresponsive server has failed, but keeps sending it messages.
+    /// The coordinator assumes that an unresponsive server has failed, but keeps sending it
+    /// messages.
     Ctrace ServerFail { server_id: Server }
-    /// Every server has joined and there is a coordinator, so clients may start. Recorded by the run's controller.
+    /// Every server has joined and there is a coordinator, so clients may start. Recorded by the
+    /// run's controller.
     Ctrace SystemReady {}
 
-    /// The server asks whether it could win an election in `term`. This does not change any server's term and is not a
-    /// vote.
+    /// The server asks whether it could win an election in `term`. This does not change any
+    /// server's term and is not a vote.
     Etrace PreVoteRequest { server_id: Server, term: Term }
     /// The server would vote for the candidate in `term`.
     Etrace PreVoteConfirm { server_id: Server, candidate_server_id: Server, term: Term }
@@ -179,27 +182,33 @@ events! {
 
     /// The server sends an AppendEntries. One event per message.
     Ltrace AppendEntry { to: Server, term: Term, prev_index: Index, prev_term: Term, entries: Vec<EntryId>, leader_commit: Index }
-    /// The server accepted an AppendEntries from the coordinator of `term`; its log matches up to `match_index`.
+    /// The server accepted an AppendEntries from the coordinator of `term`; its log matches up to
+    /// `match_index`.
     Ltrace AppendConfirm { to: Server, term: Term, match_index: Index }
     /// The server rejected an AppendEntries.
     Ltrace AppendReject { to: Server, term: Term }
-    /// The state on disk when this incarnation started. Recorded immediately after ServerStart, unless the disk was
-    /// empty. `entries` follow the snapshot, which covers everything up to `snap_index` (0 if there is none).
+    /// The state on disk when this incarnation started. Recorded immediately after ServerStart,
+    /// unless the disk was empty. `entries` follow the snapshot, which covers everything up to
+    /// `snap_index` (0 if there is none).
     Ltrace Restored { term: Term, voted_for: Option<Server>, snap_index: Index, snap_term: Term, entries: Vec<EntryId> }
-    /// A write was handed to storage, or made in memory if durability is assumed. If `from` is 0, only the term and
-    /// vote are written. Otherwise, `entries` replace the log from index `from` on; the term and vote are the current
-    /// ones.
+    /// A write was handed to storage, or made in memory if durability is assumed. If `from` is 0,
+    /// only the term and vote are written. Otherwise, `entries` replace the log from index `from`
+    /// on; the term and vote are the current ones.
     Ltrace LogWrite { term: Term, voted_for: Option<Server>, from: Index, entries: Vec<EntryId> }
-    /// The coordinator of `term` considers the entry at `index` committed. One event per index, in order.
+    /// The coordinator of `term` considers the entry at `index` committed. One event per index, in
+    /// order.
     Ltrace CoordCommit { term: Term, index: Index, entry_term: Term, operation: u64 }
-    /// A non-coordinator learned in `term` that the entry at `index` is committed. One event per index, in order.
+    /// A non-coordinator learned in `term` that the entry at `index` is committed. One event per
+    /// index, in order.
     Ltrace ServerCommit { term: Term, index: Index, entry_term: Term, operation: u64 }
-    /// The server passed the operation at `index` to its service. A leader's no-op has digest 0 and is never passed to
-    /// the service.
+    /// The server passed the operation at `index` to its service. A leader's no-op has digest 0 and
+    /// is never passed to the service.
     Ltrace Apply { index: Index, operation: u64 }
-    /// The service created a snapshot of everything up to `index`; `digest` is the digest of the snapshot's data.
+    /// The service created a snapshot of everything up to `index`; `digest` is the digest of the
+    /// snapshot's data.
     Ltrace SnapshotTaken { index: Index, term: Term, digest: u64 }
-    /// The server passed a snapshot to its service, whose state now includes everything up to `index`.
+    /// The server passed a snapshot to its service, whose state now includes everything up to
+    /// `index`.
     Ltrace SnapshotInstalled { index: Index, term: Term, digest: u64 }
     /// A snapshot was handed to storage to be written.
     Ltrace SnapshotWrite { index: Index, term: Term, digest: u64 }
@@ -208,15 +217,16 @@ events! {
     /// A sync completed, and this state is on disk.
     Ltrace Durable { term: Term, voted_for: Option<Server>, last_index: Index, last_term: Term, snap_index: Index }
 
-    /// The coordinator has confirmed its leadership for read `id`. A server that has applied everything up to `index`
-    /// may serve the read.
+    /// The coordinator has confirmed its leadership for read `id`. A server that has applied
+    /// everything up to `index` may serve the read.
     Ltrace ReadPoint { id: u64, index: Index }
 
-    /// The entry at `index` contains this configuration. Recorded before each write of the entry. At startup, `index`
-    /// may instead be the last index of a snapshot, in which case this is the configuration as of that index.
+    /// The entry at `index` contains this configuration. Recorded before each write of the entry.
+    /// At startup, `index` may instead be the last index of a snapshot, in which case this is the
+    /// configuration as of that index.
     Ltrace ConfigEntry { index: Index, entry_term: Term, voters: Vec<Server>, voters_outgoing: Vec<Server>, learners: Vec<Server> }
-    /// The server uses this configuration from now on. `voters_outgoing` contains the old voters while the
-    /// configuration is joint.
+    /// The server uses this configuration from now on. `voters_outgoing` contains the old voters
+    /// while the configuration is joint.
     Ltrace ConfigChange { voters: Vec<Server>, voters_outgoing: Vec<Server>, learners: Vec<Server> }
 
     /// A client starts. Recorded before all its other events.
@@ -247,29 +257,32 @@ events! {
     Ktrace GetFwdRecvd { op: Op, from: Server }
     /// The server sends the result of a get to the client, or to the server that forwarded it.
     Ktrace GetResult { op: Op, outcome: KvOutcome }
-    /// A server's service executed the operation that Raft applied at `index`; `operation` is the digest used in the
-    /// log events. Recorded by the kit, along with the service's result.
+    /// A server's service executed the operation that Raft applied at `index`; `operation` is the
+    /// digest used in the log events. Recorded by the kit, along with the service's result.
     Ktrace Executed { index: Index, operation: u64, op: Op, call: Box<KvCall>, outcome: KvOutcome }
-    /// A server's store executed a command that Raft applied at `index` and that does not belong to a client session,
-    /// such as a transaction. `operation` is the same as in `Executed`. The command's keys do not overlap with those of
-    /// other clients.
+    /// A server's store executed a command that Raft applied at `index` and that does not belong to
+    /// a client session, such as a transaction. `operation` is the same as in `Executed`. The
+    /// command's keys do not overlap with those of other clients.
     Ktrace StoreExecuted { index: Index, operation: u64 }
-    /// A service created a snapshot of its state after the entry at `index`; `digest` is the digest of its keys and
-    /// values. Recorded by the kit.
+    /// A service created a snapshot of its state after the entry at `index`; `digest` is the digest
+    /// of its keys and values. Recorded by the kit.
     Ltrace StateSaved { index: Index, digest: u64 }
-    /// A service restored the state up to `index` from a snapshot; `digest` is the digest of its keys and values.
-    /// Recorded by the kit.
+    /// A service restored the state up to `index` from a snapshot; `digest` is the digest of its
+    /// keys and values. Recorded by the kit.
     Ktrace StateRestored { index: Index, digest: u64 }
 
     /// A key/value service message is sent.
     Ntrace KvSend { kind: KvKind, to: Node, op: Op }
     /// A key/value service message was delivered and is being handled.
     Ntrace KvRecv { kind: KvKind, from: Node, op: Op }
-    /// A server reported to the run's controller whether it has joined, and the term of its known coordinator.
+    /// A server reported to the run's controller whether it has joined, and the term of its known
+    /// coordinator.
     Ntrace Told { from: Server, joined: bool, coord_term: Option<Term> }
-    /// A message is sent. `votes_for` and `match_index` hold the vote it grants and the index it acknowledges, if any.
+    /// A message is sent. `votes_for` and `match_index` hold the vote it grants and the index it
+    /// acknowledges, if any.
     Ntrace Send { kind: Kind, to: Server, term: Term, votes_for: Option<Server>, match_index: Option<Index>, says: Option<Says> }
-    /// A message was delivered and is being handled. `armed` lists the timers that were reset as a result.
+    /// A message was delivered and is being handled. `armed` lists the timers that were reset as a
+    /// result.
     Ntrace Recv { kind: Kind, from: Server, term: Term, armed: Vec<Timer>, says: Option<Says> }
     /// A timer fired and changed the server's state, and the step produced no other event.
     Ntrace TimerFired { timer: Timer }
@@ -289,7 +302,8 @@ events! {
     Ntrace Printed { by: Node, line: String }
     /// The reason the run failed, which is not necessarily a rule violation.
     Ntrace RunFailed { why: Box<Failed> }
-    /// The run ended after `records` records, not counting this one. A trace without this record is truncated.
+    /// The run ended after `records` records, not counting this one. A trace without this record is
+    /// truncated.
     Ntrace RunEnd { records: u64, completed: bool }
 
     /// These servers form a Raft cluster of their own. Recorded by the test before they start.
@@ -302,21 +316,24 @@ events! {
     Ctrace ControllerStart { task: String }
     /// A shard controller crashes.
     Ctrace ControllerCrash {}
-    /// A shard controller is cut off from all servers, or reconnected. Its messages wait in the network meanwhile.
+    /// A shard controller is cut off from all servers, or reconnected. Its messages wait in the
+    /// network meanwhile.
     Ctrace ControllerCut { is_cut: bool }
-    /// A server executed a command that Raft applied at `index` and that moves a shard. `step` and `reply` are the names
-    /// that the student's code gave them; no verdict depends on them.
+    /// A server executed a command that Raft applied at `index` and that moves a shard. `step` and
+    /// `reply` are the names that the student's code gave them; no verdict depends on them.
     Ktrace ShardCommand { index: Index, from: Node, shard: Shard, config: u64, step: String, reply: String }
-    /// What a server has of a shard after the entry at `index`. Recorded for the shard that the entry refers to, and for
-    /// any other shard that changed.
+    /// What a server has of a shard after the entry at `index`. Recorded for the shard that the
+    /// entry refers to, and for any other shard that changed.
     Ktrace ShardState { index: Index, shard: Shard, holding: Holding }
     /// The shards in a snapshot that a server created for `index`. The others are absent.
     Ltrace ShardsSaved { index: Index, shards: Vec<(Shard, Holding)> }
-    /// The shards that a server has after it restored a snapshot, or at startup if `index` is 0. The others are absent.
+    /// The shards that a server has after it restored a snapshot, or at startup if `index` is 0.
+    /// The others are absent.
     Ktrace ShardsRestored { index: Index, shards: Vec<(Shard, Holding)> }
     /// A group told the client that it does not serve the operation's shard.
     Ktrace WrongGroup { op: Op, shard: Shard, group: GroupId }
-    /// The groups have had enough time to delete the shards that they gave away. Recorded by the test.
+    /// The groups have had enough time to delete the shards that they gave away. Recorded by the
+    /// test.
     Ctrace ShardsSettled {}
     /// A command that moves a shard, or the reply to one, is sent.
     Ntrace ShardSend { to: Node, shard: Shard, what: String }

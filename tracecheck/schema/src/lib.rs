@@ -1,13 +1,17 @@
-//! The trace format: the events that servers, clients and test runs record, and their JSON Lines encoding.
+//! The trace format: the events that servers, clients and test runs record, and their JSON Lines
+//! encoding.
 //!
-//! The Raft and service types are defined in a separate crate (`raftlab-types`) and re-exported here.
+//! The Raft and service types are defined in a separate crate (`raftlab-types`) and re-exported
+//! here.
 //!
-//! [`text`] reads files in any common text encoding. It lives here because every program in the kit needs it and
-//! already depends on this crate.
+//! [`text`] reads files in any common text encoding. It lives here because every program in the kit
+//! needs it and already depends on this crate.
 //!
-//! Invariants: writing and reading a record yields an equal record, and the same record always produces the same bytes.
+//! Invariants: writing and reading a record yields an equal record, and the same record always
+//! produces the same bytes.
 //!
-//! This crate does not judge, order or explain events, and does not depend on the network, on Raft or on the service.
+//! This crate does not judge, order or explain events, and does not depend on the network, on Raft
+//! or on the service.
 
 mod body;
 mod digest;

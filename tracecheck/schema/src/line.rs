@@ -136,7 +136,8 @@ pub fn read_line(line: &str, is_first: bool) -> Result<Line, LineError> {
     }
     let Fields { node, inc, seq, t_ns, trace, action, body, state, cause, vc } =
         serde_json::from_str(line).map_err(explain)?;
-    let action = Action::from_name(&action).ok_or_else(|| LineError::UnknownAction(action.into_owned()))?;
+    let action =
+        Action::from_name(&action).ok_or_else(|| LineError::UnknownAction(action.into_owned()))?;
     if action.trace().name() != trace {
         return Err(LineError::NotARecord(format!(
             "{} belongs to {}, not to {trace}",

@@ -23,7 +23,8 @@ pub enum Kind {
     InstallRequest,
     /// The reply to an InstallSnapshot.
     InstallReply,
-    /// TimeoutNow: a leader transfers leadership, and the receiver starts an election immediately (thesis §3.10).
+    /// TimeoutNow: a leader transfers leadership, and the receiver starts an election immediately
+    /// (thesis §3.10).
     TimeoutNowRequest,
     /// The reply to a TimeoutNow.
     TimeoutNowReply,
@@ -101,10 +102,12 @@ pub enum RejectReason {
     NotVoter,
 }
 
-/// The details of a message beyond its kind and term. Vote requests and AppendEntries have separate events instead.
+/// The details of a message beyond its kind and term. Vote requests and AppendEntries have separate
+/// events instead.
 ///
-/// These details are only for human readers. No rule uses them, so correct code is free to send more than the paper
-/// requires. Complete messages are not recorded, because traces would be ten times as long.
+/// These details are only for human readers. No rule uses them, so correct code is free to send
+/// more than the paper requires. Complete messages are not recorded, because traces would be ten
+/// times as long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Says {
@@ -134,7 +137,7 @@ pub enum Says {
     Received(u64),
     /// The whole snapshot has arrived.
     Installed,
-    /// The leader is transferring leadership to this candidate, so the request is valid even though there is a live
-    /// leader.
+    /// The leader is transferring leadership to this candidate, so the request is valid even though
+    /// there is a live leader.
     Successor,
 }

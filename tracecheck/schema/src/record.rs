@@ -39,8 +39,8 @@ pub struct RunId {
 pub struct Record {
     /// The node that recorded it, the node's incarnation, and the record's sequence number.
     pub at: Stamp,
-    /// Nanoseconds since the start of the run, in virtual or monotonic time. For display only: events are never ordered
-    /// by time.
+    /// Nanoseconds since the start of the run, in virtual or monotonic time. For display only:
+    /// events are never ordered by time.
     pub t_ns: u64,
     /// What happened.
     pub event: Event,
@@ -48,8 +48,9 @@ pub struct Record {
     pub state: Option<State>,
     /// For received messages: the sender's last record before the message was sent.
     pub cause: Option<Stamp>,
-    /// The vector clock, if the recorder writes one. For each node, it counts the records (across all incarnations)
-    /// that happened before this record, including this record itself. Sorted by node; zero entries are omitted.
+    /// The vector clock, if the recorder writes one. For each node, it counts the records (across
+    /// all incarnations) that happened before this record, including this record itself. Sorted by
+    /// node; zero entries are omitted.
     pub clock: Option<Vec<(Node, u64)>>,
 }
 
@@ -61,7 +62,8 @@ impl Record {
 }
 
 /// A record is not an error, but `tracing` can only carry typed values as errors.
-// Not derived: a derived `eq` would be compiled into the test harness, which is not optimised and compares whole runs.
+// Not derived: a derived `eq` would be compiled into the test harness, which is not optimised and
+// compares whole runs.
 impl PartialEq for Record {
     fn eq(&self, other: &Record) -> bool {
         let Record { at, t_ns, event, state, cause, clock } = self;

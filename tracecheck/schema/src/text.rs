@@ -1,13 +1,16 @@
-//! Reads text files in common encodings: UTF-8 or UTF-16, with or without a byte-order mark, and with any line endings.
+//! Reads text files in common encodings: UTF-8 or UTF-16, with or without a byte-order mark, and
+//! with any line endings.
 //!
-//! All text files that the kit reads go through this module. For example, PowerShell on Windows writes UTF-16 when
-//! output is redirected with `>`, and Windows editors add a byte-order mark to UTF-8.
+//! All text files that the kit reads go through this module. For example, PowerShell on Windows
+//! writes UTF-16 when output is redirected with `>`, and Windows editors add a byte-order mark to
+//! UTF-8.
 //!
-//! - Without a byte-order mark, UTF-16 is detected by a zero byte in the first character. This works because every file
-//!   format in the kit starts with an ASCII character.
-//! - Other encodings are rejected rather than guessed, because the same byte can be `é` in one encoding and a different
-//!   character in another.
-//! - `encoding_rs` is not used because it would add tables for forty encodings to every student's first build.
+//! - Without a byte-order mark, UTF-16 is detected by a zero byte in the first character. This
+//!   works because every file format in the kit starts with an ASCII character.
+//! - Other encodings are rejected rather than guessed, because the same byte can be `é` in one
+//!   encoding and a different character in another.
+//! - `encoding_rs` is not used because it would add tables for forty encodings to every student's
+//!   first build.
 
 use std::io::{self, BufRead, Chain, Cursor, Read};
 use std::path::Path;
@@ -16,7 +19,8 @@ use std::path::Path;
 ///
 /// # Errors
 ///
-/// Returns an error if the file cannot be read or is not text; in the latter case, the error names the line.
+/// Returns an error if the file cannot be read or is not text; in the latter case, the error names
+/// the line.
 pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
     decode(&std::fs::read(path)?)
 }
@@ -38,14 +42,14 @@ pub fn decode(bytes: &[u8]) -> io::Result<String> {
 
 /// The error message for an undecodable line, worded to follow a prefix such as `line 7 `.
 #[doc(hidden)]
-pub const NOT_TEXT: &str = "is not valid UTF-8 or UTF-16. Check that this is the right file and that it is not compressed, or save \
-     it as UTF-8";
+pub const NOT_TEXT: &str = "is not valid UTF-8 or UTF-16. Check that this is the right file and \
+                            that it is not compressed, or save it as UTF-8";
 
 /// The first bytes of a file, followed by the rest.
 type Input<R> = Chain<Cursor<Vec<u8>>, R>;
 
-/// A reader that converts a file in any supported encoding to UTF-8 with `\n` line endings. Invalid text stays invalid
-/// UTF-8, so that the caller can report the line.
+/// A reader that converts a file in any supported encoding to UTF-8 with `\n` line endings. Invalid
+/// text stays invalid UTF-8, so that the caller can report the line.
 pub struct Text<R>(State<R>);
 
 enum State<R> {
@@ -79,14 +83,22 @@ impl<R: BufRead> Text<R> {
         prefix.drain(..bom_len);
         let bytes: Vec<u8> = prefix.iter().copied().filter(|byte| *byte != 0).collect();
         // Some programs still use classic Mac OS line endings.
-        let has_cr_endings = !bytes.contains(&b'\n') && bytes.iter().rev().skip(1).any(|byte| *byte == b'\r');
+        let has_cr_endings =
+            !bytes.contains(&b'\n') && bytes.iter().rev().skip(1).any(|byte| *byte == b'\r');
         let input = Cursor::new(prefix).chain(input);
         Ok(if big_endian.is_none() && !has_cr_endings {
             State::Utf8(input)
         } else {
             let undecoded = Vec::new();
             let text = Vec::new();
-            State::Other(Converted { input, big_endian, has_cr_endings, undecoded, text, consumed: 0 })
+            State::Other(Converted {
+                input,
+                big_endian,
+                has_cr_endings,
+                undecoded,
+                text,
+                consumed: 0,
+            })
         })
     }
 }
@@ -146,8 +158,8 @@ impl<R: BufRead> Converted<R> {
                 .extend_from_slice(chunk);
             self.input.consume(count);
             if count == 0 {
-                // The file ends in the middle of a character. Emit a lone UTF-8 lead byte so that the output is invalid
-                // too.
+                // The file ends in the middle of a character. Emit a lone UTF-8 lead byte so that
+                // the output is invalid too.
                 if !std::mem::take(&mut self.undecoded).is_empty() {
                     self.text.push(0xc3);
                 }

@@ -1,4 +1,5 @@
-//! Client operations: either an order that explains all results, or the operations that contradict each other.
+//! Client operations: either an order that explains all results, or the operations that contradict
+//! each other.
 //!
 //! The judge has already determined which of the two applies.
 
@@ -24,7 +25,8 @@ pub(super) struct Clients {
     entries: FxHashMap<u64, Op>,
     /// The number of records seen so far.
     records: u64,
-    /// Whether any record contradicts the others, for example a return without an invocation. If so, no order is shown.
+    /// Whether any record contradicts the others, for example a return without an invocation. If
+    /// so, no order is shown.
     is_inconsistent: bool,
 }
 
@@ -105,7 +107,8 @@ impl Clients {
         }
     }
 
-    /// Returns the one-based number of the set of operations that an event refers to, or 0 if it refers to none.
+    /// Returns the one-based number of the set of operations that an event refers to, or 0 if it
+    /// refers to none.
     pub(super) fn operation_set(&self, event: &Event, mentioned: &mut MentionedOperations) -> u32 {
         let mut ops: Vec<Op> = match event {
             Event::AppendEntry { entries, .. } | Event::LogWrite { entries, .. } => {
@@ -113,7 +116,9 @@ impl Clients {
             }
             Event::CoordCommit { operation, .. }
             | Event::ServerCommit { operation, .. }
-            | Event::Apply { operation, .. } => self.entries.get(operation).copied().into_iter().collect(),
+            | Event::Apply { operation, .. } => {
+                self.entries.get(operation).copied().into_iter().collect()
+            }
             other => op_of(other).into_iter().collect(),
         };
         if ops.is_empty() {
@@ -124,8 +129,9 @@ impl Clients {
         u32::try_from(mentioned.sets.insert_full(set).0 + 1).unwrap_or(0)
     }
 
-    /// Returns the client data for the referenced operations. `verdict` is the judge's linearizability verdict;
-    /// `before` is the number of records before the page, and `count` is the number on it.
+    /// Returns the client data for the referenced operations. `verdict` is the judge's
+    /// linearizability verdict; `before` is the number of records before the page, and `count` is
+    /// the number on it.
     pub(super) fn data(
         &self,
         mut mentioned: MentionedOperations,
@@ -170,7 +176,8 @@ impl Clients {
             let Some(&number) = self.indexes.get(op) else {
                 return ShownOperation::placeholder_operation(*op);
             };
-            let (Some(operation), Some(records)) = (self.history.get(number), self.operations.get(number))
+            let (Some(operation), Some(records)) =
+                (self.history.get(number), self.operations.get(number))
             else {
                 return ShownOperation::placeholder_operation(*op);
             };
@@ -188,15 +195,20 @@ impl Clients {
         ClientData { operations, sets: mentioned.sets.into_iter().collect(), contradiction, note }
     }
 
-    fn contradiction(&self, explanation: &Explanation, mentioned: &mut MentionedOperations) -> Contradiction {
+    fn contradiction(
+        &self,
+        explanation: &Explanation,
+        mentioned: &mut MentionedOperations,
+    ) -> Contradiction {
         let ops: Vec<u32> = explanation
             .numbers
             .iter()
             .filter_map(|number| self.operations.get(*number))
             .map(|(op, _, _)| mentioned.operation_number(*op))
             .collect();
-        let ops_at =
-            |indexes: &[usize]| indexes.iter().filter_map(|index| ops.get(*index)).copied().collect();
+        let ops_at = |indexes: &[usize]| {
+            indexes.iter().filter_map(|index| ops.get(*index)).copied().collect()
+        };
         Contradiction {
             key: explanation.key.clone(),
             needed: explanation.needed.clone(),

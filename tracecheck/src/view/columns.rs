@@ -1,6 +1,7 @@
 //! Stores the records as columns of small numbers, with one entry per record.
 //!
-//! Phrases, fields and states repeat often, so each is stored once and the columns contain its number.
+//! Phrases, fields and states repeat often, so each is stored once and the columns contain its
+//! number.
 
 use super::clients::{Clients, MentionedOperations};
 use super::messages::Heartbeats;
@@ -36,7 +37,8 @@ impl<T: Serialize> Serialize for Interner<T> {
     }
 }
 
-/// A server's view: term, role, vote, leader and commit index. Servers are numbers, with 0 for none.
+/// A server's view: term, role, vote, leader and commit index. Servers are numbers, with 0 for
+/// none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
 pub(super) struct ServerView(u64, u8, u8, u8, u64);
 
@@ -49,7 +51,13 @@ impl From<State> for ServerView {
             Role::Candidate => 2,
             Role::Leader => 3,
         };
-        ServerView(state.term, role, number(state.voted_for), number(state.leader_id), state.commit_index)
+        ServerView(
+            state.term,
+            role,
+            number(state.voted_for),
+            number(state.leader_id),
+            state.commit_index,
+        )
     }
 }
 
@@ -67,11 +75,15 @@ impl Nodes {
             Placement::Column(node) => [node, record.at.node],
             Placement::Row => [record.at.node; 2],
         });
-        let nodes: BTreeSet<Node> = seen.chain(servers.iter().map(|server| Node::from(*server))).collect();
+        let nodes: BTreeSet<Node> =
+            seen.chain(servers.iter().map(|server| Node::from(*server))).collect();
         let filter_nodes = |is_match: fn(&Node) -> bool| nodes.iter().copied().filter(is_match);
         let clients = filter_nodes(|node| matches!(node, Node::Client(_)));
         let lanes = clients.chain(filter_nodes(|node| matches!(node, Node::Server(_)))).collect();
-        Nodes { lanes, others: filter_nodes(|node| matches!(node, Node::Run | Node::Net)).collect() }
+        Nodes {
+            lanes,
+            others: filter_nodes(|node| matches!(node, Node::Run | Node::Net)).collect(),
+        }
     }
 
     /// Returns the index of a node's lane.
@@ -80,7 +92,8 @@ impl Nodes {
     }
 
     fn number(&self, node: Node) -> usize {
-        let other = || self.lanes.len() + self.others.iter().position(|other| *other == node).unwrap_or(0);
+        let other =
+            || self.lanes.len() + self.others.iter().position(|other| *other == node).unwrap_or(0);
         self.lane(node).unwrap_or_else(other)
     }
 }
@@ -96,11 +109,13 @@ pub(super) struct Columns {
     action: Vec<u8>,
     phrase: Vec<u32>,
     body: Vec<u32>,
-    /// The server's view at that time, as a one-based index into `beliefs`, or 0 if the record has no state.
+    /// The server's view at that time, as a one-based index into `beliefs`, or 0 if the record has
+    /// no state.
     belief: Vec<u32>,
     /// The distance back to its cause, in records, or 0 if the cause is not on the page.
     cause: Vec<u32>,
-    /// The operations that it refers to, as a one-based index into the `sets` of `ClientData`, or 0 for none.
+    /// The operations that it refers to, as a one-based index into the `sets` of `ClientData`, or 0
+    /// for none.
     about: Vec<u32>,
     /// 1 if it belongs to a heartbeat.
     heartbeat: Vec<u8>,
@@ -108,7 +123,8 @@ pub(super) struct Columns {
     phrases: Interner<String>,
     bodies: Interner<String>,
     beliefs: Interner<ServerView>,
-    /// Records whose stamps do not directly follow their node's previous stamp: index, incarnation and sequence number.
+    /// Records whose stamps do not directly follow their node's previous stamp: index, incarnation
+    /// and sequence number.
     jumps: Vec<(usize, u32, u64)>,
 }
 
@@ -170,7 +186,9 @@ impl Columns {
 fn fields(record: &Record) -> String {
     let mut body = Vec::new();
     let written = record.event.write_body(&mut body);
-    written.and_then(|()| serde_json::from_slice::<Fields>(&body)).map_or(String::new(), |fields| fields.0)
+    written
+        .and_then(|()| serde_json::from_slice::<Fields>(&body))
+        .map_or(String::new(), |fields| fields.0)
 }
 
 struct Fields(String);

@@ -13,7 +13,8 @@ use crate::story::shard_of_failure;
 use serde::Serialize;
 use tracecheck_schema::{Action, Durability, Index, Node, Record, Term};
 
-/// A page's data. The page must not trust the strings in it, because a trace can come from any source.
+/// A page's data. The page must not trust the strings in it, because a trace can come from any
+/// source.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Data {
@@ -36,15 +37,16 @@ pub(super) struct Data {
     verdict: Summary,
     actions: Vec<(&'static str, &'static str)>,
     records: Columns,
-    /// Messages that never arrived: the index of the send record, the index of the loss record, and the receiver's
-    /// lane.
+    /// Messages that never arrived: the index of the send record, the index of the loss record, and
+    /// the receiver's lane.
     gone: Vec<(usize, Option<usize>, Option<usize>)>,
-    /// For each lane, the server's view before the first event, numbered as in the records' `belief`.
+    /// For each lane, the server's view before the first event, numbered as in the records'
+    /// `belief`.
     before: Vec<u32>,
     /// For each lane, the changes to the server's log.
     logs: Vec<Vec<Change>>,
-    /// The log contents that changes refer to by number. Each lists the first index and the term of every run of
-    /// entries with the same term.
+    /// The log contents that changes refer to by number. Each lists the first index and the term of
+    /// every run of entries with the same term.
     runs: Vec<Vec<(Index, Term)>>,
     faults: Vec<(usize, FaultPeriod)>,
     /// For each record inside a span, its index and that of the outermost SpanStart on the page.
@@ -95,13 +97,20 @@ impl Data {
             seed: header.run.seed.to_string(),
             kit: header.kit,
             disks: header.durability == Durability::Real,
-            scripted: header.scripted.iter().filter_map(|server| nodes.lane((*server).into())).collect(),
+            scripted: header
+                .scripted
+                .iter()
+                .filter_map(|server| nodes.lane((*server).into()))
+                .collect(),
             left_out,
             cut: cut.map(str::to_owned),
             start: records.first().map_or(0, |record| record.t_ns),
             lines: options.lines,
             verdict: Summary::new(&verdicts, &violations, &records),
-            actions: Action::ALL.iter().map(|action| (action.name(), action.trace().name())).collect(),
+            actions: Action::ALL
+                .iter()
+                .map(|action| (action.name(), action.trace().name()))
+                .collect(),
             gone: lost_messages(&records, &causes).iter().map(lost_row).collect(),
             before,
             spans: protocol::outermost_spans(&records),
@@ -109,7 +118,11 @@ impl Data {
             logs: nodes.lanes.iter().map(take_log).collect(),
             runs,
             faults: servers.faults.finish().into_iter().filter_map(fault_row).collect(),
-            clients: clients.data(mentioned, verdicts.get("K6"), (left_out.0, records.len() as u64)),
+            clients: clients.data(
+                mentioned,
+                verdicts.get("K6"),
+                (left_out.0, records.len() as u64),
+            ),
             records: columns,
             nodes,
         }

@@ -14,7 +14,8 @@ pub(super) enum Fault {
     Cut,
 }
 
-/// A fault between the events at indexes `from` and `to`. `to` is `None` if the fault lasts until the end.
+/// A fault between the events at indexes `from` and `to`. `to` is `None` if the fault lasts until
+/// the end.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct FaultPeriod {
     #[serde(skip)]
@@ -52,9 +53,10 @@ impl Faults {
                 self.set(now, (server_id, Fault::Down), Some("down".to_owned()));
             }
             Event::ServerStart { server_id } => self.set(now, (server_id, Fault::Down), None),
-            Event::NodeStart {} => {
-                record.server().into_iter().for_each(|server| self.set(now, (server, Fault::Down), None))
-            }
+            Event::NodeStart {} => record
+                .server()
+                .into_iter()
+                .for_each(|server| self.set(now, (server, Fault::Down), None)),
             Event::Pause { server_id } => {
                 self.set(now, (server_id, Fault::Paused), Some("paused".to_owned()));
             }
@@ -125,8 +127,10 @@ impl Faults {
         }
         if let Some(text) = text {
             let (server, fault) = link;
-            self.current
-                .insert(link, FaultPeriod { server, fault, from: index, to: None, text, since: time });
+            self.current.insert(
+                link,
+                FaultPeriod { server, fault, from: index, to: None, text, since: time },
+            );
         }
     }
 

@@ -30,9 +30,13 @@ pub fn records(name: &str, history: &History) -> (Header, Vec<Record>) {
         let op_id = numbers.entry(client_id).or_default();
         *op_id += 1;
         let op = Op { client_id, op_id: *op_id };
-        events.insert((invoked, false, op), (invoked_at, Event::Invoke { op, call: Box::new(call) }));
+        events
+            .insert((invoked, false, op), (invoked_at, Event::Invoke { op, call: Box::new(call) }));
         if returned_at > 0 {
-            events.insert((history.ended(index), true, op), (returned_at, Event::Return { op, outcome }));
+            events.insert(
+                (history.ended(index), true, op),
+                (returned_at, Event::Return { op, outcome }),
+            );
         }
     }
     let mut seqs = BTreeMap::<u32, u64>::new();
@@ -45,8 +49,8 @@ pub fn records(name: &str, history: &History) -> (Header, Vec<Record>) {
     (header, events.into_iter().map(to_record).collect())
 }
 
-/// Judges a converted run against the one rule that involves only clients. `is_complete` means that the history is
-/// complete.
+/// Judges a converted run against the one rule that involves only clients. `is_complete` means that
+/// the history is complete.
 pub fn judge(header: &Header, records: &[Record], is_complete: bool) -> Verdicts {
     let others = rules().iter().filter(|rule| rule.id != "K6");
     let mut judge = others.fold(Judge::new(header), |judge, rule| judge.without(rule.id));

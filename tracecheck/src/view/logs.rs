@@ -1,8 +1,8 @@
 //! The contents of every server's log after each event.
 //!
-//! A log is stored as runs of entries with the same term, which is all that a page shows, so even a log with a million
-//! entries or an extremely high index needs only a few numbers. Each change holds the complete state of the log, so the
-//! page can look it up without replaying anything.
+//! A log is stored as runs of entries with the same term, which is all that a page shows, so even a
+//! log with a million entries or an extremely high index needs only a few numbers. Each change
+//! holds the complete state of the log, so the page can look it up without replaying anything.
 
 use indexmap::IndexSet;
 use rustc_hash::FxBuildHasher;
@@ -33,8 +33,9 @@ struct Log {
     changes: Vec<Change>,
 }
 
-/// The state of a log after an event. The fields are the event's index, the last log index, the snapshot index, the
-/// last applied index, the last durable index, and the number that identifies its runs.
+/// The state of a log after an event. The fields are the event's index, the last log index, the
+/// snapshot index, the last applied index, the last durable index, and the number that identifies
+/// its runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Change(usize, Index, Index, Index, Index, usize);
 
@@ -90,7 +91,9 @@ impl Log {
             Event::LogWrite { from: 0, .. } => return false,
             Event::LogWrite { from, entries, .. } => self.write(*from, entries),
             Event::SnapshotWrite { index, term, .. } => self.install(*index, *term),
-            Event::SnapshotInstalled { index, .. } | Event::Apply { index, .. } => self.applied = *index,
+            Event::SnapshotInstalled { index, .. } | Event::Apply { index, .. } => {
+                self.applied = *index
+            }
             Event::Durable { last_index, .. } => self.durable = *last_index,
             _ => return false,
         }

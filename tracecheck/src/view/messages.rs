@@ -13,7 +13,8 @@ pub(super) struct LostMessage {
     pub(super) to: Node,
 }
 
-/// A lost message's kind, as given by its loss record, which does not distinguish between kinds of service message.
+/// A lost message's kind, as given by its loss record, which does not distinguish between kinds of
+/// service message.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum MessageKind {
     Raft(Kind),
@@ -35,11 +36,16 @@ pub(super) fn lost_messages(records: &[Record], causes: &[Option<usize>]) -> Vec
             Event::KvSend { to, .. } => (to, MessageKind::Service),
             Event::RpcLost { to, .. } => {
                 // The other copy of a repeated request may have arrived.
-                entries.extend(causes[index].map(|sent| LostMessage { sent, lost: Some(index), to }));
+                entries.extend(causes[index].map(|sent| LostMessage {
+                    sent,
+                    lost: Some(index),
+                    to,
+                }));
                 continue;
             }
             Event::Lost { kind, from, to, .. } => {
-                let link = (from.into(), to.into(), kind.map_or(MessageKind::Service, MessageKind::Raft));
+                let link =
+                    (from.into(), to.into(), kind.map_or(MessageKind::Service, MessageKind::Raft));
                 if let Some((sent, _)) =
                     pending.get_mut(&link).and_then(|queue| take_lost(queue, record.t_ns))
                 {
@@ -60,29 +66,37 @@ pub(super) fn lost_messages(records: &[Record], causes: &[Option<usize>]) -> Vec
     entries
 }
 
-/// Removes the message that a loss record refers to: the one sent at time `now`, or else the oldest.
+/// Removes the message that a loss record refers to: the one sent at time `now`, or else the
+/// oldest.
 fn take_lost(queue: &mut VecDeque<SentMessage>, now: u64) -> Option<SentMessage> {
     let position = queue.iter().position(|(_, sent)| *sent == now);
     queue.remove(position.unwrap_or(0))
 }
 
-/// Identifies heartbeat records: empty AppendEntries that change nothing, their replies, and the records for creating
-/// and handling both.
+/// Identifies heartbeat records: empty AppendEntries that change nothing, their replies, and the
+/// records for creating and handling both.
 #[derive(Default)]
 pub(super) struct Heartbeats {
     /// For each link, whether each created but unsent AppendEntries is empty.
     unsent: BTreeMap<(Node, Server), VecDeque<bool>>,
-    /// For each server, the leader, term and index of its last acknowledgement. A heartbeat reply acknowledges nothing
-    /// new.
+    /// For each server, the leader, term and index of its last acknowledgement. A heartbeat reply
+    /// acknowledges nothing new.
     confirmed: BTreeMap<Node, (Server, Term, Index)>,
-    /// For each server, the heartbeat being handled: the indexes of its send and receive records, and the time.
+    /// For each server, the heartbeat being handled: the indexes of its send and receive records,
+    /// and the time.
     handled: BTreeMap<Node, (usize, usize, u64)>,
 }
 
 impl Heartbeats {
-    /// Marks the record at index `index` if it is part of a heartbeat. If the record reveals that a message was more
-    /// than a heartbeat, clears that message's marks.
-    pub(super) fn mark(&mut self, index: usize, record: &Record, cause: Option<usize>, marks: &mut [bool]) {
+    /// Marks the record at index `index` if it is part of a heartbeat. If the record reveals that a
+    /// message was more than a heartbeat, clears that message's marks.
+    pub(super) fn mark(
+        &mut self,
+        index: usize,
+        record: &Record,
+        cause: Option<usize>,
+        marks: &mut [bool],
+    ) {
         let node = record.at.node;
         if self.handled.get(&node).is_some_and(|(_, _, time)| *time != record.t_ns) {
             self.handled.remove(&node);

@@ -1,16 +1,18 @@
-//! Creates a web page from a run, with lanes, messages, and the state of every server at any moment.
+//! Creates a web page from a run, with lanes, messages, and the state of every server at any
+//! moment.
 //!
-//! The page is a single file that works offline. The same records produce the same bytes, trace content is never
-//! interpreted as markup or code, and the page says what it omits. The verdicts are an input; this module does not
-//! judge.
+//! The page is a single file that works offline. The same records produce the same bytes, trace
+//! content is never interpreted as markup or code, and the page says what it omits. The verdicts
+//! are an input; this module does not judge.
 //!
-//! Rows are events in causal order, each below its cause, and a long idle period is shown as a gap labelled with its
-//! length. This keeps every event readable; on a time axis, bursts would overlap and idle periods would waste space.
+//! Rows are events in causal order, each below its cause, and a long idle period is shown as a gap
+//! labelled with its length. This keeps every event readable; on a time axis, bursts would overlap
+//! and idle periods would waste space.
 //!
-//! Measured with the `view` example in Chromium, without a GPU and on two busy cores: a run of 10,000 records produces
-//! a 0.7 MB page that loads in 0.8 s, and a run of 100,000 records produces a 6.5 MB page that loads in 1.0 s. When
-//! scrolling and zooming with one row per record, the median frame time is 17 ms (the display's refresh interval) and
-//! the 95th percentile is 34 ms.
+//! Measured with the `view` example in Chromium, without a GPU and on two busy cores: a run of
+//! 10,000 records produces a 0.7 MB page that loads in 0.8 s, and a run of 100,000 records produces
+//! a 6.5 MB page that loads in 1.0 s. When scrolling and zooming with one row per record, the
+//! median frame time is 17 ms (the display's refresh interval) and the 95th percentile is 34 ms.
 
 mod clients;
 mod columns;
@@ -37,8 +39,8 @@ use tracecheck_schema::{Header, Node, Record, RunId, Stamp, State};
 pub struct Options {
     /// The maximum number of events, at least 1. Browsers remain responsive with 100,000.
     pub limit: usize,
-    /// The time of the first event, in nanoseconds since the start of the run. With `None`, the page shows the first
-    /// violation and the events that led to it, or starts at the beginning.
+    /// The time of the first event, in nanoseconds since the start of the run. With `None`, the
+    /// page shows the first violation and the events that led to it, or starts at the beginning.
     pub from: Option<u64>,
     /// Whether times are line numbers of a file instead of nanoseconds.
     pub lines: bool,
@@ -61,7 +63,8 @@ pub struct Page {
     pub left_out: (u64, u64),
 }
 
-/// Collects the contents of a page. The records must arrive in the order the judge saw them, with causes first.
+/// Collects the contents of a page. The records must arrive in the order the judge saw them, with
+/// causes first.
 pub struct View {
     header: Header,
     verdicts: Verdicts,
@@ -76,7 +79,8 @@ pub struct View {
     shards: ShardChanges,
 }
 
-/// The logs and faults of all servers: their state at the first record on the page, and the changes after it.
+/// The logs and faults of all servers: their state at the first record on the page, and the changes
+/// after it.
 struct Servers {
     logs: Logs,
     faults: Faults,
@@ -85,8 +89,8 @@ struct Servers {
 }
 
 impl Servers {
-    /// Adds the record at this index on the page. All records before the page have index 0, so only the last change is
-    /// kept.
+    /// Adds the record at this index on the page. All records before the page have index 0, so only
+    /// the last change is kept.
     fn add(&mut self, index: usize, record: &Record) {
         self.logs.add(index, record);
         self.faults.add(index, record);
@@ -95,7 +99,12 @@ impl Servers {
 
 impl View {
     /// Creates a view of a judged run. `violations` contains all violations, in display order.
-    pub fn new(header: &Header, verdicts: Verdicts, violations: Vec<Violation>, options: Options) -> View {
+    pub fn new(
+        header: &Header,
+        verdicts: Verdicts,
+        violations: Vec<Violation>,
+        options: Options,
+    ) -> View {
         let first = violations.first().and_then(|violation| violation.witnesses.last());
         let awaited_record = first.map(|witness| witness.at).filter(|_| options.from.is_none());
         let logs = Logs::default();
@@ -130,7 +139,8 @@ impl View {
             self.awaited_record = None;
         }
         self.records.push_back(record);
-        // Reserve most of the page for the events leading up to the violation, and an eighth for those after it.
+        // Reserve most of the page for the events leading up to the violation, and an eighth for
+        // those after it.
         let capacity = if self.awaited_record.is_some() { limit - limit / 8 } else { limit };
         while self.records.len() > capacity {
             let Some(first) = self.records.pop_front() else { break };
@@ -146,8 +156,8 @@ impl View {
         }
     }
 
-    /// Returns the page. `file` is the trace's file name. `cut` explains why the trace could not be read completely, if
-    /// applicable.
+    /// Returns the page. `file` is the trace's file name. `cut` explains why the trace could not be
+    /// read completely, if applicable.
     pub fn page(self, file: &str, cut: Option<&str>) -> Page {
         let events = self.records.len();
         let omitted = self.left_out;

@@ -1,7 +1,7 @@
 //! Combines markup, styles, script and data into one file.
 //!
-//! No trace can break out of the data element. The content security policy contains the hashes of the script and the
-//! style sheet, so the browser runs no other script and loads nothing.
+//! No trace can break out of the data element. The content security policy contains the hashes of
+//! the script and the style sheet, so the browser runs no other script and loads nothing.
 
 use super::data::Data;
 use base64::{Engine, prelude::BASE64_STANDARD};
@@ -39,7 +39,8 @@ pub(super) fn html(title: &str, data: &Data) -> String {
 /// The parts of a page.
 #[derive(Clone, Copy, Debug)]
 pub struct Parts<'a> {
-    /// The HTML, with placeholders for the other parts: `@POLICY@`, `@TITLE@`, `@STYLE@`, `@DATA@` and `@SCRIPT@`.
+    /// The HTML, with placeholders for the other parts: `@POLICY@`, `@TITLE@`, `@STYLE@`, `@DATA@`
+    /// and `@SCRIPT@`.
     pub markup: &'a str,
     /// The style sheet.
     pub style: &'a str,
@@ -57,9 +58,10 @@ impl Parts<'_> {
     /// Panics if the markup contains an unknown placeholder.
     pub fn with(&self, title: &str, data: &str) -> String {
         let Parts { markup, style, script, .. } = *self;
-        let mut page = String::with_capacity(markup.len() + style.len() + script.len() + data.len() + 1_000);
-        // Each placeholder is replaced once and the replacement is not searched again, because a trace may contain the
-        // name of a placeholder.
+        let mut page =
+            String::with_capacity(markup.len() + style.len() + script.len() + data.len() + 1_000);
+        // Each placeholder is replaced once and the replacement is not searched again, because a
+        // trace may contain the name of a placeholder.
         for (number, part) in markup.split('@').enumerate() {
             match (number % 2, part) {
                 (0, markup) => page += markup,
@@ -77,8 +79,8 @@ impl Parts<'_> {
     fn policy(&self) -> String {
         let hash = |content: &str| BASE64_STANDARD.encode(Hash::hash(content.as_bytes()));
         format!(
-            "default-src 'none'; script-src 'sha256-{}'; style-src 'sha256-{}'; img-src data:; {}base-uri 'none'; \
-             form-action 'none'",
+            "default-src 'none'; script-src 'sha256-{}'; style-src 'sha256-{}'; img-src data:; \
+             {}base-uri 'none'; form-action 'none'",
             hash(self.script),
             hash(self.style),
             if self.asks { "connect-src 'self'; " } else { "" }
@@ -91,7 +93,8 @@ fn escape_html(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 
-/// Escapes JSON for a script element. `<` occurs only within strings, where `\u003c` has the same meaning.
+/// Escapes JSON for a script element. `<` occurs only within strings, where `\u003c` has the same
+/// meaning.
 fn escape_json(json: &str) -> String {
     json.replace('<', "\\u003c").replace('\u{2028}', "\\u2028").replace('\u{2029}', "\\u2029")
 }

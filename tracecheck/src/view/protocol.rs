@@ -20,13 +20,16 @@ pub(super) fn outermost_spans(records: &[Record]) -> Vec<(usize, usize)> {
     records.iter().enumerate().filter_map(root).collect()
 }
 
-/// Returns the index and the fields of each Published record. Values are text, because JavaScript rounds large numbers.
+/// Returns the index and the fields of each Published record. Values are text, because JavaScript
+/// rounds large numbers.
 pub(super) fn published_fields(records: &[Record]) -> Vec<(usize, Vec<(String, String)>)> {
-    let text_of = |value: &serde_json::Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let text_of =
+        |value: &serde_json::Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let fields = |(index, record): (usize, &Record)| match &record.event {
-        Event::Published { fields } => {
-            Some((index, fields.iter().map(|(name, value)| (name.clone(), text_of(value))).collect()))
-        }
+        Event::Published { fields } => Some((
+            index,
+            fields.iter().map(|(name, value)| (name.clone(), text_of(value))).collect(),
+        )),
         _ => None,
     };
     records.iter().enumerate().filter_map(fields).collect()

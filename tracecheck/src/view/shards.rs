@@ -31,10 +31,14 @@ struct GroupData {
 impl ShardChanges {
     pub(super) fn add(&mut self, record: &Record) {
         self.shards.observe(record);
-        let changed =
-            self.shards.transitions.iter().filter(|change| change.statuses().0 != change.statuses().1);
-        self.changes
-            .extend(changed.map(|change| (self.records, change.group, change.shard, change.after.status)));
+        let changed = self
+            .shards
+            .transitions
+            .iter()
+            .filter(|change| change.statuses().0 != change.statuses().1);
+        self.changes.extend(
+            changed.map(|change| (self.records, change.group, change.shard, change.after.status)),
+        );
         self.records += 1;
     }
 
@@ -46,8 +50,10 @@ impl ShardChanges {
         focus: Option<Shard>,
     ) -> ShardData {
         let group = |(id, servers): (GroupId, &[_])| {
-            let changes =
-                self.changes.iter().filter(|(index, group, ..)| *group == id && *index < skipped + count);
+            let changes = self
+                .changes
+                .iter()
+                .filter(|(index, group, ..)| *group == id && *index < skipped + count);
             GroupData {
                 name: id.to_string(),
                 lanes: servers
@@ -55,7 +61,9 @@ impl ShardChanges {
                     .filter_map(|server| nodes.lane(tracecheck_schema::Node::Server(*server)))
                     .collect(),
                 changes: changes
-                    .map(|(index, _, shard, status)| (index.saturating_sub(skipped), *shard, *status))
+                    .map(|(index, _, shard, status)| {
+                        (index.saturating_sub(skipped), *shard, *status)
+                    })
                     .collect(),
             }
         };

@@ -33,7 +33,11 @@ struct ViolatedRule {
 }
 
 impl Summary {
-    pub(super) fn new(verdicts: &Verdicts, violations: &[Violation], records: &[Record]) -> Summary {
+    pub(super) fn new(
+        verdicts: &Verdicts,
+        violations: &[Violation],
+        records: &[Record],
+    ) -> Summary {
         let indexes: FxHashMap<Stamp, usize> = if violations.is_empty() {
             FxHashMap::default()
         } else {
@@ -49,7 +53,11 @@ impl Summary {
                 .witnesses
                 .iter()
                 .map(|witness| {
-                    (indexes.get(&witness.at).copied(), witness.at.to_string(), witness.note.clone())
+                    (
+                        indexes.get(&witness.at).copied(),
+                        witness.at.to_string(),
+                        witness.note.clone(),
+                    )
                 })
                 .collect(),
         };
@@ -58,7 +66,9 @@ impl Summary {
         let mut unknown = Vec::new();
         for (info, verdict) in verdicts.iter() {
             match verdict {
-                Verdict::Pass(met_count) => (passed, obligations) = (passed + 1, obligations + met_count),
+                Verdict::Pass(met_count) => {
+                    (passed, obligations) = (passed + 1, obligations + met_count)
+                }
                 Verdict::Unknown(reason) => unknown.push((info.id, reason.clone())),
                 Verdict::Vacuous | Verdict::Fail(_) => {}
             }

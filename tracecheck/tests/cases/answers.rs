@@ -56,7 +56,9 @@ impl Script {
 
     /// The response is in flight when the client gives up, so K6 reports nothing.
     fn answer_lost(&mut self, server: u8, observed: &str) -> Script {
-        self.result(server, GET, &get_call(), value(observed)).returns(GET, KvOutcome::Unknown {}).closed()
+        self.result(server, GET, &get_call(), value(observed))
+            .returns(GET, KvOutcome::Unknown {})
+            .closed()
     }
 }
 
@@ -78,42 +80,48 @@ fn violation_cases() -> Cases {
     };
     Cases::of("K4")
         .fail("a write is answered before it is committed", with_proposal().answers(PUT, &call, 1, done()).closed(),
-            "s1 responded to c1/1 (`put x = \"a\"`) with ok, but no coordinator had committed an entry containing \
-             this operation.",
+            "s1 responded to c1/1 (`put x = \"a\"`) with ok, but no coordinator had committed an \
+             entry containing this operation.",
             &["s1#18 the response"])
         .fail("a server that could not know about the commit",
             put_executed().resend_to(PUT, &call, 3).answers(PUT, &call, 3, done()).closed(),
-            "s3 responded to c1/1 (`put x = \"a\"`) with ok, before it could know that s1 had committed it as entry 2.",
+            "s3 responded to c1/1 (`put x = \"a\"`) with ok, before it could know that s1 had \
+             committed it as entry 2.",
             &["s1#21 a commit that it could not have known about", "s3#4 the response"])
         .fail("a coordinator answers a get without a confirmation", get_received().answer_lost(1, "a"),
-            "s1 responded to c1/2 (`get x`) with \"a\", but no entry containing this operation was committed, and \
-             no quorum had confirmed the coordinator's leadership since the get was invoked.",
+            "s1 responded to c1/2 (`get x`) with \"a\", but no entry containing this operation was \
+             committed, and no quorum had confirmed the coordinator's leadership since the get was \
+             invoked.",
             &["s1#28 the response"])
         .fail("a confirmation older than the get",
             put_answered().confirm_leadership(2).arrives(GET, &get_call(), 1).read_point(1, 2).answer_lost(1, "a"),
-            "s1 responded to c1/2 (`get x`) with \"a\", but since the get was invoked, only 1 of 3 servers (s1) had confirmed that s1 is the coordinator of term 1; a quorum is 2.",
+            "s1 responded to c1/2 (`get x`) with \"a\", but since the get was invoked, only 1 of 3 \
+             servers (s1) had confirmed that s1 is the coordinator of term 1; a quorum is 2.",
             &["s1#31 treats its leadership as confirmed", "s1#32 the response"])
         .fail("a confirmation of an older get",
             put_answered().confirm_leadership(2).read_point(1, 2).arrives(GET, &get_call(), 1).answer_lost(1, "a"),
-            "s1 responded to c1/2 (`get x`) with \"a\", but no entry containing this operation was committed, and \
-             no quorum had confirmed the coordinator's leadership since the get was invoked.",
+            "s1 responded to c1/2 (`get x`) with \"a\", but no entry containing this operation was \
+             committed, and no quorum had confirmed the coordinator's leadership since the get was \
+             invoked.",
             &["s1#32 the response"])
         .fail("a follower answers a get without a confirmation",
             get_received().resend_to(GET, &get_call(), 3).confirm_leadership(2).read_point(1, 2).answer_lost(3, ""),
-            "s3 responded to c1/2 (`get x`) with \"\", but no entry containing this operation was committed, and \
-             no quorum had confirmed the coordinator's leadership since the get was invoked.",
+            "s3 responded to c1/2 (`get x`) with \"\", but no entry containing this operation was \
+             committed, and no quorum had confirmed the coordinator's leadership since the get was \
+             invoked.",
             &["s3#4 the response"])
         .fail("a new coordinator without an entry of its own term", new_coordinator().answer_lost(2, ""),
-            "s2 responded to c1/2 (`get x`) with \"\", but s2 had not yet committed an entry from its current term 2.",
+            "s2 responded to c1/2 (`get x`) with \"\", but s2 had not yet committed an entry from \
+             its current term 2.",
             &["s2#27 confirms the read too early", "s2#28 the response"])
         .fail("a confirmed index older than the get",
             get_received().confirm_leadership(2).read_point(1, 1).answer_lost(1, ""),
-            "s1 responded to c1/2 (`get x`) with \"\", but s1 confirmed the read only up to entry 1, \
-             even though it had committed entries up to 2 when the get was invoked.",
+            "s1 responded to c1/2 (`get x`) with \"\", but s1 confirmed the read only up to entry \
+             1, even though it had committed entries up to 2 when the get was invoked.",
             &["s1#31 confirms the read for an older index", "s1#32 the response"])
         .fail("a follower that has not applied all entries", with_stale_read().answer_lost(2, ""),
-            "s2 responded to c1/2 (`get x`) with \"\", but it had applied entries only up to 1, even though \
-             entries up to 2 were committed.",
+            "s2 responded to c1/2 (`get x`) with \"\", but it had applied entries only up to 1, \
+             even though entries up to 2 were committed.",
             &["s1#33 confirms the read up to this index", "s2#22 the response"])
 }
 
@@ -122,13 +130,20 @@ fn forwarded_by_s2() -> Script {
     let (call, read) = (put_call(), get_call());
     let mut script = Script::coordinated();
     script.arrives(PUT, &call, 2).forward(2, 1, PUT, &call).commits((2, 1, 12));
-    script.executes(1, (2, 12), PUT, &call, done()).result(1, PUT, &call, done()).answer_forward(1, 2, PUT);
+    script
+        .executes(1, (2, 12), PUT, &call, done())
+        .result(1, PUT, &call, done())
+        .answer_forward(1, 2, PUT);
     script
         .answers(PUT, &call, 2, done())
         .arrives(GET, &read, 2)
         .forward(2, 1, GET, &read)
         .confirm_leadership(2);
-    script.read_point(1, 2).result(1, GET, &read, value("a")).answer_forward(1, 2, GET).respond_to_get(2, "a")
+    script
+        .read_point(1, 2)
+        .result(1, GET, &read, value("a"))
+        .answer_forward(1, 2, GET)
+        .respond_to_get(2, "a")
 }
 
 /// s2 confirms a get, and s1 begins to change the voters before it responds.
@@ -138,11 +153,16 @@ fn confirmed_before_change(voters: &[u8]) -> Script {
     script.heartbeat(1, 3, 1).respond_to_get(1, "a")
 }
 
-/// The step that commits the first no-op also confirms a get, which is why the records are in this order.
+/// The step that commits the first no-op also confirms a get, which is why the records are in this
+/// order.
 fn read_confirmed_with_no_op() -> Script {
     let no_op = [(1, 1, 0)];
     let mut script = Script::with_leader();
-    script.begin(1).arrives(PUT, &get_call(), 1).write(1, &no_op).set(1, |state| state.commit_index = 1);
+    script
+        .begin(1)
+        .arrives(PUT, &get_call(), 1)
+        .write(1, &no_op)
+        .set(1, |state| state.commit_index = 1);
     script.replicate(1, 2, 1, (0, 0), &no_op).read_point(1, 1).commit(1, 1, &no_op);
     script.answers(PUT, &get_call(), 1, value("")).closed()
 }

@@ -48,7 +48,11 @@ fn stale_follower() -> Script {
 
 /// s1 sends `entries` after `prev`. s2 writes nothing and acknowledges entries up to `matched`.
 fn acknowledged(prev: (u64, u64), entries: &[Entry], matched: u64) -> Script {
-    stale_follower().append(1, 2, 3, prev, entries).appended(1, 2, 3).agree(2, 1, 3, matched).clone()
+    stale_follower()
+        .append(1, 2, 3, prev, entries)
+        .appended(1, 2, 3)
+        .agree(2, 1, 3, matched)
+        .clone()
 }
 
 /// New entries, the same message again, and a message without entries.
@@ -64,7 +68,13 @@ fn acknowledged_again() -> Script {
 fn reordered() -> Script {
     let entries = [(1, 1, 0), (2, 1, 12)];
     let mut script = Script::with_leader();
-    script.write(1, &entries).append(1, 2, 1, (0, 0), &entries[..1]).append(1, 2, 1, (0, 0), &entries);
+    script.write(1, &entries).append(1, 2, 1, (0, 0), &entries[..1]).append(
+        1,
+        2,
+        1,
+        (0, 0),
+        &entries,
+    );
     script.log(2, 2, 1).appended(1, 2, 1).write(2, &entries).agree(2, 1, 1, 2);
     script.recv_earlier(2, 1, 1, &[tracecheck::schema::Timer::Election]).agree(2, 1, 1, 1).end()
 }
@@ -116,7 +126,10 @@ fn overwritten(prev: (u64, u64), entries: &[Entry], from: u64, written: &[Entry]
 /// s1 is simulated by the test, so no record shows the contents of its message.
 fn truncated_after_simulated_leader(written: Entry) -> Script {
     let mut script = Script::of(3).scripted(1);
-    script.start_with(2, 1, &OLD_ENTRIES).send(1, Kind::AppendRequest, 2, 3).log(2, written.0, written.1);
+    script
+        .start_with(2, 1, &OLD_ENTRIES)
+        .send(1, Kind::AppendRequest, 2, 3)
+        .log(2, written.0, written.1);
     script.appended(1, 2, 3).write(2, &[written]).end()
 }
 

@@ -8,7 +8,8 @@ pub(super) fn cases() -> Vec<Cases> {
     vec![leader_commits(), follower_commits()]
 }
 
-/// Figure 8 (c): s1 is the leader again, in term 4. Its entry 2, from term 2, is on s1, s2 and s3; only s1 has entry 3.
+/// Figure 8 (c): s1 is the leader again, in term 4. Its entry 2, from term 2, is on s1, s2 and s3;
+/// only s1 has entry 3.
 fn figure_8() -> Script {
     let old = [(1, 1, 11), (2, 2, 22)];
     let mut script = Script::of(5);
@@ -20,7 +21,8 @@ fn figure_8() -> Script {
 
 const FIRST: Entry = (1, 1, 0);
 
-/// With real disks, s1 commits an entry that is on s2's disk and, if `sync_leader` is set, also on its own disk.
+/// With real disks, s1 commits an entry that is on s2's disk and, if `sync_leader` is set, also on
+/// its own disk.
 fn commit_with_real_disks(sync_leader: bool) -> Script {
     let mut script = Script::started(3).with_real_disks();
     script.election(1, 2, 1).write(1, &[FIRST]).replicate(1, 2, 1, (0, 0), &[FIRST]);
@@ -30,8 +32,8 @@ fn commit_with_real_disks(sync_leader: bool) -> Script {
     script.commit(1, 1, &[FIRST]).end()
 }
 
-/// s1 is the leader of term 2 and sends an entry from term 1 to s2, which is simulated by the test. s2 acknowledges the
-/// entry, and s1 commits it.
+/// s1 is the leader of term 2 and sends an entry from term 1 to s2, which is simulated by the test.
+/// s2 acknowledges the entry, and s1 commits it.
 fn old_entry_on_simulated_server() -> Script {
     let old = [(1, 1, 11)];
     let mut script = Script::of(3).scripted(2);
@@ -57,8 +59,8 @@ fn leader_commits() -> Cases {
             &["s1#10 copy 1: entry 1 of term 1", "s1#11 committed"])
         .fail("Figure 8: an entry of an earlier term is committed by counting",
             figure_8().commit(1, 4, &[(1, 1, 11)]).end(),
-            "s1 committed entry 1 from the earlier term 1 when 1 of 5 servers had a later entry from its current \
-             term 4 (s1); a quorum is 3.",
+            "s1 committed entry 1 from the earlier term 1 when 1 of 5 servers had a later entry \
+             from its current term 4 (s1); a quorum is 3.",
             &["s1#13 copy 1: entry 3 of term 4", "s1#17 committed"])
         .fail("an acknowledgement that has not arrived",
             with_first_entry().copy(1, 2, 1, (0, 0), &[FIRST]).commit(1, 1, &[FIRST]).end(),
@@ -74,8 +76,8 @@ fn leader_commits() -> Cases {
             figure_8().replicate(1, 3, 4, (2, 2), &[(3, 4, 43)]).replicate(1, 2, 4, (2, 2), &[(3, 4, 43)])
                 .commit(1, 4, &[(1, 1, 11), (2, 2, 22), (3, 4, 43)]).end(), 3)
         .fail("an entry of an earlier term, acknowledged by a server simulated by the test", old_entry_on_simulated_server(),
-            "s1 committed entry 1 from the earlier term 1 when 1 of 3 servers had a later entry from its current \
-             term 2 (s1); a quorum is 2.",
+            "s1 committed entry 1 from the earlier term 1 when 1 of 3 servers had a later entry \
+             from its current term 2 (s1); a quorum is 2.",
             &["s1#11 copy 1: entry 2 of term 2", "s1#15 committed"])
         .pass("a copy on a server simulated by the test", with_scripted_server(), 1)
         .unknown("a write is missing", with_missing_record(), "may include replicas of entry 1")
@@ -83,26 +85,29 @@ fn leader_commits() -> Cases {
 
 const ENTRIES: [Entry; 2] = [FIRST, (2, 1, 12)];
 
-/// s1 has committed entry 2 from term 1. At that index, s3 has a leftover entry from term 2 with the same operation.
+/// s1 has committed entry 2 from term 1. At that index, s3 has a leftover entry from term 2 with
+/// the same operation.
 fn leftover_entry() -> Script {
     let own_entries = [(1, 1, 11), (2, 1, 12), (3, 3, 0)];
     let mut script = Script::of(3);
     script.start(1).start(2).start_with(3, 2, &[(1, 1, 11), (2, 2, 12)]).term(1, 2).term(2, 2);
-    script.election(1, 2, 3).write(1, &own_entries).replicate(1, 2, 3, (0, 0), &own_entries).commit(
-        1,
-        3,
-        &own_entries,
-    );
+    script
+        .election(1, 2, 3)
+        .write(1, &own_entries)
+        .replicate(1, 2, 3, (0, 0), &own_entries)
+        .commit(1, 3, &own_entries);
     script.heartbeat(1, 3, 3).learn_commit(3, 3, &[(1, 1, 11), (2, 2, 12)]).end()
 }
 
-/// s1, which is simulated by the test, sends entry 1 with this leaderCommit. s2 has a leftover entry at index 2, and
-/// treats `entries` as committed.
+/// s1, which is simulated by the test, sends entry 1 with this leaderCommit. s2 has a leftover
+/// entry at index 2, and treats `entries` as committed.
 fn received_commit(commit: u64, entries: &[Entry]) -> Script {
     let mut script = Script::of(3).scripted(1);
     script.start_with(2, 1, &[(1, 1, 11), (2, 1, 12)]);
     script.set(1, |state| (state.term, state.role, state.commit_index) = (2, Role::Leader, commit));
-    script.append(1, 2, 2, (0, 0), &[(1, 1, 11)]).set(2, |state| state.commit_index = entries.len() as u64);
+    script
+        .append(1, 2, 2, (0, 0), &[(1, 1, 11)])
+        .set(2, |state| state.commit_index = entries.len() as u64);
     script.appended(1, 2, 2).agree(2, 1, 2, 1);
     script
         .each(entries, |script, &(index, entry_term, operation)| {
@@ -125,20 +130,25 @@ fn follower_commits() -> Cases {
             "s2 treated entry 1 of term 1 as committed in term 1, but no leader had committed it.",
             &["s2#9 treats entry 1 as committed"])
         .fail("before the follower could know", Script::committed(&[FIRST]).learn_commit(2, 1, &[FIRST]).end(),
-            "s2 treated entry 1 as committed in term 1, before it could know that s1 had committed it.",
+            "s2 treated entry 1 as committed in term 1, before it could know that s1 had committed \
+             it.",
             &["s1#14 s2 could not have known about this commit", "s2#9 treats entry 1 as committed"])
         .fail("a leftover entry of another leader", leftover_entry(),
-            "s3 treated its entry 2 of term 2 as committed, but s1 had committed a different entry 2, of term 1.",
+            "s3 treated its entry 2 of term 2 as committed, but s1 had committed a different entry \
+             2, of term 1.",
             &["s1#15 entry 2 of term 1", "s3#5 treats entry 2 as committed"])
         .fail("beyond the last new entry of a simulated leader", received_commit(2, &[(1, 1, 11), (2, 1, 12)]),
-            "s2 treated entry 2 as committed, but had verified its log against s1's only up to entry 1.",
+            "s2 treated entry 2 as committed, but had verified its log against s1's only up to \
+             entry 1.",
             &["s1#1 entries up to 1, leaderCommit 2", "s2#6 treats entry 2 as committed"])
         .fail("beyond the leaderCommit of a simulated leader", received_commit(0, &[(1, 1, 11)]),
-            "s2 treated entry 1 as committed, but the highest leaderCommit that it had received from s1 was 0.",
+            "s2 treated entry 1 as committed, but the highest leaderCommit that it had received \
+             from s1 was 0.",
             &["s1#1 entries up to 1, leaderCommit 0", "s2#5 treats entry 1 as committed"])
         .pass("up to the leaderCommit of a simulated leader", received_commit(2, &[(1, 1, 11)]), 1)
         .pass("after the leader", with_commit().end(), 2)
-        // A later leader, which has not committed anything yet, sends s3 a commit index from an earlier term.
+        // A later leader, which has not committed anything yet, sends s3 a commit index from an
+        // earlier term.
         .pass("from a later leader",
             with_commit().election(2, 3, 2).replicate(2, 3, 2, (0, 0), &ENTRIES).heartbeat(2, 3, 2)
                 .learn_commit(3, 2, &[FIRST]).end(), 3)

@@ -11,7 +11,13 @@ fn vote_requested() -> Script {
 
 /// s2 acknowledges entries up to 7, and its disk has entries up to `on_disk`.
 fn acknowledge_entries(on_disk: u64) -> Script {
-    Script::started(3).with_real_disks().log(2, on_disk, 1).sync(2).log(2, 7, 1).reply(2, 1, 0, 7).end()
+    Script::started(3)
+        .with_real_disks()
+        .log(2, on_disk, 1)
+        .sync(2)
+        .log(2, 7, 1)
+        .reply(2, 1, 0, 7)
+        .end()
 }
 
 /// s2 has three entries from term 1 on disk, replaces the third, and acknowledges the new entry.
@@ -44,7 +50,10 @@ fn install_snapshot(synced: bool) -> Script {
         let kind = Kind::InstallRequest;
         let from = s(1);
         let to = s(2);
-        script.emit(from, Event::Send { kind, to, term: 1, votes_for: None, match_index: None, says: chunk });
+        script.emit(
+            from,
+            Event::Send { kind, to, term: 1, votes_for: None, match_index: None, says: chunk },
+        );
         script.recv(2, 1);
         if let Event::Recv { says, .. } = &mut script.last().event {
             *says = chunk;
@@ -56,14 +65,27 @@ fn install_snapshot(synced: bool) -> Script {
             let snap_index = 5;
             script.emit(
                 to,
-                Event::Durable { term: 1, voted_for: None, last_index: 5, last_term: 1, snap_index },
+                Event::Durable {
+                    term: 1,
+                    voted_for: None,
+                    last_index: 5,
+                    last_term: 1,
+                    snap_index,
+                },
             );
         }
         let kind = Kind::InstallReply;
         let details = Some(details);
         script.emit(
             to,
-            Event::Send { kind, to: from, term: 1, votes_for: None, match_index: None, says: details },
+            Event::Send {
+                kind,
+                to: from,
+                term: 1,
+                votes_for: None,
+                match_index: None,
+                says: details,
+            },
         );
     }
     script.end()
@@ -124,8 +146,8 @@ pub(super) fn cases() -> Vec<Cases> {
             with_real_disks().term(2, 7).send(2, Kind::PreVoteReply, 1, 5).end(), 1)
         .pass("restored state counts as synced",
             with_real_disks().campaign(1, 4).vote(2, 4, 1).sync(2).restart(2, restored).send_vote(2, 1, 4).end(), 1)
-        // A single sync covers both the entries acknowledged in term 1 and the entries from the leader of term 2 that
-        // replaced them.
+        // A single sync covers both the entries acknowledged in term 1 and the entries from the
+        // leader of term 2 that replaced them.
         .pass("entries that were replaced in a later term",
             with_real_disks().log(2, 3, 1).term(2, 2).sync(2).reply(2, 1, 1, 7).end(), 1)
         .vacuous("assumed durability", Script::started(3).send(1, Kind::AppendReply, 2, 0).end())

@@ -44,7 +44,10 @@ fn every_operation() -> Script {
         (10, cas("x", "e", "f"), swapped(false)),
     ];
     let executed_by = |server| {
-        operations.iter().cloned().map(move |(number, call, outcome)| (server, number, call, outcome))
+        operations
+            .iter()
+            .cloned()
+            .map(move |(number, call, outcome)| (server, number, call, outcome))
     };
     executed(&executed_by(1).chain(executed_by(2)).collect::<Vec<_>>())
 }
@@ -63,7 +66,10 @@ fn abandoned(outcome: KvOutcome, observed: &str) -> Script {
         &put("x", "a"),
         outcome,
     );
-    script.invoke(op(1, 3), &get("x")).executes(1, (3, 103), op(1, 3), &get("x"), value(observed)).closed()
+    script
+        .invoke(op(1, 3), &get("x"))
+        .executes(1, (3, 103), op(1, 3), &get("x"), value(observed))
+        .closed()
 }
 
 #[rustfmt::skip]
@@ -75,8 +81,8 @@ fn result_cases() -> Cases {
                 (1, 2, cas("x", "a", "b"), swapped(true)),
                 (1, 2, cas("x", "a", "b"), swapped(false)),
             ]),
-            "s1 executed c1/2 (`cas x \"a\" -> \"b\"`) again, as entry 3, and returned not swapped; the \
-             first time, as entry 2, the result was swapped.",
+            "s1 executed c1/2 (`cas x \"a\" -> \"b\"`) again, as entry 3, and returned not \
+             swapped; the first time, as entry 2, the result was swapped.",
             &["s1#3 executed first", "s1#4 executed"])
         .fail("a repeated compare-and-swap returns ok",
             executed(&[
@@ -85,13 +91,13 @@ fn result_cases() -> Cases {
                 (1, 2, cas("x", "a", "b"), done()),
                 (1, 3, get("x"), value("b")),
             ]),
-            "s1 executed c1/2 (`cas x \"a\" -> \"b\"`) again, as entry 3, and returned ok; the first time, \
-             as entry 2, the result was swapped.",
+            "s1 executed c1/2 (`cas x \"a\" -> \"b\"`) again, as entry 3, and returned ok; the \
+             first time, as entry 2, the result was swapped.",
             &["s1#3 executed first", "s1#4 executed"])
         .fail("a repeated put returns unknown",
             executed(&[(1, 1, put("x", "a"), done()), (1, 1, put("x", "a"), KvOutcome::Unknown {})]),
-            "s1 executed c1/1 (`put x = \"a\"`) again, as entry 2, and returned unknown; the first time, as \
-             entry 1, the result was ok.",
+            "s1 executed c1/1 (`put x = \"a\"`) again, as entry 2, and returned unknown; the first \
+             time, as entry 1, the result was ok.",
             &["s1#2 executed first", "s1#3 executed"])
         .fail("a failed compare-and-swap succeeds when repeated",
             executed(&[
@@ -99,18 +105,18 @@ fn result_cases() -> Cases {
                 (1, 2, cas("x", "b", "c"), swapped(false)),
                 (1, 2, cas("x", "b", "c"), swapped(true)),
             ]),
-            "s1 executed c1/2 (`cas x \"b\" -> \"c\"`) again, as entry 3, and returned swapped; the first \
-             time, as entry 2, the result was not swapped.",
+            "s1 executed c1/2 (`cas x \"b\" -> \"c\"`) again, as entry 3, and returned swapped; \
+             the first time, as entry 2, the result was not swapped.",
             &["s1#3 executed first", "s1#4 executed"])
         .fail("an append is applied twice",
             executed(&[(1, 1, append("x", "a"), done()), (1, 2, get("x"), value("aa"))]),
-            "s1 executed entry 2, c1/2 (`get x`), and returned \"aa\", but the correct result at that point \
-             in the log is \"a\".",
+            "s1 executed entry 2, c1/2 (`get x`), and returned \"aa\", but the correct result at \
+             that point in the log is \"a\".",
             &["s1#3 executed"])
         .fail("one server has a different state",
             executed(&[(1, 1, get("x"), value("")), (2, 1, get("x"), value("a"))]),
-            "s2 executed entry 1, c1/1 (`get x`), and returned \"a\", but the correct result at that point \
-             in the log is \"\".",
+            "s2 executed entry 1, c1/1 (`get x`), and returned \"a\", but the correct result at \
+             that point in the log is \"\".",
             &["s2#2 executed"])
         .fail("an older write is executed again, another one has no effect",
             executed(&[
@@ -122,8 +128,8 @@ fn result_cases() -> Cases {
                 (1, 3, append("x", "c"), done()),
                 (1, 4, get("x"), value("abcbc")),
             ]),
-            "s1 executed c1/2 (`append x += \"b\"`) twice, as entries 3 and 5: c1/4 (`get x`) then returned \
-             \"abcbc\" instead of \"abc\".",
+            "s1 executed c1/2 (`append x += \"b\"`) twice, as entries 3 and 5: c1/4 (`get x`) then \
+             returned \"abcbc\" instead of \"abc\".",
             &["s1#4 c1/2 is first executed", "s1#5 in between: `append x += \"c\"` from the same client",
                 "s1#6 c1/2 is executed again", "s1#8 executed"])
         .fail("a repeated get returns the result of a repeated write",
@@ -133,8 +139,8 @@ fn result_cases() -> Cases {
                 (1, 1, append("x", "a"), done()),
                 (1, 2, get("x"), value("aa")),
             ]),
-            "s1 executed c1/1 (`append x += \"a\"`) twice, as entries 1 and 3: c1/2 (`get x`) then returned \
-             \"aa\" instead of \"a\".",
+            "s1 executed c1/1 (`append x += \"a\"`) twice, as entries 1 and 3: c1/2 (`get x`) then \
+             returned \"aa\" instead of \"a\".",
             &["s1#2 c1/1 is first executed", "s1#3 in between: `get x` from the same client",
                 "s1#4 c1/1 is executed again", "s1#5 executed"])
         .fail("a compare-and-swap fails because a put was executed again",
@@ -144,8 +150,8 @@ fn result_cases() -> Cases {
                 (1, 1, put("x", "a"), done()),
                 (1, 3, cas("x", "b", "c"), swapped(false)),
             ]),
-            "s1 executed c1/1 (`put x = \"a\"`) twice, as entries 1 and 3: c1/3 (`cas x \"b\" -> \"c\"`) \
-             then returned not swapped instead of swapped.",
+            "s1 executed c1/1 (`put x = \"a\"`) twice, as entries 1 and 3: c1/3 (`cas x \"b\" -> \
+             \"c\"`) then returned not swapped instead of swapped.",
             &["s1#2 c1/1 is first executed", "s1#3 in between: `put x = \"b\"` from the same client",
                 "s1#4 c1/1 is executed again", "s1#5 executed"])
         .pass("an abandoned write is executed after a later get", abandoned(done(), "a"), 3)
@@ -199,7 +205,8 @@ fn log_cases() -> Cases {
             "s1 executed a different operation at index 2 from the one that Raft had applied.",
             &["s1#20 applied", "s1#21 executed"])
         .fail("two operations for one entry", commit_propagated().executes_second(2, (2, 12)).closed(),
-            "s2 executed c1/2 (`put x = \"b\"`) as entry 2, but s1 had executed c1/1 (`put x = \"a\"`) there.",
+            "s2 executed c1/2 (`put x = \"b\"`) as entry 2, but s1 had executed c1/1 (`put x = \
+             \"a\"`) there.",
             &["s1#21 executed first", "s2#17 executed"])
         .pass("two entries applied in one step, and one not executed before the end",
             both_committed().executes_first(1).executes_second(1, (3, 13)).commits((4, 1, 12)).closed(), 2)
@@ -209,13 +216,18 @@ fn log_cases() -> Cases {
 }
 
 fn digest(pairs: &[(&str, &str)]) -> u64 {
-    state_digest(&pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect())
+    state_digest(
+        &pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect(),
+    )
 }
 
 impl Script {
     /// s2 restarts with a snapshot up to this index.
     fn restore_snapshot(&mut self, index: u64, pairs: &[(&str, &str)]) -> &mut Script {
-        self.restart_without_disk_record(2, State { term: 1, last_index: 3, last_term: 1, ..INITIAL_STATE });
+        self.restart_without_disk_record(
+            2,
+            State { term: 1, last_index: 3, last_term: 1, ..INITIAL_STATE },
+        );
         self.emit(s(2), Event::StateRestored { index, digest: digest(pairs) })
     }
 }
@@ -245,9 +257,9 @@ let read = get("x");
         .arrives(op(1, 2), &read, 1).result(1, op(1, 2), &read, value("b")).closed();
     Cases::of("K5")
         .fail("a get shows that a write was executed again after a snapshot", after_restoring,
-            "s1 executed c1/1 (`append x += \"a\"`) again after it had installed a snapshot, as entry 2, \
-             even though it had already been executed as entry 1: c1/2 (`get x`) then returned \"aa\" instead \
-             of \"a\".",
+            "s1 executed c1/1 (`append x += \"a\"`) again after it had installed a snapshot, as \
+             entry 2, even though it had already been executed as entry 1: c1/2 (`get x`) then \
+             returned \"aa\" instead of \"a\".",
             &["s1#2 c1/1 is first executed", "s1#4 c1/1 is executed again", "s1#7 the response"])
         .fail("a get returns a value that was never written", value_never_written,
             "s1 responded to c1/2 (`get x`) with \"b\", a value that x has never had.",
@@ -260,7 +272,8 @@ let read = get("x");
             &["s1#30 a snapshot with index 3"])
         .pass("a snapshot of the state before the last entry", save_state(2, &[("x", "a")]), 3)
         .fail("restored data that is too new", both_executed().restore_snapshot(2, &[("x", "b")]).closed(),
-            "s2 restored a snapshot with index 2, but the restored data is not the state after entry 2.",
+            "s2 restored a snapshot with index 2, but the restored data is not the state after \
+             entry 2.",
             &["s2.2#2 restored"])
         .pass("restored data at several indexes",
             both_executed().restore_snapshot(3, &[("x", "b")]).restore_snapshot(2, &[("x", "a")])

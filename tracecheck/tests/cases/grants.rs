@@ -15,8 +15,8 @@ fn granted(candidate: (u64, u64), voter: (u64, u64)) -> Script {
     script.campaign(1, 4).grant(1, 2, 4).clone()
 }
 
-/// The vote is lost in a crash before it reaches the disk, and is then granted again to a candidate with a different
-/// log.
+/// The vote is lost in a crash before it reaches the disk, and is then granted again to a candidate
+/// with a different log.
 fn granted_again() -> Script {
     let entries = [(1, 1, 11), (2, 1, 12)];
     Script::started(3)
@@ -36,25 +36,27 @@ fn granted_again() -> Script {
 fn inconsistent_candidate() -> Script {
     let mut script = Script::started(3).scripted(1);
     script.log(3, 5, 3).term(1, 4).timeout(3);
-    script.request_votes(1, 4).send(1, Kind::VoteRequest, 2, 4).log(1, 9, 3).request_votes(1, 4).send(
-        1,
-        Kind::VoteRequest,
-        3,
-        4,
-    );
-    script.each([2, 3], |script, voter| script.vote(voter, 4, 1).recv(voter, 1).confirm(voter, 1, 4)).end()
+    script
+        .request_votes(1, 4)
+        .send(1, Kind::VoteRequest, 2, 4)
+        .log(1, 9, 3)
+        .request_votes(1, 4)
+        .send(1, Kind::VoteRequest, 3, 4);
+    script
+        .each([2, 3], |script, voter| script.vote(voter, 4, 1).recv(voter, 1).confirm(voter, 1, 4))
+        .end()
 }
 
 #[rustfmt::skip]
 fn up_to_date_cases() -> Cases {
     Cases::of("E7")
         .fail("a shorter log", granted((2, 3), (3, 3)).end(),
-            "s2 voted for s1 in term 4, even though s1's log was less up to date: it ends with entry 2 of \
-             term 3, but s2's log ends with entry 3 of term 3.",
+            "s2 voted for s1 in term 4, even though s1's log was less up to date: it ends with \
+             entry 2 of term 3, but s2's log ends with entry 3 of term 3.",
             &["s1#5 s1's log ends with entry 2 of term 3", "s2#3 s2's log ends with entry 3 of term 3"])
         .fail("a longer log that ends with an older term", granted((9, 2), (3, 3)).end(),
-            "s2 voted for s1 in term 4, even though s1's log was less up to date: it ends with entry 9 of \
-             term 2, but s2's log ends with entry 3 of term 3.",
+            "s2 voted for s1 in term 4, even though s1's log was less up to date: it ends with \
+             entry 9 of term 2, but s2's log ends with entry 3 of term 3.",
             &["s1#5 s1's log ends with entry 9 of term 2", "s2#3 s2's log ends with entry 3 of term 3"])
         .fail("a vote that is granted again after a crash", granted_again(),
             "s2 voted for s1 in term 4, even though s1's log was less up to date: it is empty, but \
@@ -72,7 +74,11 @@ fn up_to_date_cases() -> Cases {
 }
 
 /// s2 refuses to vote for s1 in term 4. `before` and `change` are applied first.
-fn refused(reason: Option<RejectReason>, before: fn(&mut Script), change: fn(&mut State)) -> Script {
+fn refused(
+    reason: Option<RejectReason>,
+    before: fn(&mut Script),
+    change: fn(&mut State),
+) -> Script {
     Script::started(3)
         .then(before)
         .campaign(1, 4)
@@ -82,7 +88,8 @@ fn refused(reason: Option<RejectReason>, before: fn(&mut Script), change: fn(&mu
         .clone()
 }
 
-/// s2 refuses to vote because it has a live leader, and stays in its term. `before` is applied first.
+/// s2 refuses to vote because it has a live leader, and stays in its term. `before` is applied
+/// first.
 fn refused_for_leader(before: fn(&mut Script)) -> Script {
     Script::started(3)
         .then(before)
@@ -119,43 +126,45 @@ fn valid_refusals() -> Cases {
         .end();
     Cases::of("E10")
         .fail("no reason", refused(None, unchanged, no_change).end(),
-            "s2 refused to vote for s1 in term 4 without a valid reason: it had not voted in that term, and \
-             s1's log is at least as up to date as its own.",
+            "s2 refused to vote for s1 in term 4 without a valid reason: it had not voted in that \
+             term, and s1's log is at least as up to date as its own.",
             &["s2#3 the refusal"])
         .fail("no higher term", refused(Some(HigherTerm), unchanged, no_change).end(),
-            "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is that its \
-             own term was higher, but it was in term 4.",
+            "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is \
+             that its own term was higher, but it was in term 4.",
             &["s2#3 the refusal"])
         .fail("no vote for another candidate", refused(Some(OtherVote), unchanged, no_change).end(),
-            "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is a vote for \
-             another candidate in that term, but it had not voted in that term.",
+            "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is a \
+             vote for another candidate in that term, but it had not voted in that term.",
             &["s2#3 the refusal"])
         .fail("a vote in an older term",
             refused(Some(OtherVote), |script| { script.campaign(3, 2).grant(3, 2, 2).timeout(2); }, no_change).end(),
-            "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is a vote for \
-             another candidate in that term, but its vote for s3 was in an earlier term.",
+            "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is a \
+             vote for another candidate in that term, but its vote for s3 was in an earlier term.",
             &["s2#7 the refusal"])
         .fail("a vote for the same candidate",
             Script::started(3).campaign(1, 4).grant(1, 2, 4).recv_vote(1, 2, 4).refuse(2, 1, 4, Some(OtherVote)).end(),
-            "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is a vote for \
-             another candidate in that term, but it had voted for s1, the same candidate.",
+            "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is a \
+             vote for another candidate in that term, but it had voted for s1, the same candidate.",
             &["s2#3 its only vote in that term", "s2#6 the refusal"])
         .fail("equal logs", refused(Some(LogBehind), unchanged, no_change).end(),
-            "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is that the \
-             candidate's log is less up to date, but s1's log is empty, and s2's log is empty.",
+            "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is \
+             that the candidate's log is less up to date, but s1's log is empty, and s2's log is \
+             empty.",
             &["s1#5 s1's log is empty", "s2#3 the refusal"])
         .fail("no live leader", refused_for_leader(unchanged),
-            "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is a live \
-             leader, but it had not heard from a leader in term 0 since it started.",
+            "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is a \
+             live leader, but it had not heard from a leader in term 0 since it started.",
             &["s2#3 the refusal"])
         .fail("a leader that has been silent for too long",
             refused_for_leader(|script| { script.term(3, 3).heartbeat(3, 2, 3).timeout(2); }),
-            "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is a live \
-             leader (s3), but it had not heard from a leader in term 3 since its election timeout.",
+            "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is a \
+             live leader (s3), but it had not heard from a leader in term 3 since its election \
+             timeout.",
             &["s2#3 no message from a leader since then", "s2#5 the refusal"])
         .fail("the server is a voter", refused(Some(NotVoter), unchanged, no_change).end(),
-            "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is that it is \
-             not a voter, but it is one.",
+            "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is \
+             that it is not a voter, but it is one.",
             &["s2#3 the refusal"])
         .pass("a higher term", refused(Some(HigherTerm), unchanged, |state| state.term = 6).end(), 1)
         .pass("a vote for another candidate", refused(Some(OtherVote), votes_for_s3, no_change).end(), 1)
@@ -167,8 +176,8 @@ fn valid_refusals() -> Cases {
         }), 1)
         .fail("a follower whose leader is from an earlier term",
             refused_for_leader(|script| { script.term(3, 2).heartbeat(3, 2, 2).term(2, 3); }),
-            "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is a live \
-             leader (s3), but it had not heard from a leader in term 3 since it started.",
+            "s2 refused to vote for s1 in term 4 without a valid reason: the recorded reason is a \
+             live leader (s3), but it had not heard from a leader in term 3 since it started.",
             &["s2#4 the refusal"])
         .pass("the server itself is the leader", refused_for_leader(|script| { script.election(2, 3, 3); }), 1)
         .pass("not a voter", refused_as_learner(), 1)

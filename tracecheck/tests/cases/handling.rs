@@ -146,7 +146,11 @@ fn repeated() -> Script {
     let read = get("x");
     let mut script = received();
     script.kv_send(c(1), KvKind::Request, s(1), OP).kv_recv(s(1), c(1)).kv_recv(s(1), c(1));
-    script.received(1, OP, &call).received(1, OP, &call).forward(1, 2, OP, &call).forward(1, 3, OP, &call);
+    script
+        .received(1, OP, &call)
+        .received(1, OP, &call)
+        .forward(1, 2, OP, &call)
+        .forward(1, 3, OP, &call);
     script.result(3, OP, &call, done()).answer_forward(3, 1, OP).result(1, OP, &call, done());
     script.answer(1, OP).answer(1, OP).answer(1, OP).returns(OP, done());
     script.arrives(op(1, 2), &read, 2).answers(op(1, 2), &read, 2, value("a")).closed()
@@ -167,7 +171,8 @@ fn valid_cases() -> Cases {
 #[test]
 fn without_bookkeeping_only_responses_must_be_recorded() {
     let check_fails = |script: Script, required: &[&str]| {
-        let judge = tracecheck::Judge::with_rules(&script.header, &["K3"]).expect("the rule exists");
+        let judge =
+            tracecheck::Judge::with_rules(&script.header, &["K3"]).expect("the rule exists");
         let mut judge = judge.without_bookkeeping(required);
         script.records.iter().any(|record| judge.observe(record).is_some())
     };
@@ -175,5 +180,8 @@ fn without_bookkeeping_only_responses_must_be_recorded() {
     let without_forward = || received().kv_send(s(1), KvKind::Forward, s(2), OP).closed();
     assert!(!check_fails(without_arrival(), &[]) && !check_fails(without_forward(), &["K1"]));
     assert!(check_fails(without_arrival(), &["K3"]) && check_fails(without_forward(), &["K3"]));
-    assert!(check_fails(received().answer(1, OP).closed(), &[]), "a response without a recorded result");
+    assert!(
+        check_fails(received().answer(1, OP).closed(), &[]),
+        "a response without a recorded result"
+    );
 }

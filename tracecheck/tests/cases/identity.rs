@@ -75,7 +75,12 @@ fn retried_request() -> Script {
     let call = call();
     let read = get("x");
     let mut script = unanswered();
-    script.request(OP, 2).received(2, OP, &call).forward(2, 1, OP, &call).result(1, OP, &call, done());
+    script.request(OP, 2).received(2, OP, &call).forward(2, 1, OP, &call).result(
+        1,
+        OP,
+        &call,
+        done(),
+    );
     script.answer_forward(1, 2, OP).answers(OP, &call, 2, done());
     script.arrives(op(1, 3), &read, 3).answers(op(1, 3), &read, 3, value("a")).closed()
 }

@@ -89,7 +89,8 @@ fn clock_cases() -> Cases {
             "The vector clock of s2#2 contains 0 for s1, but the correct value is 2.",
             &["s2#2 the wrong clock"])
         .fail("a clock with an unknown node", with_clock(received(), &[(1, 2), (2, 2), (9, 4)]),
-            "The vector clock of s2#2 contains 4 for s9, which had no earlier records, but the correct value is 0.",
+            "The vector clock of s2#2 contains 4 for s9, which had no earlier records, but the \
+             correct value is 0.",
             &["s2#2 the wrong clock"])
         .pass("a correct clock", with_clock(received(), &[(1, 2), (2, 2)]), 1)
         .vacuous("no clock", Script::started(3).end())

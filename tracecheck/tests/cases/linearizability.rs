@@ -34,8 +34,8 @@ pub(super) fn cases() -> Vec<Cases> {
     let foreign_return = Event::Return { op: op(2, 1), outcome: done() };
     let cases = Cases::of("K6")
         .fail("a get returns an overwritten value", closed(with_stale_read()),
-            "c2's get of x returned \"a\", even though c1's put of \"b\" had returned before it was invoked, \
-             so \"a\" had been overwritten.",
+            "c2's get of x returned \"a\", even though c1's put of \"b\" had returned before it \
+             was invoked, so \"a\" had been overwritten.",
             &["c1#2 `put x = \"a\"` is invoked", "c1#3 `put x = \"a\"` returns: ok", "c1#4 `put x = \"b\"` is invoked",
               "c1#5 `put x = \"b\"` returns: ok", "c2#2 `get x` is invoked", "c2#3 `get x` returns: \"a\""])
         .fail("an append is applied twice",
@@ -75,13 +75,16 @@ let call = put("x", "a");
         .answers(first, &swap, 1, failed()).closed();
     Cases::of("K6")
         .fail("a client received no response", lost,
-            "c1 reported that c1/1 (`put x = \"a\"`) failed without effect, but s1 executed it as entry 1.",
+            "c1 reported that c1/1 (`put x = \"a\"`) failed without effect, but s1 executed it as \
+             entry 1.",
             &["c1#3 the request", "s1#4 executed nevertheless", "c1#4 \"failed\""])
         .fail("a forwarding server received no response", forwarded,
-            "s1 reported that c1/1 (`put x = \"a\"`) failed without effect, but s2 executed it as entry 1.",
+            "s1 reported that c1/1 (`put x = \"a\"`) failed without effect, but s2 executed it as \
+             entry 1.",
             &["s1#5 the request", "s2#4 executed nevertheless", "s1#6 \"failed\""])
         .fail("a coordinator had proposed it", proposed,
-            "s1 reported that c1/1 (`put x = \"a\"`) failed without effect, but it executed it as entry 2.",
+            "s1 reported that c1/1 (`put x = \"a\"`) failed without effect, but it executed it as \
+             entry 2.",
             &["s1#17 \"failed\"", "s1#25 executed nevertheless"])
         .pass("a failed compare-and-swap had no effect", no_effect, 1)
 }

@@ -14,12 +14,16 @@ fn logs(first: &[Entry], second: &[Entry]) -> Script {
     Script::of(2).start_with(1, 3, first).start_with(2, 3, second).end()
 }
 
-/// s1 is the leader and has three entries. It sends s2 these entries after `prev`, at consecutive indexes.
+/// s1 is the leader and has three entries. It sends s2 these entries after `prev`, at consecutive
+/// indexes.
 fn send_entries(prev: (u64, u64), entries: &[Entry]) -> Script {
     let indexed_entries: Vec<Entry> =
         entries.iter().zip(prev.0 + 1..).map(|(entry, index)| (index, entry.1, entry.2)).collect();
     let own_entries = [(1, 1, 11), (2, 1, 12), (3, 1, 13)];
-    Script::with_leader().write(1, &own_entries).append_record(1, 2, 1, prev, &indexed_entries).end()
+    Script::with_leader()
+        .write(1, &own_entries)
+        .append_record(1, 2, 1, prev, &indexed_entries)
+        .end()
 }
 
 #[rustfmt::skip]
@@ -66,13 +70,13 @@ fn leader_completeness() -> Cases {
     };
     Cases::of("L6")
         .fail("elected without a committed entry", with_commit().restart(2, without_vote).election(3, 2, 2).end(),
-            "s3 was elected leader of term 2 without entry 1 of term 1, which s1 committed in term 1: its \
-             log has no entry 1.",
+            "s3 was elected leader of term 2 without entry 1 of term 1, which s1 committed in term \
+             1: its log has no entry 1.",
             &["s1#14 commits entry 1 of term 1", "s3#9 elected without it"])
         .fail("committed after the election",
             replicated().restart(2, without_vote).election(3, 2, 2).commit(1, 1, &TWO_ENTRIES[..1]).end(),
-            "s3 was elected leader of term 2 without entry 1 of term 1, which s1 committed in term 1: its \
-             log has no entry 1.",
+            "s3 was elected leader of term 2 without entry 1 of term 1, which s1 committed in term \
+             1: its log has no entry 1.",
             &["s3#9 elected without it", "s1#14 commits entry 1 of term 1"])
         .pass("elected with all committed entries", valid_script(), 2)
         .pass("committed after the election, when the leader had it", with_late_commit().end(), 2)
@@ -102,15 +106,16 @@ fn state_machine_safety() -> Cases {
 
 const FOUR_ENTRIES: [Entry; 4] = [(1, 1, 0), (2, 1, 12), (3, 1, 13), (4, 1, 14)];
 
-/// s1 has committed four entries, the first of which is a no-op, and applies the entries at these indexes.
+/// s1 has committed four entries, the first of which is a no-op, and applies the entries at these
+/// indexes.
 fn apply_entries(indexes: &[u64]) -> Script {
     Script::committed(&FOUR_ENTRIES)
         .each(indexes, |script, index| script.apply(1, *index, 10 + index))
         .clone()
 }
 
-/// s1 has committed three entries, the second of which contains this operation. It compacts all of them, and applies
-/// the last one.
+/// s1 has committed three entries, the second of which contains this operation. It compacts all of
+/// them, and applies the last one.
 fn compacted_with(second: u64) -> Script {
     let mut script = Script::committed(&[(1, 1, 0), (2, 1, second), (3, 1, 13)]);
     let written = Event::SnapshotWrite { index: 3, term: 1, digest: 7 };
@@ -119,7 +124,9 @@ fn compacted_with(second: u64) -> Script {
 
 /// Like `applies`, followed by `count` heartbeats from s1.
 fn followed_by_heartbeats(indexes: &[u64], count: u32) -> Script {
-    apply_entries(indexes).each(0..count, |script, _| script.append_record(1, 2, 1, (0, 0), &[])).clone()
+    apply_entries(indexes)
+        .each(0..count, |script, _| script.append_record(1, 2, 1, (0, 0), &[]))
+        .clone()
 }
 
 #[rustfmt::skip]

@@ -5,7 +5,12 @@ use crate::script::{Entry, Script, s};
 use tracecheck::schema::{Action, Event, Kind, State};
 
 pub(super) fn cases() -> Vec<Cases> {
-    vec![safe_transitions(), one_change_at_a_time(), uses_latest_configuration(), learners_catch_up()]
+    vec![
+        safe_transitions(),
+        one_change_at_a_time(),
+        uses_latest_configuration(),
+        learners_catch_up(),
+    ]
 }
 
 const FIRST: Entry = (1, 1, 11);
@@ -20,10 +25,20 @@ fn leader() -> Script {
 /// s1 has committed a joint configuration as entry 2.
 fn joint() -> Script {
     let mut script = leader();
-    script.configure(1, SECOND, &[1], &[1, 2, 3], &[]).replicate(1, 2, 1, FIRST.index_and_term(), &[SECOND]);
+    script.configure(1, SECOND, &[1], &[1, 2, 3], &[]).replicate(
+        1,
+        2,
+        1,
+        FIRST.index_and_term(),
+        &[SECOND],
+    );
     script.record(
         2,
-        Event::ConfigChange { voters: vec![s(1)], voters_outgoing: vec![s(1), s(2), s(3)], learners: vec![] },
+        Event::ConfigChange {
+            voters: vec![s(1)],
+            voters_outgoing: vec![s(1), s(2), s(3)],
+            learners: vec![],
+        },
     );
     script.commit(1, 1, &[SECOND]).clone()
 }
@@ -39,7 +54,8 @@ impl IndexAndTerm for Entry {
     }
 }
 
-/// s1 has been the only voter since entry 3. It promotes s2 with a write that rewrites its whole log.
+/// s1 has been the only voter since entry 3. It promotes s2 with a write that rewrites its whole
+/// log.
 fn rewritten() -> Script {
     let mut script = joint().configure(1, THIRD, &[1], &[], &[]).commit(1, 1, &[THIRD]).clone();
     let log = [FIRST, SECOND, THIRD, (4, 1, 0)];
@@ -66,7 +82,8 @@ fn safe_transitions() -> Cases {
             "s1 replaced the voters s1, s2 and s3 with s1 in a single step.",
             &["s1#15 entry 2: the voters are s1"])
         .fail("a joint configuration that omits an old voter", wrong_outgoing,
-            "s1 appended a joint configuration with the old voters s1 and s2, but the voters were s1, s2 and s3.",
+            "s1 appended a joint configuration with the old voters s1 and s2, but the voters were \
+             s1, s2 and s3.",
             &["s1#15 entry 2: the voters are s1 and s2"])
         .fail("a joint configuration followed by a third set of voters",
             joint().configure(1, THIRD, &[1, 2], &[], &[]).end(),
@@ -94,7 +111,8 @@ fn one_change_at_a_time() -> Cases {
             "s1 changed the configuration before the previous change, entry 2, was committed.",
             &["s1#18 entry 3 changes the configuration; the commit index is 1"])
         .fail("no entry of the leader's term is committed", with_new_leader(),
-            "s1 changed the configuration before it had committed an entry from its current term 2.",
+            "s1 changed the configuration before it had committed an entry from its current term \
+             2.",
             &["s1#12 entry 3 changes the configuration; the commit index is 0"])
         .fail("the previous change is overwritten", with_duplicate_change(),
             "s1 changed the configuration before the previous change, entry 2, was committed.",
@@ -125,19 +143,23 @@ fn uses_latest_configuration() -> Cases {
     };
     Cases::of("M3")
         .fail("a follower waits for the commit", without_learners(0),
-            "s1 uses a configuration with the voters s1, s2 and s3, but the latest one in its log is entry \
-             2, with the voters s1 and s2.",
+            "s1 uses a configuration with the voters s1, s2 and s3, but the latest one in its log \
+             is entry 2, with the voters s1 and s2.",
             &["s1#19 the next step"])
         .fail("a follower ignores a learner", with_missing_records(0, &[1, 2, 3], &[4]),
-            "s1 uses a configuration with the voters s1, s2 and s3 (learners: none), but the latest one in \
-             its log is entry 2, with the voters s1, s2 and s3 (learners: s4).",
+            "s1 uses a configuration with the voters s1, s2 and s3 (learners: none), but the \
+             latest one in its log is entry 2, with the voters s1, s2 and s3 (learners: s4).",
             &["s1#19 the next step"])
         .pass("used immediately, and until the entry is truncated", after_restart(), 2)
         .unknown("a record of the server is missing", without_learners(1), "a configuration")
 }
 
 /// The leader replicates these entries to s2 and commits them.
-fn replicate_and_commit<'a>(script: &'a mut Script, leader: u8, entries: &[Entry]) -> &'a mut Script {
+fn replicate_and_commit<'a>(
+    script: &'a mut Script,
+    leader: u8,
+    entries: &[Entry],
+) -> &'a mut Script {
     let State { last_index, last_term, .. } = script.state(2);
     script.write(leader, entries).replicate(leader, 2, 1, (last_index, last_term), entries);
     script.commit(leader, 1, entries)
@@ -164,7 +186,8 @@ fn use_configuration<'a>(
     voters: &[u8],
     learners: &[u8],
 ) -> &'a mut Script {
-    let [voters, learners] = [voters, learners].map(|numbers| numbers.iter().copied().map(s).collect());
+    let [voters, learners] =
+        [voters, learners].map(|numbers| numbers.iter().copied().map(s).collect());
     script.record(server, Event::ConfigChange { voters, voters_outgoing: vec![], learners })
 }
 
@@ -203,7 +226,8 @@ fn learners_catch_up() -> Cases {
         let mut script = with_learner().scripted(4);
         script.append(1, 4, 1, (0, 0), &[FIRST, SECOND]).appended(1, 4, 1).reply(4, 1, 1, 2).recv(1, 4).clone()
     };
-    // s4 was a learner up to entry 2, was removed by entry 3, and became a learner again with entry 5.
+    // s4 was a learner up to entry 2, was removed by entry 3, and became a learner again with
+    // entry 5.
     let promote_twice = |resent: bool| {
         let mut script = caught_up();
         commit_configuration(&mut script, 1, THIRD, &[1, 2, 3], &[]);
@@ -215,7 +239,8 @@ fn learners_catch_up() -> Cases {
         }
         script.configure(1, (6, 1, 0), &[1, 2, 3, 4], &[], &[]).end()
     };
-    // s1 promotes s4, but no other server receives the entry. s2, the next leader, still has s4 as a learner.
+    // s1 promotes s4, but no other server receives the entry. s2, the next leader, still has s4 as
+    // a learner.
     let with_next_leader = || {
         let mut script = caught_up().configure(1, THIRD, &[1, 2, 3, 4], &[], &[]).clone();
         let noop = (3, 2, 0);
@@ -243,16 +268,16 @@ fn learners_catch_up() -> Cases {
     };
     Cases::of("M4")
         .fail("the learner has no entries", promote(with_learner()),
-            "s1 promoted s4 to voter when s4 was known to have none of the leader's entries, even though entry 1 \
-             had been committed before it became a learner.",
+            "s1 promoted s4 to voter when s4 was known to have none of the leader's entries, even \
+             though entry 1 had been committed before it became a learner.",
             &["s1#22 entry 3: s4 becomes a voter"])
         .fail("a learner for the second time, without the entries in between", promote_twice(false),
-            "s1 promoted s4 to voter when s4 was known to have entries up to 2, even though entry 4 had been \
-             committed before it became a learner.",
+            "s1 promoted s4 to voter when s4 was known to have entries up to 2, even though entry \
+             4 had been committed before it became a learner.",
             &["s4#4 has entries up to 2", "s1#44 entry 6: s4 becomes a voter"])
         .fail("the learner's entries are not the leader's", with_orphans(),
-            "s1 promoted s4 to voter when s4 was known to have none of the leader's entries, even though entry 1 \
-             had been committed before it became a learner.",
+            "s1 promoted s4 to voter when s4 was known to have none of the leader's entries, even \
+             though entry 1 had been committed before it became a learner.",
             &["s1#25 entry 3: s4 becomes a voter"])
         .vacuous("a voter's demotion is undone", {
             let mut script = initial_script();

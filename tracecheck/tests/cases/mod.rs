@@ -86,7 +86,12 @@ impl Cases {
         self.add(name, script, Expect::Fail(message, witnesses))
     }
 
-    pub(crate) fn unknown(self, name: &'static str, script: Script, substring: &'static str) -> Cases {
+    pub(crate) fn unknown(
+        self,
+        name: &'static str,
+        script: Script,
+        substring: &'static str,
+    ) -> Cases {
         self.add(name, script, Expect::Unknown(substring))
     }
 }

@@ -10,11 +10,16 @@ type Vote = (u64, Option<Server>);
 const ALL_ENTRIES: [Entry; 3] = [(1, 1, 11), (2, 1, 12), (3, 1, 13)];
 const SECOND_TERM: Vote = (2, None);
 
-/// s2 has synced term 1, a vote for s1 and two entries. It then writes a third entry and term 2, and crashes before the
-/// next sync.
+/// s2 has synced term 1, a vote for s1 and two entries. It then writes a third entry and term 2,
+/// and crashes before the next sync.
 fn crashed() -> Script {
     let mut script = Script::started(3).with_real_disks();
-    script.vote(2, 1, 1).write_vote(2).write(2, &ALL_ENTRIES[..2]).sync(2).write(2, &ALL_ENTRIES[2..]);
+    script
+        .vote(2, 1, 1)
+        .write_vote(2)
+        .write(2, &ALL_ENTRIES[..2])
+        .sync(2)
+        .write(2, &ALL_ENTRIES[2..]);
     script.set(2, |state| (state.term, state.voted_for) = SECOND_TERM).write_vote(2).clone()
 }
 
@@ -29,12 +34,18 @@ fn restarted(vote: Vote, entries: &[Entry]) -> Script {
 }
 
 fn restarted_with_state(vote: Vote, entries: &[Entry], state: State) -> Script {
-    crashed().restart_without_disk_record(2, state).restored(2, vote, (0, 0), entries).joining(2).end()
+    crashed()
+        .restart_without_disk_record(2, state)
+        .restored(2, vote, (0, 0), entries)
+        .joining(2)
+        .end()
 }
 
-/// s2 writes a snapshot up to entry 2, compacts its log and crashes. It restarts with these contents.
+/// s2 writes a snapshot up to entry 2, compacts its log and crashes. It restarts with these
+/// contents.
 fn with_snapshot(covered: (u64, u64), entries: &[Entry]) -> Script {
-    let state = State { term: 2, commit_index: covered.0, last_index: 3, last_term: 1, ..INITIAL_STATE };
+    let state =
+        State { term: 2, commit_index: covered.0, last_index: 3, last_term: 1, ..INITIAL_STATE };
     // The leader that committed the entries is simulated by the test.
     let mut script = crashed().scripted(1);
     script
@@ -55,7 +66,10 @@ fn replaced() -> Script {
         .sync(1);
     script.append(1, 2, 2, (1, 1), &[(2, 2, 22)]).log(2, 2, 2).appended(1, 2, 2);
     script.write_vote(2).write(2, &[(2, 2, 22)]);
-    script.restart_without_disk_record(2, State { term: 2, last_index: 2, last_term: 2, ..INITIAL_STATE });
+    script.restart_without_disk_record(
+        2,
+        State { term: 2, last_index: 2, last_term: 2, ..INITIAL_STATE },
+    );
     script.restored(2, SECOND_TERM, (0, 0), &[(1, 1, 11), (2, 2, 22)]).end()
 }
 
@@ -75,14 +89,14 @@ pub(super) fn cases() -> Vec<Cases> {
     let cases = Cases::of("L9")
         .fail("the log is restored, but not the vote",
             restarted_with_state(first_vote, &ALL_ENTRIES, State { term: 1, last_index: 3, last_term: 1, ..INITIAL_STATE }),
-            "s2 restarted with term 1, votedFor none and a log up to entry 3 of term 1, but its disk \
-             contained term 1, votedFor s1 and a log up to entry 3 of term 1.",
+            "s2 restarted with term 1, votedFor none and a log up to entry 3 of term 1, but its \
+             disk contained term 1, votedFor s1 and a log up to entry 3 of term 1.",
             &["s2.2#1 the state it started with", "s2.2#2 what its disk contained"])
         .fail("a durable entry is lost", restarted(first_vote, &ALL_ENTRIES[..1]),
             "s2 restarted with no entry 2 on its disk, but the disk had contained entry 2 of term 1.", LATER_WRITES)
         .fail("a later write without an earlier one", restarted(SECOND_TERM, &ALL_ENTRIES[..2]),
-            "s2 restarted with term 2 and votedFor none on its disk, but the disk had contained term 1 and \
-             votedFor s1.",
+            "s2 restarted with term 2 and votedFor none on its disk, but the disk had contained \
+             term 1 and votedFor s1.",
             LATER_WRITES)
         .pass("the synced state", restarted(first_vote, &ALL_ENTRIES[..2]), 1)
         .pass("the synced state and one later write", restarted(first_vote, &ALL_ENTRIES), 1)
@@ -93,8 +107,8 @@ pub(super) fn cases() -> Vec<Cases> {
         .vacuous("assumed durability", Script::started(3).restart(2, INITIAL_STATE).end())
         .unknown("the previous contents are not known", with_unknown_disk(), "what s2 had on its disk before s2.2#1")
         .fail("the disk is empty", crashed().restart_without_disk_record(2, INITIAL_STATE).joining(2).end(),
-            "s2 restarted with term 0 and votedFor none on its disk, but the disk had contained term 1 and \
-             votedFor s1.",
+            "s2 restarted with term 0 and votedFor none on its disk, but the disk had contained \
+             term 1 and votedFor s1.",
             LATER_WRITES);
     vec![cases]
 }

@@ -39,15 +39,19 @@ fn single_owner() -> Cases {
         .vacuous("no groups", Script::started(3).end())
         .fail(
             "the old owner still answers gets",
-            Script::sharded().layout((1, 1), Some((2, 2))).command(21, 1, ("Install", 2), served("")).end(),
-            "g2 began to serve shard 3 when it executed c9's `Install` for configuration 2, but g1 is \
-             still serving it.",
+            Script::sharded()
+                .layout((1, 1), Some((2, 2)))
+                .command(21, 1, ("Install", 2), served(""))
+                .end(),
+            "g2 began to serve shard 3 when it executed c9's `Install` for configuration 2, but g1 \
+             is still serving it.",
             &["s11#2 g1 serves it from here on", "s21#4 g2 serves it"],
         )
         .fail(
             "a group serves from the start",
             Script::groups().layout((1, 1), None).loads(21, 0, served("")).end(),
-            "g2 began to serve shard 3 when it started, but configuration 1 assigns the shard to g1.",
+            "g2 began to serve shard 3 when it started, but configuration 1 assigns the shard to \
+             g1.",
             &["s21#2 g2 serves it"],
         )
         .fail(
@@ -63,8 +67,9 @@ fn data_cases() -> Cases {
     let call = append("k3", "a");
     let swap = cas("k3", "", "a");
     let write = (op(1, 1), &call);
-    let install_empty =
-        |script: &mut Script| script.freezes("a").command(21, 1, ("Install", 2), served("")).closed();
+    let install_empty = |script: &mut Script| {
+        script.freezes("a").command(21, 1, ("Install", 2), served("")).closed()
+    };
     Cases::of("G2")
         .pass(
             "a retry at the new owner",
@@ -74,7 +79,8 @@ fn data_cases() -> Cases {
         .fail(
             "the sessions stay behind",
             appended().moves("a").operation((21, 2), write, done(), served("aa")).closed(),
-            "g2 executed c1/1 (`append k3 += \"a\"`) again; g1 had executed it before shard 3 moved.",
+            "g2 executed c1/1 (`append k3 += \"a\"`) again; g1 had executed it before shard 3 \
+             moved.",
             &["s11#3 the first execution", "s21#6 the second execution"],
         )
         .fail(
@@ -91,8 +97,8 @@ fn data_cases() -> Cases {
         .fail(
             "the copy is too old",
             install_empty(&mut appended()),
-            "g2 began to serve shard 3 when it executed c9's `Install` for configuration 2, with data \
-             that lacks c1/1 (`append k3 += \"a\"`), which g1 had executed.",
+            "g2 began to serve shard 3 when it executed c9's `Install` for configuration 2, with \
+             data that lacks c1/1 (`append k3 += \"a\"`), which g1 had executed.",
             &["s11#4 this write is lost", "s21#4 the wrong data"],
         )
         .fail(
@@ -102,14 +108,15 @@ fn data_cases() -> Cases {
                 .operation((21, 2), write, done(), served("a"))
                 .command(21, 3, ("Install", 2), served(""))
                 .closed(),
-            "g2 overwrote shard 3 when it executed c9's `Install` for configuration 2, with data that \
-             lacks c1/1 (`append k3 += \"a\"`), which g2 had executed.",
+            "g2 overwrote shard 3 when it executed c9's `Install` for configuration 2, with data \
+             that lacks c1/1 (`append k3 += \"a\"`), which g2 had executed.",
             &["s21#6 this write is lost", "s21#8 the wrong data"],
         )
         .fail(
             "the only copy is deleted",
             Script::sharded().freezes("").command(11, 3, ("Delete", 2), absent()).end(),
-            "g1 deleted the only copy of shard 3 when it executed c9's `Delete` for configuration 2.",
+            "g1 deleted the only copy of shard 3 when it executed c9's `Delete` for configuration \
+             2.",
             &["s11#6 no group holds the shard"],
         )
         .unknown("records are missing", install_empty(appended().skip(s(11), 2)), INCOMPLETE)
@@ -117,7 +124,11 @@ fn data_cases() -> Cases {
 
 fn deletion() -> Cases {
     let after_install = || {
-        Script::sharded().freezes("").command(21, 1, ("Install", 2), served("")).layout((2, 2), None).clone()
+        Script::sharded()
+            .freezes("")
+            .command(21, 1, ("Install", 2), served(""))
+            .layout((2, 2), None)
+            .clone()
     };
     Cases::of("G3")
         .pass("the old copy is deleted", end_settled(Script::sharded().moves("")), 1)
@@ -130,16 +141,19 @@ fn deletion() -> Cases {
         )
         .fail(
             "the command to delete it is sent only once",
-            end_settled(after_install().emit(c(9), Event::ShardSend { to: s(11)
-                .into(), shard: 3, what: "Delete".to_owned() })),
-            "c9 got no reply to its `Delete` for shard 3 and did not send it again, so g1 still holds the shard.",
+            end_settled(after_install().emit(
+                c(9),
+                Event::ShardSend { to: s(11).into(), shard: 3, what: "Delete".to_owned() },
+            )),
+            "c9 got no reply to its `Delete` for shard 3 and did not send it again, so g1 still \
+             holds the shard.",
             &["c9#1 never answered", "run#3 the time is up"],
         )
         .fail(
             "the old copy comes back",
             Script::sharded().moves("").command(11, 4, ("Freeze", 2), frozen("")).end(),
-            "g1 stored shard 3 when it executed c9's `Freeze` for configuration 2, but configuration 2 \
-             assigns the shard to g2.",
+            "g1 stored shard 3 when it executed c9's `Freeze` for configuration 2, but \
+             configuration 2 assigns the shard to g2.",
             &["s11#8 stored"],
         )
         .unknown("no layout", end_settled(&mut Script::groups()), NO_LAYOUT)
@@ -172,7 +186,8 @@ fn layout_cases() -> Cases {
         .fail(
             "a change is withdrawn",
             move_in_progress().layout((1, 1), None).end(),
-            "c9 overwrote the layout, and withdrew configuration 2 while its change was in progress.",
+            "c9 overwrote the layout, and withdrew configuration 2 while its change was in \
+             progress.",
             &["s1#3 the earlier layout", "s1#4 replaces it"],
         )
         .fail(
@@ -184,7 +199,8 @@ fn layout_cases() -> Cases {
         .fail(
             "a shard has not arrived",
             Script::sharded().freezes("").layout((2, 2), None).end(),
-            "c9 declared the change to configuration 2 complete, but g2 does not serve shard 3 yet.",
+            "c9 declared the change to configuration 2 complete, but g2 does not serve shard 3 \
+             yet.",
             &["s11#4 g1 holds it", "s1#4 declared complete"],
         )
         .unknown(
@@ -211,8 +227,8 @@ fn replica_cases() -> Cases {
         .fail(
             "a snapshot has other values",
             appended().loads(12, 1, served("b")).closed(),
-            "s12 restored a snapshot up to entry 1 in which shard 3 is served with 1 key, but other \
-             values.",
+            "s12 restored a snapshot up to entry 1 in which shard 3 is served with 1 key, but \
+             other values.",
             &["s11#4 the group's state", "s12#2 the snapshot"],
         )
         .fail(
@@ -222,8 +238,8 @@ fn replica_cases() -> Cases {
                 .loads(12, 3, absent())
                 .command(12, 4, ("Install", 1), served(""))
                 .end(),
-            "s12 diverged from its group when it executed c9's `Install` for configuration 1: after entry 4, \
-             shard 3 is served with 0 keys instead of absent.",
+            "s12 diverged from its group when it executed c9's `Install` for configuration 1: \
+             after entry 4, shard 3 is served with 0 keys instead of absent.",
             &["s11#6 the group's state", "s12#2 the snapshot", "s12#4 a different state"],
         )
         .unknown(
@@ -240,22 +256,24 @@ fn availability() -> Cases {
         .fail(
             "a late freeze",
             Script::sharded().moves("").command(21, 2, ("Freeze", 1), frozen("")).end(),
-            "g2 stopped serving shard 3 when it executed c9's `Freeze` for configuration 1, although \
-             configuration 2 assigns the shard to g2.",
+            "g2 stopped serving shard 3 when it executed c9's `Freeze` for configuration 1, \
+             although configuration 2 assigns the shard to g2.",
             &["s21#6 unavailable"],
         )
         .fail(
             "a move without a configuration",
             Script::sharded().command(11, 1, ("Freeze", 2), frozen("")).end(),
-            "g1 stopped serving shard 3 when it executed c9's `Freeze` for configuration 2, although \
-             configuration 1 assigns the shard to g1.",
+            "g1 stopped serving shard 3 when it executed c9's `Freeze` for configuration 2, \
+             although configuration 1 assigns the shard to g1.",
             &["s11#4 unavailable"],
         )
         .fail(
             "a write is refused",
-            invoked(&call).operation((11, 1), (op(1, 1), &call), KvOutcome::Failed {}, served("")).closed(),
-            "g1 refused c1/1 (`append k3 += \"a\"`) on shard 3, although configuration 1 assigns the \
-             shard to g1.",
+            invoked(&call)
+                .operation((11, 1), (op(1, 1), &call), KvOutcome::Failed {}, served(""))
+                .closed(),
+            "g1 refused c1/1 (`append k3 += \"a\"`) on shard 3, although configuration 1 assigns \
+             the shard to g1.",
             &["s11#4 unavailable"],
         )
         .unknown("no layout", Script::groups().loads(11, 0, served("")).end(), NO_LAYOUT)

@@ -28,26 +28,40 @@ fn over_conflicting_log() -> Script {
     let own_entries = [(1, 3, 31), (2, 3, 32)];
     let mut script = Script::of(3);
     script.start(1).start_with(2, 2, &[(1, 2, 21), (2, 2, 22), (3, 2, 23), (4, 2, 24)]).start(3);
-    script.election(1, 3, 3).write(1, &own_entries).replicate(1, 3, 3, (0, 0), &own_entries).commit(
-        1,
-        3,
-        &own_entries,
-    );
+    script
+        .election(1, 3, 3)
+        .write(1, &own_entries)
+        .replicate(1, 3, 3, (0, 0), &own_entries)
+        .commit(1, 3, &own_entries);
     script.send(1, Kind::InstallRequest, 2, 3);
-    script.set(2, |state| (state.term, state.voted_for, state.commit_index) = (3, None, 2)).log(2, 2, 3);
+    script
+        .set(2, |state| (state.term, state.voted_for, state.commit_index) = (3, None, 2))
+        .log(2, 2, 3);
     script.appended(1, 2, 3).snapshot(2, 2, 3, 7).installed(2, 2, 3, 7).end()
 }
 
-/// An entry from a new leader replaces three entries, and in the same step the service takes a snapshot of the
-/// preceding entries.
+/// An entry from a new leader replaces three entries, and in the same step the service takes a
+/// snapshot of the preceding entries.
 fn while_entries_are_replaced() -> Script {
     let first = (1, 1, 11);
     let new = (2, 3, 32);
     let mut script = Script::of(3);
-    script.start_with(1, 2, &[first]).start_with(2, 2, &[first, (2, 2, 22), (3, 2, 23), (4, 2, 24)]);
-    script.start_with(3, 2, &[first]).election(1, 3, 3).write(1, &[new]).replicate(1, 3, 3, (1, 1), &[new]);
+    script.start_with(1, 2, &[first]).start_with(
+        2,
+        2,
+        &[first, (2, 2, 22), (3, 2, 23), (4, 2, 24)],
+    );
+    script.start_with(3, 2, &[first]).election(1, 3, 3).write(1, &[new]).replicate(
+        1,
+        3,
+        3,
+        (1, 1),
+        &[new],
+    );
     script.commit(1, 3, &[first, new]).append(1, 2, 3, (1, 1), &[new]);
-    script.set(2, |state| (state.term, state.voted_for, state.commit_index) = (3, None, 2)).log(2, 2, 3);
+    script
+        .set(2, |state| (state.term, state.voted_for, state.commit_index) = (3, None, 2))
+        .log(2, 2, 3);
     script.appended(1, 2, 3).write(2, &[new]).take_snapshot(2, 1, 1, 7).snapshot(2, 1, 1, 7).end()
 }
 
@@ -72,10 +86,12 @@ fn valid_snapshots() -> Cases {
     };
     Cases::of("L10")
         .fail("a matching suffix is removed", install(2, 2, 2),
-            "s2 installed a snapshot up to entry 2, which matches its own entry 2, but removed its entries 3 to 4.",
+            "s2 installed a snapshot up to entry 2, which matches its own entry 2, but removed its \
+             entries 3 to 4.",
             &["s2#10 the last index changes from 4 to 2"])
         .fail("the whole log is cleared first", cleared_first(),
-            "s2 installed a snapshot up to entry 1, which matches its own entry 1, but removed its entries 2 to 4.",
+            "s2 installed a snapshot up to entry 1, which matches its own entry 1, but removed its \
+             entries 2 to 4.",
             &["s2#11 the last index changes from 4 to 1"])
         .fail("beyond the commit index", Script::committed(&ENTRIES[..2]).take_snapshot(1, 3, 1, 7).end(),
             "s1 took a snapshot up to entry 3, even though its commit index was only 2.",
@@ -84,7 +100,8 @@ fn valid_snapshots() -> Cases {
             "s2 has a snapshot up to entry 3, but no leader had committed entry 3.",
             &["s2#10 a snapshot up to entry 3"])
         .fail("older than the applied state", installs(&mut after_apply(), 3, 4),
-            "s2 installed a snapshot up to entry 3, even though it had already applied entries up to 4.",
+            "s2 installed a snapshot up to entry 3, even though it had already applied entries up \
+             to 4.",
             &["s2#16 applied up to 4", "s2#19 back to entry 3"])
         .fail("the log is compacted before the snapshot is written",
             committed().take_snapshot(1, 3, 1, 7).compact(1, 3).snapshot(1, 3, 1, 7).end(),

@@ -26,7 +26,9 @@ impl Script {
     }
 
     fn joins(&mut self, numbers: &[u8]) -> &mut Script {
-        self.each(numbers, |script, number| script.joining(*number).joined(*number).report_joined(*number))
+        self.each(numbers, |script, number| {
+            script.joining(*number).joined(*number).report_joined(*number)
+        })
     }
 }
 
@@ -41,13 +43,15 @@ fn readiness_cases() -> Cases {
             &["s3#3 not reported to the controller", "run#3 SystemReady is recorded"])
         .fail("one server had not joined",
             with_joined_servers(&[1, 2]).joining(3).report_joined(3).joined(3).ready().end(),
-            "The controller recorded SystemReady, but s3 had reported joining before it actually joined.",
+            "The controller recorded SystemReady, but s3 had reported joining before it actually \
+             joined.",
             &["run#3 the report", "run#4 SystemReady is recorded"])
         .fail("no coordinator", leaderless().ready().end(),
             "The controller recorded SystemReady, but no coordinator had been elected.",
             &["run#4 SystemReady is recorded"])
         .fail("a coordinator that was not reported", leaderless().election(1, 2, 1).ready().end(),
-            "The controller recorded SystemReady before it could know that a coordinator had been elected.",
+            "The controller recorded SystemReady before it could know that a coordinator had been \
+             elected.",
             &["s1#11 elected, but not reported to the controller", "run#4 SystemReady is recorded"])
         .fail("recorded twice", all_joined().ready().ready().end(),
             "The controller recorded SystemReady twice.",

@@ -71,7 +71,8 @@ fn adopts_higher_terms() -> Cases {
     };
     Cases::of("E8")
         .fail("a reply with a higher term", receives_term_3(Kind::AppendReply, 1).end(),
-            "s2 received an AppendEntries reply with the higher term 3 from s1, but stayed in term 1.",
+            "s2 received an AppendEntries reply with the higher term 3 from s1, but stayed in term \
+             1.",
             &["s2#2 s2 receives term 3 and stays in term 1"])
         .fail("a vote request ignored without a live leader", with_ignored_term().timeout(2).end(),
             "s2 received a RequestVote RPC with the higher term 3 from s1, but stayed in term 1.",
@@ -81,7 +82,8 @@ fn adopts_higher_terms() -> Cases {
             &["s2#2 s2 receives term 3 and stays in term 1"])
         .fail("a leader that does not step down",
             Script::started(3).election(1, 2, 1).send(3, Kind::AppendReply, 1, 4).term(1, 4).recv(1, 3).end(),
-            "s1, the leader of term 1, received the higher term 4 from s3, but remained leader in that term.",
+            "s1, the leader of term 1, received the higher term 4 from s3, but remained leader in \
+             that term.",
             &["s1#10 receives term 4"])
         .pass("the higher term is adopted", receives_term_3(Kind::AppendReply, 3).end(), 1)
         .pass("ignored because of a live leader", with_live_leader(), 2)
@@ -105,7 +107,8 @@ fn receive_message(kind: Kind, term: u64, armed: &[Timer], change: fn(&mut State
         .clone()
 }
 
-/// s2, in term 3, refuses a request that s1 sent in term `request_term`. s1, now in term 5, abandons its candidacy.
+/// s2, in term 3, refuses a request that s1 sent in term `request_term`. s1, now in term 5,
+/// abandons its candidacy.
 fn refused(request_term: u64) -> Script {
     Script::started(3)
         .scripted(2)
@@ -139,40 +142,41 @@ fn stale_message_cases() -> Cases {
     };
     Cases::of("E9")
         .fail("resets a timer", receive_message(Kind::AppendRequest, 2, &[Timer::Election], unchanged).end(),
-            "s1 received an AppendEntries RPC with stale term 2 while it was in term 5, and reset its \
-             election timer.",
+            "s1 received an AppendEntries RPC with stale term 2 while it was in term 5, and reset \
+             its election timer.",
             &["s1#2 s1 is in term 5", "s1#3 a message with term 2"])
         .fail("changes the leader, the vote and the commit index",
             receive_message(Kind::InstallRequest, 4, &[], |state| {
                 (state.voted_for, state.leader_id, state.commit_index) = (Some(s(3)), Some(s(2)), 3);
             }).end(),
-            "s1 received an InstallSnapshot RPC with stale term 4 while it was in term 5, and changed its \
-             vote from none to s3, changed its leader from none to s2 and moved its commit index from 0 to \
-             3.",
+            "s1 received an InstallSnapshot RPC with stale term 4 while it was in term 5, and \
+             changed its vote from none to s3, changed its leader from none to s2 and moved its \
+             commit index from 0 to 3.",
             &["s1#2 s1 is in term 5", "s1#3 a message with term 4"])
         .fail("counts an old vote",
             receive_message(Kind::VoteReply, 4, &[Timer::Quorum, Timer::Heartbeat], |state| {
                 (state.role, state.leader_id) = (Role::Leader, Some(s(1)));
             }).end(),
-            "s1 received a RequestVote reply with stale term 4 while it was in term 5, and changed its \
-             role from follower to leader and reset its quorum timer and heartbeat timer.",
+            "s1 received a RequestVote reply with stale term 4 while it was in term 5, and changed \
+             its role from follower to leader and reset its quorum timer and heartbeat timer.",
             &["s1#2 s1 is in term 5", "s1#3 a message with term 4"])
         .fail("resets a timer because of an old pre-vote",
             receive_message(Kind::PreVoteRequest, 4, &[Timer::Election], unchanged).end(),
-            "s1 received a PreVote request with stale term 4 while it was in term 5, and reset its election timer.",
+            "s1 received a PreVote request with stale term 4 while it was in term 5, and reset its \
+             election timer.",
             &["s1#2 s1 is in term 5", "s1#3 a message with term 4"])
         .fail("gives up because an old request was refused", refused(4),
-            "s1 received a RequestVote reply with stale term 4 while it was in term 5, and changed its \
-             role from candidate to follower.",
+            "s1 received a RequestVote reply with stale term 4 while it was in term 5, and changed \
+             its role from candidate to follower.",
             &["s1#2 s1 is in term 5", "s1#4 a message with term 4"])
         .vacuous("gives up because the current request was refused", refused(5))
         .fail("a leader accepts an old entry", as_leader(|state| (state.last_index, state.last_term) = (4, 4)),
-            "s1 received an AppendEntries RPC with stale term 4 while it was in term 5, and changed its \
-             last log index from 3 to 4.",
+            "s1 received an AppendEntries RPC with stale term 4 while it was in term 5, and \
+             changed its last log index from 3 to 4.",
             &["s1#2 s1 is in term 5", "s1#3 a message with term 4"])
         .fail("a leader loses an entry", as_leader(|state| state.last_index = 2),
-            "s1 received an AppendEntries RPC with stale term 4 while it was in term 5, and changed its \
-             last log index from 3 to 2.",
+            "s1 received an AppendEntries RPC with stale term 4 while it was in term 5, and \
+             changed its last log index from 3 to 2.",
             &["s1#2 s1 is in term 5", "s1#3 a message with term 4"])
         .pass("a leader appends its own entry in the same step", as_leader(|state| state.last_index = 4), 1)
         .pass("changes nothing", receive_message(Kind::AppendReply, 2, &[], unchanged).end(), 1)

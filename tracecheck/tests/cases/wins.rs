@@ -30,11 +30,13 @@ fn quorum_cases() -> Cases {
             "s1 declared itself the winner of term 3 with 1 of 3 votes (its own), but needed 2.",
             &["s1#4 vote 1 for itself", "s1#6 declares itself the winner"])
         .fail("half of the votes", voted(4, 2).wins(1, 1).end(),
-            "s1 declared itself the winner of term 1 with 2 of 4 votes (its own and s2), but needed 3.",
+            "s1 declared itself the winner of term 1 with 2 of 4 votes (its own and s2), but \
+             needed 3.",
             &["s1#4 vote 1 for itself", "s2#3 vote 2 for s1", "s1#8 declares itself the winner"])
         .fail("a retry counts once",
             voted(5, 2).grant(1, 2, 1).recv(1, 2).grant(1, 2, 1).recv(1, 2).wins(1, 1).end(),
-            "s1 declared itself the winner of term 1 with 2 of 5 votes (its own and s2), but needed 3.",
+            "s1 declared itself the winner of term 1 with 2 of 5 votes (its own and s2), but \
+             needed 3.",
             &["s1#4 vote 1 for itself", "s2#3 vote 2 for s1", "s1#12 declares itself the winner"])
         .fail("a vote that has not arrived", Script::started(3).campaign(1, 1).grant(1, 2, 1).wins(1, 1).end(),
             "s1 declared itself the winner of term 1 with 1 of 3 votes (its own), but needed 2.",
@@ -64,7 +66,8 @@ fn becomes_leader() -> Cases {
              AppendEntries reply from s3.",
             &["s1#8 wins the election", "s1#9 the next step"])
         .fail("has an election timeout instead", after_win().timeout(1).end(),
-            "s1 won the election for term 1, but did not become the leader; instead, it had an election timeout.",
+            "s1 won the election for term 1, but did not become the leader; instead, it had an \
+             election timeout.",
             &["s1#8 wins the election", "s1#9 the next step"])
         .pass("becomes the leader immediately", after_win().elected(1, 1).end(), 1)
         .vacuous("crashes", after_win().restart(1, State { term: 1, voted_for: Some(s(1)), ..INITIAL_STATE }).end())
@@ -87,8 +90,8 @@ fn one_leader() -> Cases {
             after_election().set(1, |state| (state.role, state.leader_id) = (Role::PreCandidate, None)).timeout(1)
                 .send(2, Kind::AppendReply, 1, 3).recv(1, 2)
                 .append_record(1, 2, 3, (0, 0), &[]).end(),
-            "s1's election timer fired while it was the leader of term 3. It gave up its leadership, and then sent s2 an \
-             AppendEntries RPC.",
+            "s1's election timer fired while it was the leader of term 3. It gave up its \
+             leadership, and then sent s2 an AppendEntries RPC.",
             &["s1#10 the leader's own timer", "s1#12 sent by a non-leader"])
         .fail("a former leader keeps sending",
             after_election().set(1, |state| (state.role, state.leader_id) = (Role::Follower, None)).timeout(1)

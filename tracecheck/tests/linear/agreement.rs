@@ -8,10 +8,14 @@ use tracecheck::schema::{KvCall, KvOutcome};
 #[test]
 fn checker_agrees_with_the_reference() {
     let (valid, invalid) = compare(0..20_000);
-    assert!(valid > 5_000 && invalid > 5_000, "one of the verdicts is too rare: {valid} and {invalid}");
+    assert!(
+        valid > 5_000 && invalid > 5_000,
+        "one of the verdicts is too rare: {valid} and {invalid}"
+    );
 }
 
-/// Histories produced by a real map of registers are linearizable, even with many pending operations.
+/// Histories produced by a real map of registers are linearizable, even with many pending
+/// operations.
 #[test]
 fn correct_histories_of_any_size_are_linearizable() {
     let mixes = [[2, 1, 0, 0, 0], [2, 1, 0, 2, 0], [2, 0, 3, 0, 0], [4, 1, 3, 2, 1]];
@@ -34,7 +38,11 @@ fn correct_histories_of_any_size_are_linearizable() {
                 Verdict::Linearizable { .. } => decided_count += 1,
                 Verdict::Unknown(_) => {}
                 Verdict::Violation(explanation) => {
-                    panic!("seed {seed}, {plan:?}: {}\n{}", explanation.sentence, explanation.picture(100))
+                    panic!(
+                        "seed {seed}, {plan:?}: {}\n{}",
+                        explanation.sentence,
+                        explanation.picture(100)
+                    )
                 }
             }
         }
@@ -42,8 +50,8 @@ fn correct_histories_of_any_size_are_linearizable() {
     assert!(decided_count > 400, "only {decided_count} of 480 histories were decided");
 }
 
-/// The two algorithms for gets and puts of unique values agree on histories that are too long for the reference
-/// implementation.
+/// The two algorithms for gets and puts of unique values agree on histories that are too long for
+/// the reference implementation.
 #[test]
 fn zones_and_the_search_agree() {
     let mut valid = 0;
@@ -63,14 +71,16 @@ fn zones_and_the_search_agree() {
         let by_zones = check(&history(&operations), Budget::default());
         // Appending an empty value has no effect, but the zone algorithm does not support it.
         let mut last = operations[0].clone();
-        (last.client, last.call) = (99, KvCall::Append { key: "k0".to_owned(), value: String::new() });
+        (last.client, last.call) =
+            (99, KvCall::Append { key: "k0".to_owned(), value: String::new() });
         (last.outcome, last.returned) = (KvOutcome::Done {}, Some(last.invoked));
         operations.push(last);
         let by_search = check(&history(&operations), Budget::default());
         match (&by_zones, &by_search) {
-            (Verdict::Linearizable { by_zones: 1, .. }, Verdict::Linearizable { by_zones: 0, .. }) => {
-                valid += 1
-            }
+            (
+                Verdict::Linearizable { by_zones: 1, .. },
+                Verdict::Linearizable { by_zones: 0, .. },
+            ) => valid += 1,
             (Verdict::Violation(_), Verdict::Violation(_)) => invalid += 1,
             other => panic!("seed {seed}: {other:?}"),
         }

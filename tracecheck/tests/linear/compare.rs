@@ -30,8 +30,8 @@ fn plan(seed: u64) -> Plan {
     }
 }
 
-/// Returns how many of these histories are linearizable and how many are not. Panics if the checker and the brute-force
-/// search disagree.
+/// Returns how many of these histories are linearizable and how many are not. Panics if the checker
+/// and the brute-force search disagree.
 pub(crate) fn compare(seeds: std::ops::Range<u64>) -> (u64, u64) {
     let mut valid = 0;
     let mut invalid = 0;
@@ -47,7 +47,8 @@ pub(crate) fn compare(seeds: std::ops::Range<u64>) -> (u64, u64) {
             (Verdict::Violation(_), false) => invalid += 1,
             _ => {
                 panic!(
-                    "seed {seed}: the checker returned {verdict:?}, the reference {expected}\n{operations:#?}"
+                    "seed {seed}: the checker returned {verdict:?}, the reference {expected}\n\
+                     {operations:#?}"
                 )
             }
         }

@@ -9,7 +9,9 @@ fn random_value(random: &mut Pcg64Mcg, depth: u32) -> (String, String) {
     let unchanged = |text: &str| (text.to_owned(), text.to_owned());
     let (written, normalized) = match random.random_range(0..if depth == 0 { 7 } else { 12 }) {
         0 => unchanged("nil"),
-        1 => unchanged([":a", ":a.b/c-d", "sym", "true", "1/2", "-0.5e3"][random.random_range(0..6)]),
+        1 => {
+            unchanged([":a", ":a.b/c-d", "sym", "true", "1/2", "-0.5e3"][random.random_range(0..6)])
+        }
         2 => ("+17N".to_owned(), "17".to_owned()),
         3 => unchanged("\"a b; #{\""),
         4 => ("\"\\u0041\\ud83d\\ude00\"".to_owned(), "\"A😀\"".to_owned()),
@@ -23,7 +25,11 @@ fn random_value(random: &mut Pcg64Mcg, depth: u32) -> (String, String) {
                 items.iter().fold(String::new(), |text, (written, _)| text + written + " ")
             };
             let join_normalized = |items: &[(String, String)]| {
-                items.iter().map(|(_, normalized)| normalized.as_str()).collect::<Vec<_>>().join(" ")
+                items
+                    .iter()
+                    .map(|(_, normalized)| normalized.as_str())
+                    .collect::<Vec<_>>()
+                    .join(" ")
             };
             match kind {
                 7 => (format!("({})", written(&items)), format!("[{}]", join_normalized(&items))),
@@ -31,12 +37,18 @@ fn random_value(random: &mut Pcg64Mcg, depth: u32) -> (String, String) {
                 // Sets are sorted when parsed, so use a single item to keep the order fixed.
                 9 => {
                     items.truncate(1);
-                    (format!("#{{{}}}", written(&items)), format!("#{{{}}}", join_normalized(&items)))
+                    (
+                        format!("#{{{}}}", written(&items)),
+                        format!("#{{{}}}", join_normalized(&items)),
+                    )
                 }
                 10 => {
                     items.truncate(1);
                     let key = if items.is_empty() { "" } else { ":k " };
-                    (format!("{{{key}{}}}", written(&items)), format!("{{{key}{}}}", join_normalized(&items)))
+                    (
+                        format!("{{{key}{}}}", written(&items)),
+                        format!("{{{key}{}}}", join_normalized(&items)),
+                    )
                 }
                 _ => {
                     let (written, normalized) = random_value(random, depth - 1);
@@ -54,7 +66,11 @@ fn formatting_does_not_change_values() {
     for seed in 0..3_000 {
         let (written, normalized) = random_value(&mut Pcg64Mcg::seed_from_u64(seed), 4);
         // Wrapping the value in a list keeps strings distinct from words.
-        assert_eq!(value(&format!("[{written}]")), format!("[{normalized}]"), "seed {seed}: {written}");
+        assert_eq!(
+            value(&format!("[{written}]")),
+            format!("[{normalized}]"),
+            "seed {seed}: {written}"
+        );
     }
 }
 
@@ -62,9 +78,12 @@ fn formatting_does_not_change_values() {
 #[test]
 fn damaged_histories_never_panic() {
     let histories = [
-        "[{:process 1, :type :invoke, :f :cas, :value [1 [2 3]], :time 5}\n {:process 1, :type :ok, :f :cas, :value [1 [2 3]], :time 4}]\n",
-        "{\"process\":1,\"type\":\"invoke\",\"f\":\"read\",\"value\":null}\n{\"process\":1,\"type\":\"ok\",\"f\":\"read\",\"value\":\"a\\u00e9\"}\n",
-        "INFO  jepsen.util - 1\t:invoke\t:read\tnil\n2024-08-10 07:24:27,635{GMT}\tINFO\t[a] b: 1\t:ok\t:read\t\"é\"\n",
+        "[{:process 1, :type :invoke, :f :cas, :value [1 [2 3]], :time 5}\n \
+         {:process 1, :type :ok, :f :cas, :value [1 [2 3]], :time 4}]\n",
+        "{\"process\":1,\"type\":\"invoke\",\"f\":\"read\",\"value\":null}\n\
+         {\"process\":1,\"type\":\"ok\",\"f\":\"read\",\"value\":\"a\\u00e9\"}\n",
+        "INFO  jepsen.util - 1\t:invoke\t:read\tnil\n2024-08-10 07:24:27,635{GMT}\tINFO\t[a] b: \
+         1\t:ok\t:read\t\"é\"\n",
         "{\"TracerIdentity\":\"a\",\"TraceID\":7,\"Tag\":\"Get\",\"Body\":{\"Key\":\"x\"},\"VectorClock\":{\"a\":1}}\n",
     ];
     let formats = [

@@ -1,17 +1,20 @@
-//! The explanations that students read: the sentence for each kind of contradiction, and one complete explanation.
+//! The explanations that students read: the sentence for each kind of contradiction, and one
+//! complete explanation.
 
 use crate::command::Cli;
 use tracecheck::linear::{Budget, Explanation, History, Operation, Verdict, check};
 use tracecheck::schema::{KvCall, KvOutcome};
 
-/// Explains a history of one key, written as `client call outcome from-to` separated by `;`. Calls are `p:a` (put),
-/// `a:b` (append), `c:a:b` (cas), `g` (get) and `d` (delete). An outcome is the value of a get, `yes` or `no` for a
-/// cas, `ok`, or `?`.
+/// Explains a history of one key, written as `client call outcome from-to` separated by `;`. Calls
+/// are `p:a` (put), `a:b` (append), `c:a:b` (cas), `g` (get) and `d` (delete). An outcome is the
+/// value of a get, `yes` or `no` for a cas, `ok`, or `?`.
 fn explain(text: &str) -> Explanation {
     let mut history = History::new();
     for line in text.split(';') {
         let words: Vec<&str> = line.split_whitespace().collect();
-        let [client, call, outcome, times] = words[..] else { panic!("{line}: expected four words") };
+        let [client, call, outcome, times] = words[..] else {
+            panic!("{line}: expected four words")
+        };
         let (from, to) = times.split_once('-').expect("from-to");
         let key = || "x".to_owned();
         let call = match call.split(':').collect::<Vec<_>>()[..] {
@@ -50,35 +53,45 @@ fn explain(text: &str) -> Explanation {
 fn each_contradiction_has_a_distinct_message() {
     for (text, expected_message, needed) in [
         ("1 g z 1-2", "c1's get of x returned \"z\", a value that no client had written.", 1),
-        ("1 g b 1-2; 2 p:b ok 3-4", "c1's get of x returned \"b\" before c2's put of \"b\" was invoked.", 1),
+        (
+            "1 g b 1-2; 2 p:b ok 3-4",
+            "c1's get of x returned \"b\" before c2's put of \"b\" was invoked.",
+            1,
+        ),
         (
             "1 p:a ok 1-2; 1 p:b ok 3-4; 2 g a 5-6",
-            "c2's get of x returned \"a\", even though c1's put of \"b\" had returned before it was invoked, so \"a\" had been overwritten.",
+            "c2's get of x returned \"a\", even though c1's put of \"b\" had returned before it \
+             was invoked, so \"a\" had been overwritten.",
             3,
         ),
         (
             "1 p:b ok 1-2; 2 g - 3-4",
-            "c2's get of x found no value, even though c1's put of \"b\" had returned before it was invoked.",
+            "c2's get of x found no value, even though c1's put of \"b\" had returned before it \
+             was invoked.",
             2,
         ),
         (
             "1 p:a ok 1-2; 2 p:b ok 3-10; 3 g b 4-5; 4 g a 6-7",
-            "c4's get of x returned \"a\", even though c3's get had found \"b\" before it was invoked: by then, \"a\" had been overwritten.",
+            "c4's get of x returned \"a\", even though c3's get had found \"b\" before it was \
+             invoked: by then, \"a\" had been overwritten.",
             3,
         ),
         (
             "1 a:1 ok 1-2; 2 a:2 ok 3-4; 3 g 1 5-6",
-            "c3's get of x returned \"1\", even though c2's append of \"2\" had returned before it was invoked: \"2\" is missing.",
+            "c3's get of x returned \"1\", even though c2's append of \"2\" had returned before it \
+             was invoked: \"2\" is missing.",
             2,
         ),
         (
             "1 a:1 ok 1-9; 2 a:2 ok 1-9; 3 g 12 2-8; 4 g 21 2-8",
-            "c3's get of x returned \"12\", and c4's get returned \"21\": the key is only appended to, so one of the two values must be a prefix of the other.",
+            "c3's get of x returned \"12\", and c4's get returned \"21\": the key is only appended \
+             to, so one of the two values must be a prefix of the other.",
             2,
         ),
         (
             "1 a:1 ok 1-9; 2 a:2 ? 1-9; 3 g 12 2-3; 4 g 1 4-5",
-            "c4's get of x returned \"1\", even though c3's get had returned \"12\" before it was invoked and no operation had shortened the value.",
+            "c4's get of x returned \"1\", even though c3's get had returned \"12\" before it was \
+             invoked and no operation had shortened the value.",
             2,
         ),
         (
@@ -88,12 +101,15 @@ fn each_contradiction_has_a_distinct_message() {
         ),
         (
             "1 p:a ok 1-2; 2 c:a:b yes 3-6; 3 c:a:c yes 3-6",
-            "c2's cas from \"a\" to \"b\" and c3's cas from \"a\" to \"c\" both found \"a\" in x, but the key held that value only once, and whichever ran first would have replaced it.",
+            "c2's cas from \"a\" to \"b\" and c3's cas from \"a\" to \"c\" both found \"a\" in x, \
+             but the key held that value only once, and whichever ran first would have replaced \
+             it.",
             2,
         ),
         (
             "1 p:a ok 1-2; 2 c:a:b no 3-4",
-            "c2's cas on x did not find \"a\", but in every valid order of the other operations, the value of x was \"a\" at that point.",
+            "c2's cas on x did not find \"a\", but in every valid order of the other operations, \
+             the value of x was \"a\" at that point.",
             2,
         ),
     ] {
@@ -135,7 +151,12 @@ fn long_histories_are_reduced_to_a_few_operations() {
         explanation.sentence
     );
     assert!(explanation.minimal);
-    assert_eq!(explanation.needed.iter().filter(|needed| **needed).count(), 3, "{}", explanation.picture(80));
+    assert_eq!(
+        explanation.needed.iter().filter(|needed| **needed).count(),
+        3,
+        "{}",
+        explanation.picture(80)
+    );
     assert!(explanation.operations.len() <= 4, "{}", explanation.picture(80));
 }
 

@@ -15,8 +15,9 @@ fn edn(observed: &str) -> String {
         (2, "invoke", "get", "nil"),
         (2, "ok", "get", observed),
     ] {
-        let line =
-            format!("{{:process {process}, :type :{kind}, :f :{function}, :key \"x\", :value {value}}}");
+        let line = format!(
+            "{{:process {process}, :type :{kind}, :f :{function}, :key \"x\", :value {value}}}"
+        );
         writeln!(text, "{line}").expect("writing to memory cannot fail");
     }
     text
@@ -47,15 +48,21 @@ fn tracing_line(tracer: &str, clock: &str, tag: &str, body: &str) -> String {
     )
 }
 
-/// client1 puts 1, then 2; client2 then gets `observed`. `synchronized` determines whether client2 first receives a
-/// message from client1.
+/// client1 puts 1, then 2; client2 then gets `observed`. `synchronized` determines whether client2
+/// first receives a message from client1.
 fn tracing(observed: &str, synchronized: bool) -> Vec<String> {
     let put_lines = |count: u64, op: u64| {
-        let invoke = format!("{{\"ClientId\":\"client1\",\"OpId\":{op},\"Key\":\"x\",\"Value\":\"{op}\"}}");
+        let invoke =
+            format!("{{\"ClientId\":\"client1\",\"OpId\":{op},\"Key\":\"x\",\"Value\":\"{op}\"}}");
         let format_clock = |count: u64| format!("\"client1\":{count}");
         [
             tracing_line("client1", &format_clock(count), "kvslib.Put", &invoke),
-            tracing_line("client1", &format_clock(count + 1), "GenerateTokenTrace", "{\"Token\":\"x\"}"),
+            tracing_line(
+                "client1",
+                &format_clock(count + 1),
+                "GenerateTokenTrace",
+                "{\"Token\":\"x\"}",
+            ),
             tracing_line(
                 "server1",
                 &format!("\"client1\":{},\"server1\":{count}", count + 1),
@@ -72,7 +79,12 @@ fn tracing(observed: &str, synchronized: bool) -> Vec<String> {
     };
     let seen = if synchronized { "\"client1\":7," } else { "" };
     let get = [
-        tracing_line("client2", &format!("{seen}\"client2\":1"), "KvslibGet", "{\"OpId\":1,\"Key\":\"x\"}"),
+        tracing_line(
+            "client2",
+            &format!("{seen}\"client2\":1"),
+            "KvslibGet",
+            "{\"OpId\":1,\"Key\":\"x\"}",
+        ),
         tracing_line(
             "client2",
             &format!("{seen}\"client2\":2"),
@@ -96,7 +108,8 @@ fn raftlab_trace(observed: &str) -> Script {
         .end()
 }
 
-/// Returns the exit code and the single line that `linearizable --quiet` prints, without the file name.
+/// Returns the exit code and the single line that `linearizable --quiet` prints, without the file
+/// name.
 fn run_quiet(cli: &Cli, name: &str, text: impl AsRef<[u8]>) -> (i32, String) {
     let path = cli.file(name, text);
     let CliOutput { code, out, err } = cli.run(&["linearizable", "--quiet", &path]);
@@ -109,7 +122,9 @@ fn run_verbose(cli: &Cli, name: &str, text: impl AsRef<[u8]>) -> (i32, String) {
     let report = output.json().remove(0);
     (
         output.code,
-        format!("{}: {}", report["overall"], report["sentence"]).replace('"', "").replace('\\', "\""),
+        format!("{}: {}", report["overall"], report["sentence"])
+            .replace('"', "")
+            .replace('\\', "\""),
     )
 }
 
@@ -153,14 +168,16 @@ fn outcomes_in_other_formats_are_understood() {
     assert_eq!(exit_code_of(jepsen("nil")), 1);
     assert_eq!(
         exit_code_of(
-            "INFO  jepsen.util - 2 :invoke :read nil\nINFO  jepsen.util - 2 :ok :read nil\n".to_owned()
+            "INFO  jepsen.util - 2 :invoke :read nil\nINFO  jepsen.util - 2 :ok :read nil\n"
+                .to_owned()
         ),
         0
     );
     // A read that timed out has no result to check.
     assert_eq!(
         exit_code_of(
-            "INFO  jepsen.util - 2 :invoke :read nil\nINFO  jepsen.util - 2 :info :read :timed-out\n"
+            "INFO  jepsen.util - 2 :invoke :read nil\nINFO  jepsen.util - 2 :info :read \
+             :timed-out\n"
                 .to_owned()
         ),
         3,
@@ -168,10 +185,15 @@ fn outcomes_in_other_formats_are_understood() {
     );
     let escaped = edn("\"a\\\"\\n\\\\b\"").replace(":value \"2\"", ":value \"a\\\"\\n\\\\b\"");
     assert_eq!(exit_code_of(escaped), 0);
-    assert_eq!(exit_code_of(edn("2").replace("\"x\"", ":x")), 0, "a keyword is not accepted as a key");
+    assert_eq!(
+        exit_code_of(edn("2").replace("\"x\"", ":x")),
+        0,
+        "a keyword is not accepted as a key"
+    );
 }
 
-/// Lines are sorted by vector clock if necessary. Operations that the clocks leave unordered prove nothing.
+/// Lines are sorted by vector clock if necessary. Operations that the clocks leave unordered prove
+/// nothing.
 #[test]
 fn vector_clocks_determine_the_order() {
     let cli = Cli::new();
@@ -191,8 +213,9 @@ fn vector_clocks_determine_the_order() {
 fn unreadable_files_produce_a_one_line_error() {
     let cli = Cli::new();
     let replace_line = |text: &str, line: usize, new: &str| -> String {
-        let change =
-            |(number, old): (usize, &str)| if number + 1 == line { new.to_owned() } else { old.to_owned() };
+        let change = |(number, old): (usize, &str)| {
+            if number + 1 == line { new.to_owned() } else { old.to_owned() }
+        };
         text.lines().enumerate().map(change).map(|line| line + "\n").collect()
     };
     let e = edn("\"2\"");
@@ -204,8 +227,14 @@ fn unreadable_files_produce_a_one_line_error() {
         ("\n \n".to_owned(), "the file is empty"),
         ("hello\n".to_owned(), "cannot determine the format from line 1"),
         ("{\"a\":1}\n".to_owned(), "cannot determine the format from line 1"),
-        (replace_line(&e, 2, "{:process 1, :type :ok"), "line 2 starts a value that is never closed"),
-        (replace_line(&e, 2, "{:process 1, :type :okay, :f :put}"), "line 2 has an unknown :type `:okay`"),
+        (
+            replace_line(&e, 2, "{:process 1, :type :ok"),
+            "line 2 starts a value that is never closed",
+        ),
+        (
+            replace_line(&e, 2, "{:process 1, :type :okay, :f :put}"),
+            "line 2 has an unknown :type `:okay`",
+        ),
         (
             replace_line(&e, 3, "{:process 1, :type :invoke, :f :swap, :value 1}"),
             "line 3 has an unknown operation `:swap`",
@@ -226,7 +255,10 @@ fn unreadable_files_produce_a_one_line_error() {
             replace_line(&e, 6, "{:process 2, :type :ok, :f :get}"),
             "line 6 is a completed get without a :value",
         ),
-        (replace_line(&e, 1, &format!("{{:process {}", "[".repeat(100_000))), "line 1 is nested too deeply"),
+        (
+            replace_line(&e, 1, &format!("{{:process {}", "[".repeat(100_000))),
+            "line 1 is nested too deeply",
+        ),
         (
             replace_line(&j, 2, "INFO  jepsen.util - x\t:ok\t:write\t1"),
             "line 2 has `x` instead of a process number",
@@ -240,7 +272,10 @@ fn unreadable_files_produce_a_one_line_error() {
             "line 3 has a :cas without its two values",
         ),
         (replace_line(&j, 3, "what?"), "line 3 does not contain :invoke, :ok, :fail or :info"),
-        ("INFO  jepsen.core - Everything looks good!\n".to_owned(), "the file has no client operations"),
+        (
+            "INFO  jepsen.core - Everything looks good!\n".to_owned(),
+            "the file has no client operations",
+        ),
         (replace_line(&t, 3, "{\"TracerIdentity\":"), "line 3 is not JSON"),
         (t.replacen("\"VectorClock\"", "\"Clock\"", 1), "line 1 has no VectorClock"),
         (t.replacen("\"Key\":\"x\",", "", 1), "line 1 is an operation without a Key"),
@@ -250,7 +285,11 @@ fn unreadable_files_produce_a_one_line_error() {
         let (code, out) = run_quiet(&cli, "h", &text);
         assert_eq!(code, 2, "{expected_message}: {out}");
         assert!(out.contains(expected_message), "{expected_message}: {out}");
-        assert_eq!(out.lines().count(), 2, "expected one line for the verdict and one for the error: {out}");
+        assert_eq!(
+            out.lines().count(),
+            2,
+            "expected one line for the verdict and one for the error: {out}"
+        );
     }
     let (code, out) = run_quiet(&cli, "h", [b'{', b':', 0xff, b'\n']);
     assert_eq!(code, 2);
@@ -268,7 +307,12 @@ fn truncated_histories_are_unknown() {
         (jepsen("2") + "INFO  jepsen.util - 2\t:inv", jepsen("1") + "INFO  jepsen.util - 2\t:"),
         (tracing("2", true).concat() + "{\"Trac", tracing("1", true).concat() + "{\"Trac"),
         (
-            raftlab_trace("23").text().rsplit_once("{\"node\":\"run\"").expect("an end").0.to_owned(),
+            raftlab_trace("23")
+                .text()
+                .rsplit_once("{\"node\":\"run\"")
+                .expect("an end")
+                .0
+                .to_owned(),
             raftlab_trace("1").text(),
         ),
     ] {
@@ -324,7 +368,11 @@ fn traced_errors_are_not_successes() {
         ("\"Err\":true,", 0),
         ("\"err\":\"closed\",", 0),
     ] {
-        let log = tracing("1", true).concat().replacen("{\"OpId\":2}", &format!("{{{error}\"OpId\":2}}"), 1);
+        let log = tracing("1", true).concat().replacen(
+            "{\"OpId\":2}",
+            &format!("{{{error}\"OpId\":2}}"),
+            1,
+        );
         assert_eq!(run_verbose(&cli, "h", &log).0, code, "{error}: {log}");
     }
 }

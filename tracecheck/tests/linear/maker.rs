@@ -1,5 +1,5 @@
-//! Generates random histories: concurrent clients use a map, and each operation takes effect between its invocation and
-//! its return. Optionally, some results are corrupted.
+//! Generates random histories: concurrent clients use a map, and each operation takes effect
+//! between its invocation and its return. Optionally, some results are corrupted.
 
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
@@ -17,7 +17,8 @@ pub(crate) struct Plan {
     pub(crate) mix: [u32; 5],
     /// The number of distinct values to put; 0 if every put writes a unique value.
     pub(crate) values: u32,
-    /// The probability that an operation's outcome remains unknown. The client then continues with a new ID.
+    /// The probability that an operation's outcome remains unknown. The client then continues with
+    /// a new ID.
     pub(crate) unknown_rate: u32,
     /// The maximum number of operations with an unknown outcome.
     pub(crate) max_unknown: usize,
@@ -102,7 +103,8 @@ impl Generator {
             None if self.operations.len() < self.plan.operations => self.invoke(position),
             None => {}
             Some(Pending { index, outcome: None }) => {
-                if self.unknown_count < self.plan.max_unknown && self.chance(self.plan.unknown_rate) {
+                if self.unknown_count < self.plan.max_unknown && self.chance(self.plan.unknown_rate)
+                {
                     self.give_up(position, index);
                 } else {
                     let outcome = self.effect(index);
@@ -189,14 +191,20 @@ impl Generator {
                 };
                 (current, KvOutcome::Value { value })
             }
-            KvCall::Put { value, .. } => (if is_wrong { current } else { value }, KvOutcome::Done {}),
-            KvCall::Append { value, .. } if is_wrong => (current + &value + &value, KvOutcome::Done {}),
+            KvCall::Put { value, .. } => {
+                (if is_wrong { current } else { value }, KvOutcome::Done {})
+            }
+            KvCall::Append { value, .. } if is_wrong => {
+                (current + &value + &value, KvOutcome::Done {})
+            }
             KvCall::Append { value, .. } => (current + &value, KvOutcome::Done {}),
             KvCall::Cas { from, to, .. } => {
                 let swapped = (current == from) != is_wrong;
                 (if current == from { to } else { current }, KvOutcome::Swapped { swapped })
             }
-            KvCall::Delete { .. } => (if is_wrong { current } else { String::new() }, KvOutcome::Done {}),
+            KvCall::Delete { .. } => {
+                (if is_wrong { current } else { String::new() }, KvOutcome::Done {})
+            }
         };
         self.past_values.entry(key.clone()).or_default().push(new.clone());
         self.map.insert(key, new);

@@ -1,5 +1,5 @@
-//! A brute-force implementation of the definition of linearizability: some order of the operations is consistent with
-//! real time and with a map. Operations with an unknown outcome may be left out.
+//! A brute-force implementation of the definition of linearizability: some order of the operations
+//! is consistent with real time and with a map. Operations with an unknown outcome may be left out.
 
 use std::collections::BTreeMap;
 use tracecheck::linear::Operation;
@@ -26,7 +26,8 @@ fn extend(operations: &[&Operation], done: &mut [bool], map: &BTreeMap<String, S
         return true;
     }
     for next in 0..operations.len() {
-        let must_precede = |other: usize| !done[other] && end(operations[other]) < operations[next].invoked;
+        let must_precede =
+            |other: usize| !done[other] && end(operations[other]) < operations[next].invoked;
         if done[next] || (0..operations.len()).any(must_precede) {
             continue;
         }

@@ -1,5 +1,5 @@
-//! Format variations produced by other tools, including unsupported ones, which must be rejected because a misread
-//! history would be misjudged.
+//! Format variations produced by other tools, including unsupported ones, which must be rejected
+//! because a misread history would be misjudged.
 
 use crate::command::Cli;
 use serde_json::Value;
@@ -40,7 +40,8 @@ fn collections_are_single_values() {
             "",
         ),
         (
-            "1 :invoke :write \"a b\"\n1 :ok :write \"a b\"\n1 :invoke :read nil\n1 :ok :read \"a c\"\n",
+            "1 :invoke :write \"a b\"\n1 :ok :write \"a b\"\n1 :invoke :read nil\n1 :ok :read \"a \
+             c\"\n",
             1,
             "\"a c\"",
         ),
@@ -74,10 +75,12 @@ fn every_clojure_form_is_supported() {
 
 #[test]
 fn json_objects_are_supported() {
-    let lines = "{\"process\":0,\"type\":\"invoke\",\"f\":\"write\",\"value\":1}\n{\"process\":0,\"type\":\"ok\",\"f\":\"write\",\"value\":1}\n";
+    let lines = "{\"process\":0,\"type\":\"invoke\",\"f\":\"write\",\"value\":1}\n\
+                 {\"process\":0,\"type\":\"ok\",\"f\":\"write\",\"value\":1}\n";
     let read_lines = |value: u8| {
         format!(
-            "{{\"process\":\"a\",\"type\":\"invoke\",\"f\":\"read\"}}\n{{\"process\":\"a\",\"type\":\"ok\",\"f\":\"read\",\"value\":{value}}}\n"
+            "{{\"process\":\"a\",\"type\":\"invoke\",\"f\":\"read\"}}\n\
+             {{\"process\":\"a\",\"type\":\"ok\",\"f\":\"read\",\"value\":{value}}}\n"
         )
     };
     assert_verdicts(&[
@@ -103,17 +106,25 @@ fn json_objects_are_supported() {
 fn independent_keys_are_judged_separately() {
     let history_with = |observed: &str| {
         format!(
-            "{{:process 0, :type :invoke, :f :write, :value [7 3]}}\n{{:process 0, :type :ok, :f :write, :value [7 3]}}\n\
-             {{:process 0, :type :invoke, :f :cas, :value [7 [3 4]]}}\n{{:process 0, :type :ok, :f :cas, :value [7 [3 4]]}}\n\
-             {{:process 1, :type :invoke, :f :read, :value [8 nil]}}\n{{:process 1, :type :ok, :f :read, :value [8 nil]}}\n\
-             {{:process 1, :type :invoke, :f :read, :value [7 nil]}}\n{{:process 1, :type :ok, :f :read, :value {observed}}}\n"
+            "{{:process 0, :type :invoke, :f :write, :value [7 3]}}\n\
+             {{:process 0, :type :ok, :f :write, :value [7 3]}}\n\
+             {{:process 0, :type :invoke, :f :cas, :value [7 [3 4]]}}\n\
+             {{:process 0, :type :ok, :f :cas, :value [7 [3 4]]}}\n\
+             {{:process 1, :type :invoke, :f :read, :value [8 nil]}}\n\
+             {{:process 1, :type :ok, :f :read, :value [8 nil]}}\n\
+             {{:process 1, :type :invoke, :f :read, :value [7 nil]}}\n{{:process 1, :type :ok, :f \
+             :read, :value {observed}}}\n"
         )
     };
     let mixed = history_with("[7 4]") + "{:process 1, :type :invoke, :f :read, :value nil}\n";
     assert_verdicts(&[
         (&history_with("[7 4]"), 0, "4 operations on 2 keys"),
         (&history_with("[7 3]"), 1, "c1's get of 7 returned \"3\""),
-        (&history_with("[8 4]"), 2, "line 8 has a result for key 8, but process 1 invoked an operation on 7"),
+        (
+            &history_with("[8 4]"),
+            2,
+            "line 8 has a result for key 8, but process 1 invoked an operation on 7",
+        ),
         (&mixed, 2, "line 9 has no value of the form [key value]"),
     ]);
 }
@@ -122,9 +133,12 @@ fn independent_keys_are_judged_separately() {
 fn lines_are_sorted_by_time() {
     let history_with = |time: &str, observed: u8| {
         format!(
-            "{{:process 0, :type :invoke, :f :write, :value 1, :time 100}}\n{{:process 0, :type :ok, :f :write, :value 1, :time 200}}\n\
-             {{:process 0, :type :invoke, :f :write, :value 2, :time 700}}\n{{:process 0, :type :ok, :f :write, :value 2, :time 800}}\n\
-             {{:process 1, :type :invoke, :f :read, :value nil, :time 300}}\n{{:process 1, :type :ok, :f :read, :value {observed}{time}}}\n"
+            "{{:process 0, :type :invoke, :f :write, :value 1, :time 100}}\n\
+             {{:process 0, :type :ok, :f :write, :value 1, :time 200}}\n\
+             {{:process 0, :type :invoke, :f :write, :value 2, :time 700}}\n\
+             {{:process 0, :type :ok, :f :write, :value 2, :time 800}}\n\
+             {{:process 1, :type :invoke, :f :read, :value nil, :time 300}}\n{{:process 1, :type \
+             :ok, :f :read, :value {observed}{time}}}\n"
         )
     };
     assert_verdicts(&[
@@ -132,7 +146,11 @@ fn lines_are_sorted_by_time() {
         (&history_with(", :time 400", 2), 1, "before c0's put of \"2\" was invoked"),
         // Operations with the same timestamp are concurrent.
         (&history_with(", :time 700", 2), 0, ""),
-        (&history_with("", 1), 2, "line 5 has an earlier :time than line 4, but line 6 has no :time"),
+        (
+            &history_with("", 1),
+            2,
+            "line 5 has an earlier :time than line 4, but line 6 has no :time",
+        ),
     ]);
     let (_, report) = judge(&history_with(", :time 400", 1), &[]);
     assert_eq!(report["notes"][0], "The lines were out of order, so they were sorted by :time.");
@@ -147,7 +165,8 @@ fn lines_are_sorted_by_time() {
 fn histories_without_a_success_are_unknown() {
     assert_verdicts(&[
         (
-            "1 :invoke :write 1\n1 :fail :write 1 :refused\n2 :invoke :read nil\n2 :info :read nil :timeout\n",
+            "1 :invoke :write 1\n1 :fail :write 1 :refused\n2 :invoke :read nil\n2 :info :read nil \
+             :timeout\n",
             3,
             "no operation succeeded",
         ),
@@ -157,19 +176,23 @@ fn histories_without_a_success_are_unknown() {
 
 #[test]
 fn keys_may_have_an_initial_value() {
-    let zero = "1 :invoke :read nil\n1 :ok :read 0\n1 :invoke :cas [0 5]\n1 :ok :cas [0 5]\n1 :invoke :read nil\n1 :ok :read 5\n";
+    let zero = "1 :invoke :read nil\n1 :ok :read 0\n1 :invoke :cas [0 5]\n1 :ok :cas [0 5]\n1 \
+                :invoke :read nil\n1 :ok :read 5\n";
     let (code, report) = judge(zero, &[]);
     assert_eq!(code, 1);
-    assert!(report["notes"][0].as_str().is_some_and(|note| note.contains("use --initial \"0\"")), "{report}");
+    assert!(
+        report["notes"][0].as_str().is_some_and(|note| note.contains("use --initial \"0\"")),
+        "{report}"
+    );
     assert_eq!(judge(zero, &["--initial", "0"]).0, 0);
     assert_eq!(judge(zero, &["--initial", "1"]).0, 1);
     assert_eq!(judge("1 :invoke :read nil\n1 :ok :read nil\n", &["--initial", "0"]).0, 1);
     let failed = "1 :invoke :write 3\n1 :fail :write 3\n2 :invoke :read nil\n2 :ok :read 3\n";
     let (_, report) = judge(failed, &[]);
     assert!(
-        report["notes"][0]
-            .as_str()
-            .is_some_and(|note| note.contains("(lines 1-2), but the operation was reported as failed")),
+        report["notes"][0].as_str().is_some_and(
+            |note| note.contains("(lines 1-2), but the operation was reported as failed")
+        ),
         "{report}"
     );
 }
@@ -180,23 +203,32 @@ fn other_lines_in_jepsen_logs_are_ignored() {
     let timestamp = "2024-08-10 07:24:27,635{GMT}";
     let log_with = |observed: u8| {
         format!(
-            "{timestamp}\tINFO\t[main] jepsen.core: Running test:\n {{:nodes [\"n1\"]\n  :type :ok }}\n\
+            "{timestamp}\tINFO\t[main] jepsen.core: Running test:\n \
+             {{:nodes [\"n1\"]\n  :type :ok }}\n\
              {timestamp}\tINFO\t[jepsen worker 0] jepsen.util: 0\t:invoke\t:write\t[0 2]\n\
              {timestamp}\tINFO\t[jepsen worker 0] jepsen.util: 0\t:ok\t:write\t[0 2]\n\
-             {timestamp}\tWARN\t[jepsen worker 1] jepsen.core: Process 1 crashed\njava.net.SocketException: closed\n\tat a.b(C.java:1)\n\
-             {timestamp}\tINFO\t[jepsen nemesis] jepsen.util: :nemesis\t:info\t:start\t[:isolated {{\"n1\" #{{\"n2\"}}}}]\n\
+             {timestamp}\tWARN\t[jepsen worker 1] jepsen.core: Process 1 crashed\n\
+             java.net.SocketException: closed\n\tat a.b(C.java:1)\n\
+             {timestamp}\tINFO\t[jepsen nemesis] jepsen.util: :nemesis\t:info\t:start\t[:isolated \
+             {{\"n1\" #{{\"n2\"}}}}]\n\
              {timestamp}\tINFO\t[jepsen worker 1] jepsen.util: 1\t:invoke\t:read\t[0 nil]\n\
              {timestamp}\tINFO\t[jepsen worker 1] jepsen.util: 1\t:ok\t:read\t[0 {observed}]\n"
         )
     };
-    assert_verdicts(&[(&log_with(2), 0, "2 operations on 1 key"), (&log_with(3), 1, "returned \"3\"")]);
+    assert_verdicts(&[
+        (&log_with(2), 0, "2 operations on 1 key"),
+        (&log_with(3), 1, "returned \"3\""),
+    ]);
 }
 
 /// Wide characters do not shift the bars, and no control character reaches the terminal.
 #[test]
 fn diagrams_are_aligned_by_terminal_cells() {
     let line = |process: u8, kind: &str, f: &str, value: &str| {
-        format!("{{:process {process}, :type :{kind}, :f :{f}, :key \"名\u{1b}[2J\", :value \"{value}\"}}\n")
+        format!(
+            "{{:process {process}, :type :{kind}, :f :{f}, :key \"名\u{1b}[2J\", :value \
+             \"{value}\"}}\n"
+        )
     };
     let mut text = String::new();
     for (process, f, value) in [(1, "put", "分散"), (2, "put", "abcd"), (3, "get", "分散")] {
@@ -216,8 +248,8 @@ fn diagrams_are_aligned_by_terminal_cells() {
     );
 }
 
-/// A violation in a long history is explained with just a few operations, even if the same values are written
-/// repeatedly.
+/// A violation in a long history is explained with just a few operations, even if the same values
+/// are written repeatedly.
 #[test]
 fn long_histories_with_few_values_are_explained_briefly() {
     let mut text = String::new();
@@ -233,7 +265,9 @@ fn long_histories_with_few_values_are_explained_briefly() {
     let needed = report["violation"]["needed"].as_array().map_or(0, Vec::len);
     assert!(code == 1 && needed == 2, "{report}");
     assert!(
-        report["sentence"].as_str().is_some_and(|message| message.contains("returned \"77\", even though")),
+        report["sentence"]
+            .as_str()
+            .is_some_and(|message| message.contains("returned \"77\", even though")),
         "{report}"
     );
     let cli = Cli::new();

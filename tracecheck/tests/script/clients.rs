@@ -1,6 +1,7 @@
 //! Script methods for clients and for the service on top of Raft.
 //!
-//! An operation is written as (client, number). Server and client records about an operation carry no state.
+//! An operation is written as (client, number). Server and client records about an operation carry
+//! no state.
 
 use super::{Entry, Script, s};
 use tracecheck::schema::{Event, Index, KvCall, KvKind, KvOutcome, Node, Op};
@@ -45,13 +46,15 @@ impl Script {
     /// Returns a script with three unreplicated services and a started client.
     pub(crate) fn clerk() -> Script {
         Script::of(3)
-            .each(1..=3, |script, number| script.emit(s(number), Event::ServerStart { server_id: s(number) }))
+            .each(1..=3, |script, number| {
+                script.emit(s(number), Event::ServerStart { server_id: s(number) })
+            })
             .begin(1)
             .clone()
     }
 
-    /// Returns a three-server script in which s1 is the leader of term 1, has replicated its no-op to s2 and committed
-    /// it, and a client has started.
+    /// Returns a three-server script in which s1 is the leader of term 1, has replicated its no-op
+    /// to s2 and committed it, and a client has started.
     pub(crate) fn coordinated() -> Script {
         Script::committed(&[(1, 1, 0)]).begin(1).clone()
     }
@@ -78,10 +81,14 @@ impl Script {
         call: &KvCall,
         outcome: KvOutcome,
     ) -> &mut Script {
-        self.emit(s(server), Event::Executed { index, operation, op, call: Box::new(call.clone()), outcome })
+        self.emit(
+            s(server),
+            Event::Executed { index, operation, op, call: Box::new(call.clone()), outcome },
+        )
     }
 
-    /// s1, the leader of term 1 with a log up to `last`, receives a reply showing that s2 still follows it.
+    /// s1, the leader of term 1 with a log up to `last`, receives a reply showing that s2 still
+    /// follows it.
     pub(crate) fn confirm_leadership(&mut self, last: Index) -> &mut Script {
         self.replicate(1, 2, 1, (last, 1), &[])
     }
@@ -148,14 +155,24 @@ impl Script {
             false => (Event::PutFwd { op, to: receiver }, Event::PutFwdRecvd { op, from: sender }),
         };
         self.emit(sender, forward_event);
-        self.kv_message(sender.into(), KvKind::Forward, receiver.into(), op).emit(receiver, received_event)
+        self.kv_message(sender.into(), KvKind::Forward, receiver.into(), op)
+            .emit(receiver, received_event)
     }
 
     pub(crate) fn received(&mut self, server: u8, op: Op, call: &KvCall) -> &mut Script {
-        self.emit(s(server), if call.is_get() { Event::GetRecvd { op } } else { Event::PutRecvd { op } })
+        self.emit(
+            s(server),
+            if call.is_get() { Event::GetRecvd { op } } else { Event::PutRecvd { op } },
+        )
     }
 
-    pub(crate) fn result(&mut self, server: u8, op: Op, call: &KvCall, outcome: KvOutcome) -> &mut Script {
+    pub(crate) fn result(
+        &mut self,
+        server: u8,
+        op: Op,
+        call: &KvCall,
+        outcome: KvOutcome,
+    ) -> &mut Script {
         let event = match call.is_get() {
             true => Event::GetResult { op, outcome },
             false => Event::PutResult { op, outcome },
@@ -179,7 +196,13 @@ impl Script {
     }
 
     /// A server responds, and the client returns.
-    pub(crate) fn answers(&mut self, op: Op, call: &KvCall, server: u8, outcome: KvOutcome) -> &mut Script {
+    pub(crate) fn answers(
+        &mut self,
+        op: Op,
+        call: &KvCall,
+        server: u8,
+        outcome: KvOutcome,
+    ) -> &mut Script {
         self.result(server, op, call, outcome.clone()).answer(server, op).returns(op, outcome)
     }
 }

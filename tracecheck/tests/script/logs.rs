@@ -36,7 +36,8 @@ impl Script {
         self.write_from(number, entries[0].0, entries)
     }
 
-    /// Replaces the log with these entries, starting at index `from`. If there are none, the log is truncated there.
+    /// Replaces the log with these entries, starting at index `from`. If there are none, the log is
+    /// truncated there.
     pub(crate) fn write_from(&mut self, number: u8, from: Index, entries: &[Entry]) -> &mut Script {
         if let Some((index, term, _)) = entries.last() {
             self.log(number, *index, *term);
@@ -104,9 +105,14 @@ impl Script {
         )
     }
 
-    /// The leader's last message arrives, and the follower adopts its term. The log does not change.
+    /// The leader's last message arrives, and the follower adopts its term. The log does not
+    /// change.
     pub(crate) fn appended(&mut self, leader: u8, follower: u8, term: Term) -> &mut Script {
-        self.follows(follower, leader, term).recv_resetting_timers(follower, leader, &[Timer::Election])
+        self.follows(follower, leader, term).recv_resetting_timers(
+            follower,
+            leader,
+            &[Timer::Election],
+        )
     }
 
     /// The server follows this leader.
@@ -119,16 +125,29 @@ impl Script {
         })
     }
 
-    pub(crate) fn agree(&mut self, follower: u8, leader: u8, term: Term, match_index: Index) -> &mut Script {
+    pub(crate) fn agree(
+        &mut self,
+        follower: u8,
+        leader: u8,
+        term: Term,
+        match_index: Index,
+    ) -> &mut Script {
         self.record(follower, Event::AppendConfirm { to: s(leader), term, match_index })
     }
 
     /// Sends the reply to an accepted AppendEntries.
-    pub(crate) fn reply(&mut self, follower: u8, leader: u8, term: Term, match_index: Index) -> &mut Script {
+    pub(crate) fn reply(
+        &mut self,
+        follower: u8,
+        leader: u8,
+        term: Term,
+        match_index: Index,
+    ) -> &mut Script {
         self.send_with(follower, Kind::AppendReply, leader, term, None, Some(match_index))
     }
 
-    /// A leader sends entries to a follower, which writes and acknowledges them. The reply has not arrived yet.
+    /// A leader sends entries to a follower, which writes and acknowledges them. The reply has not
+    /// arrived yet.
     pub(crate) fn copy(
         &mut self,
         leader: u8,
@@ -146,7 +165,9 @@ impl Script {
             self.write(follower, entries);
         }
         let last = entries.last().map_or(prev.0, |(index, _, _)| *index);
-        self.agree(follower, leader, term, last).sync_if_real(follower).reply(follower, leader, term, last)
+        self.agree(follower, leader, term, last)
+            .sync_if_real(follower)
+            .reply(follower, leader, term, last)
     }
 
     /// Like `copy`, but the reply arrives.
@@ -170,7 +191,12 @@ impl Script {
     }
 
     /// A follower learns that these entries are committed.
-    pub(crate) fn learn_commit(&mut self, number: u8, term: Term, entries: &[Entry]) -> &mut Script {
+    pub(crate) fn learn_commit(
+        &mut self,
+        number: u8,
+        term: Term,
+        entries: &[Entry],
+    ) -> &mut Script {
         self.each(entries, |script, &(index, entry_term, operation)| {
             script.set(number, |state| state.commit_index = index);
             script.record(number, Event::ServerCommit { term, index, entry_term, operation })
@@ -182,15 +208,33 @@ impl Script {
     }
 
     /// The service creates a snapshot.
-    pub(crate) fn take_snapshot(&mut self, number: u8, index: Index, term: Term, digest: u64) -> &mut Script {
+    pub(crate) fn take_snapshot(
+        &mut self,
+        number: u8,
+        index: Index,
+        term: Term,
+        digest: u64,
+    ) -> &mut Script {
         self.record(number, Event::SnapshotTaken { index, term, digest })
     }
 
-    pub(crate) fn snapshot(&mut self, number: u8, index: Index, term: Term, digest: u64) -> &mut Script {
+    pub(crate) fn snapshot(
+        &mut self,
+        number: u8,
+        index: Index,
+        term: Term,
+        digest: u64,
+    ) -> &mut Script {
         self.record(number, Event::SnapshotWrite { index, term, digest })
     }
 
-    pub(crate) fn installed(&mut self, number: u8, index: Index, term: Term, digest: u64) -> &mut Script {
+    pub(crate) fn installed(
+        &mut self,
+        number: u8,
+        index: Index,
+        term: Term,
+        digest: u64,
+    ) -> &mut Script {
         self.record(number, Event::SnapshotInstalled { index, term, digest })
     }
 
@@ -198,13 +242,14 @@ impl Script {
         self.record(number, Event::LogCompact { upto })
     }
 
-    /// Returns a script with three servers and empty logs, in which s1 has won term 1 with s2's vote.
+    /// Returns a script with three servers and empty logs, in which s1 has won term 1 with s2's
+    /// vote.
     pub(crate) fn with_leader() -> Script {
         Script::started(3).election(1, 2, 1).clone()
     }
 
-    /// Returns a script in which s1, the leader of term 1, has replicated these entries to s2 and committed them. s2
-    /// does not yet know that they are committed.
+    /// Returns a script in which s1, the leader of term 1, has replicated these entries to s2 and
+    /// committed them. s2 does not yet know that they are committed.
     pub(crate) fn committed(entries: &[Entry]) -> Script {
         Script::with_leader()
             .write(1, entries)

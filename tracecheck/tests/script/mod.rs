@@ -1,7 +1,7 @@
 //! A concise way to write traces by hand: `Script::started(3).timeout(1).timeout(1).end()`.
 //!
-//! A `Script` numbers each node's records and adds the node's state, so tests contain only the relevant details. It
-//! does not validate anything, because tests also need inconsistent traces.
+//! A `Script` numbers each node's records and adds the node's state, so tests contain only the
+//! relevant details. It does not validate anything, because tests also need inconsistent traces.
 
 mod clients;
 mod logs;
@@ -13,8 +13,8 @@ pub(crate) use shards::{absent, frozen, served};
 
 use std::collections::BTreeMap;
 use tracecheck::schema::{
-    Action, Durability, Event, Header, Index, Kind, Node, Record, RejectReason, Role, RunId, SCHEMA, Says,
-    Server, Stamp, State, Term, Timer, write_header, write_record,
+    Action, Durability, Event, Header, Index, Kind, Node, Record, RejectReason, Role, RunId,
+    SCHEMA, Says, Server, Stamp, State, Term, Timer, write_header, write_record,
 };
 
 pub(crate) const INITIAL_STATE: State = State {
@@ -41,7 +41,8 @@ pub(crate) fn s(number: u8) -> Server {
 }
 
 impl Script {
-    /// Returns a script with `servers` voters that have not started. Their disks are assumed to be durable.
+    /// Returns a script with `servers` voters that have not started. Their disks are assumed to be
+    /// durable.
     pub(crate) fn of(servers: u8) -> Script {
         let voters: Vec<Server> = (1..=servers).map(Server).collect();
         let header = Header {
@@ -182,8 +183,8 @@ impl Script {
         self.emit(Node::Net, Event::Crash { server_id: s(number) })
     }
 
-    /// The server crashes and restarts with this state. With real disks, a record shows that the disk held the same
-    /// state and no entries.
+    /// The server crashes and restarts with this state. With real disks, a record shows that the
+    /// disk held the same state and no entries.
     pub(crate) fn restart(&mut self, number: u8, restored: State) -> &mut Script {
         self.restart_without_disk_record(number, restored);
         if self.header.durability == Durability::Real {
@@ -194,8 +195,15 @@ impl Script {
     }
 
     /// The server crashes and restarts with this state. No record shows the contents of the disk.
-    pub(crate) fn restart_without_disk_record(&mut self, number: u8, restored: State) -> &mut Script {
-        self.crash(number).new_incarnation(s(number)).set(number, |state| *state = restored).start(number)
+    pub(crate) fn restart_without_disk_record(
+        &mut self,
+        number: u8,
+        restored: State,
+    ) -> &mut Script {
+        self.crash(number)
+            .new_incarnation(s(number))
+            .set(number, |state| *state = restored)
+            .start(number)
     }
 
     pub(crate) fn timeout(&mut self, number: u8) -> &mut Script {
@@ -239,7 +247,10 @@ impl Script {
     /// A sync completes: the disk now has the server's state.
     pub(crate) fn sync(&mut self, number: u8) -> &mut Script {
         let State { term, voted_for, last_index, last_term, .. } = self.state(number);
-        self.emit(s(number), Event::Durable { term, voted_for, last_index, last_term, snap_index: 0 })
+        self.emit(
+            s(number),
+            Event::Durable { term, voted_for, last_index, last_term, snap_index: 0 },
+        )
     }
 
     pub(crate) fn sync_if_real(&mut self, number: u8) -> &mut Script {
@@ -265,7 +276,10 @@ impl Script {
             Kind::AppendReply => Some(match_index.map_or(Says::Refused, Says::Agree)),
             _ => None,
         };
-        self.emit(s(from), Event::Send { kind, to: s(to), term, votes_for, match_index, says: details })
+        self.emit(
+            s(from),
+            Event::Send { kind, to: s(to), term, votes_for, match_index, says: details },
+        )
     }
 
     /// Sends the reply that grants a vote.
@@ -279,14 +293,27 @@ impl Script {
     }
 
     /// Like `recv`, but the server also resets timers.
-    pub(crate) fn recv_resetting_timers(&mut self, number: u8, from: u8, armed: &[Timer]) -> &mut Script {
+    pub(crate) fn recv_resetting_timers(
+        &mut self,
+        number: u8,
+        from: u8,
+        armed: &[Timer],
+    ) -> &mut Script {
         self.recv_earlier(number, from, 0, armed)
     }
 
     /// Like `recv`, but for an earlier message; `skip` is the number of messages sent after it.
-    pub(crate) fn recv_earlier(&mut self, number: u8, from: u8, skip: usize, armed: &[Timer]) -> &mut Script {
+    pub(crate) fn recv_earlier(
+        &mut self,
+        number: u8,
+        from: u8,
+        skip: usize,
+        armed: &[Timer],
+    ) -> &mut Script {
         let mut sent = self.records.iter().rev().filter_map(|record| match record.event {
-            Event::Send { kind, to, term, .. } if record.at.node == s(from).into() && to == s(number) => {
+            Event::Send { kind, to, term, .. }
+                if record.at.node == s(from).into() && to == s(number) =>
+            {
                 Some((record.at, kind, term))
             }
             _ => None,
@@ -297,13 +324,17 @@ impl Script {
         self.push(s(number), event, Some(state), Some(message))
     }
 
-    /// An election timeout and the candidacy that follows it. With real disks, the candidate's vote is synced.
+    /// An election timeout and the candidacy that follows it. With real disks, the candidate's vote
+    /// is synced.
     pub(crate) fn campaign(&mut self, number: u8, term: Term) -> &mut Script {
         self.set(number, |state| {
             (state.term, state.role, state.voted_for) = (term, Role::Candidate, Some(s(number)));
             state.leader_id = None;
         });
-        self.timeout(number).proposal(number, term).confirm(number, number, term).request_votes(number, term);
+        self.timeout(number)
+            .proposal(number, term)
+            .confirm(number, number, term)
+            .request_votes(number, term);
         self.sync_if_real(number)
     }
 

@@ -1,10 +1,11 @@
-//! Script methods for a sharded store. Each group has two unreplicated servers: s11 and s12 form g1. c9 is the controller.
+//! Script methods for a sharded store. Each group has two unreplicated servers: s11 and s12 form
+//! g1. c9 is the controller.
 
 use super::{Script, c, s};
 use std::collections::BTreeMap;
 use tracecheck::schema::{
-    Event, GroupId, Holding, Index, KvCall, KvOutcome, Layout, Op, SHARDS, ShardConfig, ShardStatus,
-    state_digest,
+    Event, GroupId, Holding, Index, KvCall, KvOutcome, Layout, Op, SHARDS, ShardConfig,
+    ShardStatus, state_digest,
 };
 
 /// The only shard that moves.
@@ -42,16 +43,25 @@ impl Script {
         script.header.servers.extend([11, 12, 21, 22].map(s));
         for group in [1, 2] {
             let servers = vec![s(10 * group + 1), s(10 * group + 2)];
-            script.emit(tracecheck::schema::Node::Run, Event::GroupFormed { group: GroupId(group), servers });
+            script.emit(
+                tracecheck::schema::Node::Run,
+                Event::GroupFormed { group: GroupId(group), servers },
+            );
         }
         script
-            .each([1, 11, 12, 21, 22], |script, n| script.emit(s(n), Event::ServerStart { server_id: s(n) }))
+            .each([1, 11, 12, 21, 22], |script, n| {
+                script.emit(s(n), Event::ServerStart { server_id: s(n) })
+            })
             .clone()
     }
 
     /// Like `groups`, with configuration 1, in which g1 serves the shard.
     pub(crate) fn sharded() -> Script {
-        Script::groups().layout((1, 1), None).loads(11, 0, served("")).loads(21, 0, absent()).clone()
+        Script::groups()
+            .layout((1, 1), None)
+            .loads(11, 0, served(""))
+            .loads(21, 0, absent())
+            .clone()
     }
 
     /// Stores a layout. A configuration is written as (number, owner of the shard).
@@ -78,7 +88,10 @@ impl Script {
     ) -> &mut Script {
         let step = step.to_owned();
         let reply = "Done".to_owned();
-        self.emit(s(server), Event::ShardCommand { index, from: c(9), shard: SHARD, config, step, reply });
+        self.emit(
+            s(server),
+            Event::ShardCommand { index, from: c(9), shard: SHARD, config, step, reply },
+        );
         self.emit(s(server), Event::ShardState { index, shard: SHARD, holding })
     }
 
@@ -99,7 +112,8 @@ impl Script {
         self.layout((1, 1), Some((2, 2))).command(11, 2, ("Freeze", 2), frozen(value))
     }
 
-    /// Like `freezes`; then g2 installs the shard as entry 1, g1 deletes it as entry 3, and the change is complete.
+    /// Like `freezes`; then g2 installs the shard as entry 1, g1 deletes it as entry 3, and the
+    /// change is complete.
     pub(crate) fn moves(&mut self, value: &str) -> &mut Script {
         self.freezes(value).command(21, 1, ("Install", 2), served(value));
         self.command(11, 3, ("Delete", 2), absent()).layout((2, 2), None)

@@ -1,5 +1,5 @@
-//! Client operations on a page: either an order that explains their results, or the operations that have no valid
-//! order.
+//! Client operations on a page: either an order that explains their results, or the operations that
+//! have no valid order.
 
 use super::page;
 use crate::command::Cli;
@@ -24,7 +24,8 @@ pub(crate) fn operations_without_a_valid_order_are_shown_as_bars() {
     let text = browser.text("#contradiction");
     assert!(text.starts_with("These operations on \"x\" have no valid order"), "{text}");
     assert!(
-        text.contains("c2/1 get x → \"a\"") && text.contains("The closest valid order does not include c2/1"),
+        text.contains("c2/1 get x → \"a\"")
+            && text.contains("The closest valid order does not include c2/1"),
         "{text}"
     );
     assert_eq!(browser.eval("document.querySelectorAll('.bar').length"), 3);
@@ -37,9 +38,11 @@ pub(crate) fn a_valid_order_is_shown_for_the_selected_operation() {
     assert_eq!(browser.text("#contradiction"), "");
     browser.eval("choose(data.clients.operations.find((op) => op.name === 'c2/1').from)");
     let text = browser.text("#operations");
-    let positions = ["put x = \"a\"", "put x = \"b\"", "get x"].map(|call| text.rfind(call).expect(call));
+    let positions =
+        ["put x = \"a\"", "put x = \"b\"", "get x"].map(|call| text.rfind(call).expect(call));
     assert!(positions.is_sorted(), "{text}");
-    // Filtering by client shows the client's records and those of the servers that handled its requests.
+    // Filtering by client shows the client's records and those of the servers that handled its
+    // requests.
     browser.click_element("#filter");
     let choose = |name: &str, value: &str| {
         format!(
@@ -65,7 +68,8 @@ pub(crate) fn histories_from_other_tools_can_be_shown() {
         format!("{{:process {process}, :type :{kind}, :f :{f}, :key \"x\", :value {value}}}\n")
     };
     let history_with = |observed: &str| {
-        let write = format_line(1, "invoke", "put", "\"1\"") + &format_line(1, "ok", "put", "\"1\"");
+        let write =
+            format_line(1, "invoke", "put", "\"1\"") + &format_line(1, "ok", "put", "\"1\"");
         write + &format_line(2, "invoke", "get", "nil") + &format_line(2, "ok", "get", observed)
     };
     let cli = Cli::new();
@@ -73,7 +77,8 @@ pub(crate) fn histories_from_other_tools_can_be_shown() {
     let invalid = cli.file("bad.edn", history_with("\"2\""));
     assert!(cli.run(&["view", &valid]).out.contains("good.html: 4 events, every rule held\n"));
     assert!(cli.run(&["view", &invalid]).out.contains("bad.html: 4 events, K6 was violated\n"));
-    let broken = cli.run(&["view", &cli.file("broken.edn", history_with("\"1") + &history_with("\"1\""))]);
+    let broken =
+        cli.run(&["view", &cli.file("broken.edn", history_with("\"1") + &history_with("\"1\""))]);
     assert_eq!((broken.code, broken.err.lines().count()), (2, 1), "{}", broken.err);
     assert!(broken.err.contains("line 4"), "{}", broken.err);
     let mut browser = Browser::start();

@@ -10,7 +10,11 @@ pub(crate) fn the_page_is_written_next_to_the_trace() {
     let output = cli.run(&["view", &invalid]);
     assert_eq!((output.code, output.err.as_str()), (0, ""));
     let html = invalid.replace(".jsonl", ".html");
-    assert!(output.out.starts_with(&format!("{html}: 20 events, E3 was violated\n")), "{}", output.out);
+    assert!(
+        output.out.starts_with(&format!("{html}: 20 events, E3 was violated\n")),
+        "{}",
+        output.out
+    );
     let first_page = fs::read(&html).expect("the page was written");
     cli.run(&["view", &invalid, "-o", "again.html"]);
     let second_run = cli.run_with_input(&["view", "-"], &violating_trace("E3").text());
@@ -42,8 +46,8 @@ pub(crate) fn unreadable_and_truncated_traces_produce_a_one_line_error() {
         fs::metadata(no_trace.replace(".txt", ".html")).is_err(),
         "a page was written for a file that is not a trace"
     );
-    let page =
-        fs::read_to_string(cut.replace(".jsonl", ".html")).expect("a page of the complete lines was written");
+    let page = fs::read_to_string(cut.replace(".jsonl", ".html"))
+        .expect("a page of the complete lines was written");
     assert!(page.contains(r#""cut":""#), "the page does not show that the trace is truncated");
 }
 

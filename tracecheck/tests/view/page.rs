@@ -28,7 +28,10 @@ pub(crate) fn pages_open_at_the_violation_and_can_be_navigated() {
     browser.press_key("ArrowDown");
     assert_eq!(browser.text(EVENT), "s2 starts");
     let table = browser.text("#beliefs");
-    assert!(table.contains("not started"), "the table does not show the state at the cursor: {table}");
+    assert!(
+        table.contains("not started"),
+        "the table does not show the state at the cursor: {table}"
+    );
     // Clicks the position of an event, wherever it is drawn.
     let point = browser.eval(
         "(() => { const i = rows[6].event, box = diagram.getBoundingClientRect();
@@ -41,7 +44,9 @@ pub(crate) fn pages_open_at_the_violation_and_can_be_navigated() {
     browser.click_element("dialog button");
     browser.press_key("l");
     assert!(
-        browser.text("#events [aria-current=true]").contains(point[2].as_str().expect("a text")[3..].trim())
+        browser
+            .text("#events [aria-current=true]")
+            .contains(point[2].as_str().expect("a text")[3..].trim())
     );
 }
 
@@ -78,7 +83,8 @@ pub(crate) fn every_example_opens_at_its_violation() {
         browser.open(&page_path);
         assert_eq!(browser.text("#verdict"), format!("✗ {} violated", rule.id));
         let last = browser.eval(
-            "sight.cursor === witnesses(broken).at(-1) && rows[rowOf(sight.cursor)].event === sight.cursor",
+            "sight.cursor === witnesses(broken).at(-1) && rows[rowOf(sight.cursor)].event === \
+             sight.cursor",
         );
         assert_eq!(last, true, "{}: the page does not open at the last witness", rule.id);
     }
@@ -86,7 +92,8 @@ pub(crate) fn every_example_opens_at_its_violation() {
 
 pub(crate) fn trace_contents_never_become_markup_or_code() {
     let mut browser = Browser::start();
-    let injection = "</script><script>document.title='evil'</script><img src=x onerror=alert(1)><!--<script>@DATA@\u{2028}";
+    let injection = "</script><script>document.title='evil'</script><img src=x \
+                     onerror=alert(1)><!--<script>@DATA@\u{2028}";
     let mut script = Script::clerk();
     script.header.run.name = format!("</title>{injection}");
     script.header.kit = injection.to_owned();
@@ -96,7 +103,10 @@ pub(crate) fn trace_contents_never_become_markup_or_code() {
     script.emit(s(1), tracecheck::schema::Event::Unavailable { server_id: s(2) });
     let cli = Cli::new();
     browser.open(&page(&cli, &script.closed(), &[]));
-    assert_eq!(browser.eval("[document.scripts.length, document.images.length]"), serde_json::json!([2, 0]));
+    assert_eq!(
+        browser.eval("[document.scripts.length, document.images.length]"),
+        serde_json::json!([2, 0])
+    );
     assert!(browser.text("#run").contains(injection.trim_end()), "{}", browser.text("#run"));
     // Every panel shows every event exactly once.
     browser.click_element("#filter");
@@ -104,7 +114,10 @@ pub(crate) fn trace_contents_never_become_markup_or_code() {
     for _ in 0..12 {
         browser.press_key("ArrowDown");
     }
-    assert!(browser.text("#filters option:last-child").contains("onerror"), "the key is not in the filter");
+    assert!(
+        browser.text("#filters option:last-child").contains("onerror"),
+        "the key is not in the filter"
+    );
     assert_ne!(browser.eval("document.title"), "evil");
 }
 
@@ -138,7 +151,11 @@ pub(crate) fn omitted_events_are_reported() {
     let mut browser = Browser::start();
     let cli = Cli::new();
     browser.open(&page(&cli, &violating_trace("E3"), &["--limit", "8"]));
-    assert!(browser.text("#note").contains("earlier events not on this page"), "{}", browser.text("#note"));
+    assert!(
+        browser.text("#note").contains("earlier events not on this page"),
+        "{}",
+        browser.text("#note")
+    );
     assert_eq!(browser.text("#sentence"), "s2 voted twice in term 4: first for s1, then for s3.");
     let text = passing_trace().text();
     let cut = cli.file("cut.jsonl", &text[..text.len() - 20]);
@@ -147,8 +164,8 @@ pub(crate) fn omitted_events_are_reported() {
     assert!(browser.text("#note").contains("cut off"), "{}", browser.text("#note"));
 }
 
-/// Returns the text of a server's row in the state table, and how many entries of its log are shown, committed and
-/// applied.
+/// Returns the text of a server's row in the state table, and how many entries of its log are
+/// shown, committed and applied.
 fn server_row(browser: &mut Browser, server: &str) -> (String, [u64; 3]) {
     let result = browser.eval(&format!(
         "(() => {{ const row = [...document.querySelectorAll('#beliefs tbody tr')]

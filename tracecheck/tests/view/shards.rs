@@ -43,6 +43,7 @@ pub(crate) fn the_story_of_a_shard_lists_each_entry_once() {
         ]
     );
     assert_eq!(cli.run(&["shard", &trace, "10"]).code, 2);
-    let unsharded = cli.run(&["shard", &cli.file("raft.jsonl", super::passing_trace().text()), "3"]);
+    let unsharded =
+        cli.run(&["shard", &cli.file("raft.jsonl", super::passing_trace().text()), "3"]);
     assert!(unsharded.code == 2 && unsharded.err.contains("has no shards"), "{}", unsharded.err);
 }

@@ -1,7 +1,9 @@
-//! `cargo grade archive` and `rehearse`: archives a class as a single file that is enough to reproduce every grade.
+//! `cargo grade archive` and `rehearse`: archives a class as a single file that is enough to
+//! reproduce every grade.
 //!
-//! The file is an ordinary `.tar.gz`. `grades/` contains the unmodified grades folder, and `kit/` the course tree that
-//! was used for grading. The tree includes the solution, so the archive is for instructors only.
+//! The file is an ordinary `.tar.gz`. `grades/` contains the unmodified grades folder, and `kit/`
+//! the course tree that was used for grading. The tree includes the solution, so the archive is for
+//! instructors only.
 
 use crate::cli::{ArchiveArguments, RehearseArguments, RunArguments};
 use crate::commands::regrade::Regrade;
@@ -38,7 +40,8 @@ pub fn main(arguments: &ArchiveArguments) -> Result<ExitCode, CliError> {
     write(path, &[("grades", &grades), ("kit", &kit)])
         .with_context(|| format!("cannot write {}", path.display()))?;
     say!(
-        "{} contains the grades, the submissions and the kit. Do not share it: kit/ includes the solution.",
+        "{} contains the grades, the submissions and the kit. Do not share it: kit/ includes the \
+         solution.",
         path.display()
     );
     Ok(ExitCode::SUCCESS)
@@ -47,7 +50,8 @@ pub fn main(arguments: &ArchiveArguments) -> Result<ExitCode, CliError> {
 /// Writes an archive. The output is deterministic.
 fn write(path: &Path, folders: &[(&str, &Files)]) -> std::io::Result<()> {
     let partial_path = path.with_extension("part");
-    let mut archive = tar::Builder::new(GzEncoder::new(File::create(&partial_path)?, Compression::default()));
+    let mut archive =
+        tar::Builder::new(GzEncoder::new(File::create(&partial_path)?, Compression::default()));
     for (folder, files) in folders {
         for (path, bytes) in *files {
             let mut header = tar::Header::new_gnu();
@@ -60,15 +64,20 @@ fn write(path: &Path, folders: &[(&str, &Files)]) -> std::io::Result<()> {
     std::fs::rename(&partial_path, path)
 }
 
-/// Runs `rehearse`: regrades a class with the current kit and shows whose grades would change. The existing grades are
-/// not modified.
+/// Runs `rehearse`: regrades a class with the current kit and shows whose grades would change. The
+/// existing grades are not modified.
 pub fn rehearse(arguments: &RehearseArguments) -> Result<ExitCode, CliError> {
     let class = &arguments.file;
     let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
     let old = Store::open_archived(class, folder.path())?;
-    if old.path.canonicalize().is_ok_and(|old| arguments.out.canonicalize().is_ok_and(|new| old == new)) {
+    if old
+        .path
+        .canonicalize()
+        .is_ok_and(|old| arguments.out.canonicalize().is_ok_and(|new| old == new))
+    {
         return Err(CliError::usage(
-            "a rehearsal must not overwrite the existing grades. Choose a different folder with --out",
+            "a rehearsal must not overwrite the existing grades. Choose a different folder with \
+             --out",
         ));
     }
     let new = Store::create(&arguments.out)?;
@@ -91,7 +100,11 @@ pub fn rehearse(arguments: &RehearseArguments) -> Result<ExitCode, CliError> {
 }
 
 /// Grades the stored files again, with the times that were stored for them.
-fn rehearse_stored(old: &Store, new: &Store, arguments: &RehearseArguments) -> Result<Gradebook, CliError> {
+fn rehearse_stored(
+    old: &Store,
+    new: &Store,
+    arguments: &RehearseArguments,
+) -> Result<Gradebook, CliError> {
     // Only the kit should differ from the original run.
     RunState::reset(new, None)?;
     for name in [PEOPLE_FILE, RUBRIC_FILE, people::ADJUSTMENTS, decisions::FILE, choices::FILE] {
@@ -120,8 +133,9 @@ fn rehearse_stored(old: &Store, new: &Store, arguments: &RehearseArguments) -> R
     };
     if gradebook.rows.iter().any(is_missing_time) {
         say!(
-            "\nThese grades do not record when the work was handed in. To also see the effect of earlier commits, \
-             extensions and missing times, add --class with the folder of the submissions."
+            "\nThese grades do not record when the work was handed in. To also see the effect of \
+             earlier commits, extensions and missing times, add --class with the folder of the \
+             submissions."
         );
     }
     Ok(gradebook)

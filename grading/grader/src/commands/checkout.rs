@@ -1,5 +1,5 @@
-//! `cargo grade checkout`: writes a student's code to a folder in which every lab command works, as on the student's
-//! machine.
+//! `cargo grade checkout`: writes a student's code to a folder in which every lab command works, as
+//! on the student's machine.
 
 use crate::cli::CheckoutArguments;
 use crate::disk::ensure_empty;
@@ -34,7 +34,11 @@ pub fn main(arguments: &CheckoutArguments) -> Result<ExitCode, CliError> {
         KitArtifacts::load_or_build(&kit, &Workshop::acquire(&kit.root, &sandbox)?)?;
     }
     write(&kit, &store, &student, &folder)?;
-    say!("{} contains the starter code with the files submitted by {}.", folder.display(), student.id);
+    say!(
+        "{} contains the starter code with the files submitted by {}.",
+        folder.display(),
+        student.id
+    );
     if let Some(command) = student.first_problem().and_then(TestResult::replay_command) {
         let folder = folder.to_string_lossy();
         say!("To reproduce the first failure:\n\n  cd {} && {command}", shell_word(&folder));
@@ -42,21 +46,29 @@ pub fn main(arguments: &CheckoutArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Writes the starter code and this student's files to `folder`, configured to run programs in the sandbox. Reuses
-/// existing build artifacts.
-pub(crate) fn write(kit: &Kit, store: &Store, student: &Student, folder: &Path) -> Result<(), CliError> {
+/// Writes the starter code and this student's files to `folder`, configured to run programs in the
+/// sandbox. Reuses existing build artifacts.
+pub(crate) fn write(
+    kit: &Kit,
+    store: &Store,
+    student: &Student,
+    folder: &Path,
+) -> Result<(), CliError> {
     let student_files = store.load_graded_files(student)?;
     let mut tree = kit.for_files(&student_files)?.starter;
     tree.extend(student_files);
     std::fs::create_dir_all(folder)
         .map_err(|error| CliError::usage(format!("cannot create {}: {error}", folder.display())))?;
     files::mirror(&tree, folder)?;
-    // Checkouts share a target directory, so the kit's crates are built only once. Cargo tells builds apart only by their
-    // settings and by modification times, so without a setting of its own, a checkout could run another student's code.
+    // Checkouts share a target directory, so the kit's crates are built only once. Cargo tells
+    // builds apart only by their settings and by modification times, so without a setting of its
+    // own, a checkout could run another student's code.
     let target = targets::directory(&kit.root).join("checkouts").join(&kit.version);
     let location = std::path::absolute(folder).unwrap_or_default();
-    let distinct = 256 + (xxhash_rust::xxh3::xxh3_64(location.as_os_str().as_encoded_bytes()) >> 34);
-    let packages = ModifiedPackages::containing(&tree, kit.student_files.files(), "'line-tables-only'")?;
+    let distinct =
+        256 + (xxhash_rust::xxh3::xxh3_64(location.as_os_str().as_encoded_bytes()) >> 34);
+    let packages =
+        ModifiedPackages::containing(&tree, kit.student_files.files(), "'line-tables-only'")?;
     let profile = packages.with_setting(&format!("codegen-units={distinct}")).to_config();
     let config = folder.join(".cargo/config.toml");
     let text = std::fs::read_to_string(&config).unwrap_or_default();

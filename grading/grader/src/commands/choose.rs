@@ -1,4 +1,5 @@
-//! `cargo grade choose`: lets staff decide which commit counts for a part, and when it was handed in.
+//! `cargo grade choose`: lets staff decide which commit counts for a part, and when it was handed
+//! in.
 
 use crate::cli::ChooseArguments;
 use crate::commands::regrade::Regrade;
@@ -29,7 +30,8 @@ pub fn main(arguments: &ChooseArguments) -> Result<ExitCode, CliError> {
     let first_part = row.student.parts.keys().find(|part| part.starts_with(&prefix));
     let id = first_part.and_then(|part| row.member.submission_for(part));
     let student = id.map(|id| store.student(id)).transpose()?.flatten().unwrap_or_default();
-    let parts: Vec<String> = student.parts.keys().filter(|part| part.starts_with(&prefix)).cloned().collect();
+    let parts: Vec<String> =
+        student.parts.keys().filter(|part| part.starts_with(&prefix)).cloned().collect();
     if parts.is_empty() {
         return Err(CliError::usage(format!(
             "{} has no results for `{prefix}`. Grade that part first with `cargo grade run`",
@@ -39,20 +41,26 @@ pub fn main(arguments: &ChooseArguments) -> Result<ExitCode, CliError> {
 
     let before = summary::load_previous(&store)?;
     let gradebook = if let Some(commit) = &arguments.commit {
-        let version = read_version(&store, &student.id, commit, arguments).map_err(CliError::usage)?;
+        let version =
+            read_version(&store, &student.id, commit, arguments).map_err(CliError::usage)?;
         for part in &parts {
             Choices::add(&store, &student.id, part, Choice::Version(version.clone()))?;
         }
         let mut regrade = Regrade::load(&store, std::slice::from_ref(&student))?;
-        regrade.work =
-            vec![Work::Stored(SubmittedFiles::from_choice(&store, &student.id, &version)?, parts.clone())];
-        regrade.grade(&store, Options { parts, sandbox: arguments.sandbox, ..Options::default() })?
+        regrade.work = vec![Work::Stored(
+            SubmittedFiles::from_choice(&store, &student.id, &version)?,
+            parts.clone(),
+        )];
+        regrade
+            .grade(&store, Options { parts, sandbox: arguments.sandbox, ..Options::default() })?
     } else {
         // The row lacks the flags that were dismissed before.
         let members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
         for part in &parts {
-            let owners = members.iter().filter(|member| member.submission_for(part) == Some(&student.id));
-            let flags = owners.filter_map(|member| member.flags.get(part)).flatten().cloned().collect();
+            let owners =
+                members.iter().filter(|member| member.submission_for(part) == Some(&student.id));
+            let flags =
+                owners.filter_map(|member| member.flags.get(part)).flatten().cloned().collect();
             Choices::add(&store, &student.id, part, Choice::Dismissed(flags))?;
         }
         summary::write(&store)?
@@ -74,15 +82,23 @@ fn read_version(
     let submission = submissions.iter().find(|submission| submission.id == id);
     let history = submission.and_then(|submission| History::open(submission, &kit.student_files));
     let history = history.with_context(|| {
-        format!("cannot find a repository of {id}. Specify the folder with the submissions with --class")
+        format!(
+            "cannot find a repository of {id}. Specify the folder with the submissions with --class"
+        )
     })?;
 
     let mut submitted = history.resolve(name).with_context(|| {
-        format!("unknown commit `{name}` in the repository of {id}. Specify a branch or a commit ID, and fetch it first")
+        format!(
+            "unknown commit `{name}` in the repository of {id}. Specify a branch or a commit ID, \
+             and fetch it first"
+        )
     })?;
     let commit = submitted.commit.clone().unwrap_or_default();
     let extracted = history.files(&commit, &kit.student_files).with_context(|| {
-        format!("commit {commit:.8} has no readable lab files. Choose another one, or clone the repository in full")
+        format!(
+            "commit {commit:.8} has no readable lab files. Choose another one, or clone the \
+             repository in full"
+        )
     })?;
 
     let zone = store.read_json::<Rubric>(RUBRIC_FILE)?.unwrap_or_default().time_zone();
@@ -91,7 +107,10 @@ fn read_version(
         submitted.time = match dates::parse(text, &zone) {
             Ok(ParsedDate::Local(time) | ParsedDate::Exact(time)) => time,
             Ok(ParsedDate::Day(_)) => {
-                bail!("invalid time `{text}`: the time of day is missing. Write it as 2026-10-01 23:59")
+                bail!(
+                    "invalid time `{text}`: the time of day is missing. Write it as 2026-10-01 \
+                     23:59"
+                )
             }
             Err(cause) => bail!("invalid time `{text}`: {cause}. Write it as 2026-10-01 23:59"),
         };

@@ -42,7 +42,8 @@ struct ListPaths {
 impl ListPaths {
     fn load(&self, rubric: &Rubric) -> Result<(Option<ClassList>, Option<Times>), CliError> {
         let people = self.people.as_ref().map(|path| ClassList::load(path, rubric)).transpose();
-        let times = self.times.as_ref().map(|path| Times::load(path, &rubric.time_zone())).transpose();
+        let times =
+            self.times.as_ref().map(|path| Times::load(path, &rubric.time_zone())).transpose();
         Ok((people.map_err(CliError::usage)?, times.map_err(CliError::usage)?))
     }
 }
@@ -52,7 +53,8 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     let kit = Kit::discover()?;
     let mut contents = intake::find(&arguments.class).map_err(CliError::usage)?;
     let class_list_path = find_optional_file(arguments.people.as_deref(), CLASS_LIST, arguments)?;
-    // Unlike the class list, times belong to one download, so they are not looked for in the grades folder.
+    // Unlike the class list, times belong to one download, so they are not looked for in the grades
+    // folder.
     let times = naming::find_file(&arguments.class, TIMES).map_err(CliError::usage)?;
     let files = ListPaths { people: class_list_path, times: arguments.times.clone().or(times) };
     let store = Store::planned(&arguments.out)?;
@@ -123,7 +125,12 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
     state.inputs = Inputs::record(&arguments.class, hashes, &lists);
     state.changes = Changes::default();
     for part in &parts {
-        state.plan(part, prepared_kit.conditions(part, &seeds), &prepared_kit.artifacts.tests(), &ids);
+        state.plan(
+            part,
+            prepared_kit.conditions(part, &seeds),
+            &prepared_kit.artifacts.tests(),
+            &ids,
+        );
     }
     state.save(&store)?;
     Gradebook::save_class(&store, &rubric, &matches, &contents.submissions, &parts)?;
@@ -173,10 +180,15 @@ fn match_submissions(
     for submission in &mut contents.submissions {
         has_local_times |= submission.set_zone(&zone);
     }
-    if has_local_times && rubric.zone.is_none() && !rubric.deadlines.is_empty() && rubric.notes.is_empty() {
+    if has_local_times
+        && rubric.zone.is_none()
+        && !rubric.deadlines.is_empty()
+        && rubric.notes.is_empty()
+    {
         note!(
-            "the platform's timestamps have no time zone, so they are interpreted in this machine's local time. To \
-             set the course's time zone, add a line such as `zone = \"Europe/Berlin\"` to {RUBRIC}"
+            "the platform's timestamps have no time zone, so they are interpreted in this \
+             machine's local time. To set the course's time zone, add a line such as `zone = \
+             \"Europe/Berlin\"` to {RUBRIC}"
         );
     }
     let (roster, times) = list_paths.load(rubric)?;
@@ -192,13 +204,14 @@ fn match_submissions(
     }
     // The times decide which of a team's submissions counts.
     let matches = people::link(roster.as_ref(), &contents.submissions);
-    let list_notes = roster.iter().flat_map(|roster| roster.notes.iter().chain(&roster.deadline_notes));
+    let list_notes =
+        roster.iter().flat_map(|roster| roster.notes.iter().chain(&roster.deadline_notes));
     contents.notes.iter().chain(list_notes).chain(&matches.notes).for_each(|note| note!("{note}"));
     Ok((roster, matches))
 }
 
-/// Returns the last part whose solution has been released. An earlier run's `--solved` still applies, because a release
-/// cannot be undone.
+/// Returns the last part whose solution has been released. An earlier run's `--solved` still
+/// applies, because a release cannot be undone.
 ///
 /// # Errors
 /// Returns an error if this run would replace final grades with grades based on public seeds.
@@ -208,10 +221,13 @@ pub fn last_released_part(
 ) -> Result<Option<String>, CliError> {
     let mut solved = arguments.solved.clone();
     for (part, result) in graded_students.iter().flat_map(|student| &student.parts) {
-        if result.conditions.seeds.secret && !arguments.is_final && is_selected(part, &arguments.part) {
+        if result.conditions.seeds.secret
+            && !arguments.is_final
+            && is_selected(part, &arguments.part)
+        {
             return Err(CliError::usage(format!(
-                "{} contains final grades for {part}, which this run would replace. Add --final, grade other parts \
-                 with --part, or choose a different folder with --out",
+                "{} contains final grades for {part}, which this run would replace. Add --final, \
+                 grade other parts with --part, or choose a different folder with --out",
                 arguments.out.display()
             )));
         }
@@ -220,8 +236,8 @@ pub fn last_released_part(
     Ok(solved)
 }
 
-/// Returns the file given on the command line, or else the file with this name next to the submissions or in the grades
-/// folder.
+/// Returns the file given on the command line, or else the file with this name next to the
+/// submissions or in the grades folder.
 fn find_optional_file(
     explicit_path: Option<&Path>,
     name: &str,
@@ -249,7 +265,8 @@ pub fn rerun(arguments: &RerunArguments) -> Result<ExitCode, CliError> {
         }
     }
     let students: Vec<Student> = students.into_values().collect();
-    let options = Options { parts: arguments.part.clone(), sandbox: arguments.sandbox, ..Options::default() };
+    let options =
+        Options { parts: arguments.part.clone(), sandbox: arguments.sandbox, ..Options::default() };
     let before = summary::load_previous(&store)?;
     diff::report(&store, &Regrade::load(&store, &students)?.grade(&store, options)?, &before);
     Ok(ExitCode::SUCCESS)
@@ -278,8 +295,8 @@ pub fn publish(arguments: &PublishArguments) -> Result<ExitCode, CliError> {
     let parts = seeds::publish(&store, &arguments.part)?;
     if parts.is_empty() {
         return Err(CliError::usage(
-            "nothing to publish: only `cargo grade run --final` uses secret seeds, and these parts have \
-             none",
+            "nothing to publish: only `cargo grade run --final` uses secret seeds, and these parts \
+             have none",
         ));
     }
     staleness::check(&store, None)?;

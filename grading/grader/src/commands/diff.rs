@@ -1,6 +1,7 @@
 //! `cargo grade diff`: shows which grades changed between two runs, and why.
 //!
-//! Invariant: every grade that dropped is marked at the start of its line and results in exit code 1.
+//! Invariant: every grade that dropped is marked at the start of its line and results in exit
+//! code 1.
 
 use crate::cli::DiffArguments;
 use crate::delivery::text;
@@ -22,13 +23,15 @@ const MIN_DIFFERENCE: f64 = 0.005;
 /// # Errors
 /// Returns an error if either folder contains no grades.
 pub fn main(arguments: &DiffArguments) -> Result<ExitCode, CliError> {
-    let [old, new] = [&arguments.old, &arguments.new].map(|path| Gradebook::load(&Store::open(path)?));
+    let [old, new] =
+        [&arguments.old, &arguments.new].map(|path| Gradebook::load(&Store::open(path)?));
     let (text, has_dropped) = changes(&old?.rows, &new?.rows);
     say!("{}", text.trim_end_matches('\n'));
     Ok(ExitCode::from(u8::from(has_dropped)))
 }
 
-/// Describes every changed grade and the reasons for the change. Also returns whether any grade dropped.
+/// Describes every changed grade and the reasons for the change. Also returns whether any grade
+/// dropped.
 pub fn changes(old: &[Row], new: &[Row]) -> (String, bool) {
     fn rows_by_id(rows: &[Row]) -> BTreeMap<&String, &Row> {
         rows.iter().map(|row| (&row.member.id, row)).collect()
@@ -75,14 +78,16 @@ pub fn report(store: &Store, gradebook: &Gradebook, before: &[Row]) {
     }
 }
 
-/// Describes whose points changed since the last run, with the old and new totals and the first few reasons.
+/// Describes whose points changed since the last run, with the old and new totals and the first few
+/// reasons.
 pub fn changes_since(before: &[Row], after: &[Row]) -> String {
     const MAX_REASONS: usize = 5;
     let mut out = String::new();
     for old in before {
         let Some(new) = after.iter().find(|new| new.member.id == old.member.id) else {
             let points = format_points(old.points("").points);
-            let _ = writeln!(out, "! {}: {points} → no longer in the class", old.member.display_name());
+            let _ =
+                writeln!(out, "! {}: {points} → no longer in the class", old.member.display_name());
             continue;
         };
         let part_names = || old.student.parts.keys().chain(new.student.parts.keys());
@@ -91,8 +96,8 @@ pub fn changes_since(before: &[Row], after: &[Row]) -> String {
             let [old, new] = [old, new].map(|row| row.points(part));
             differs(old.points, new.points) || differs(old.ungraded, new.ungraded)
         };
-        let Some((text, _)) =
-            student_changes(old, new).filter(|_| is_changed("") || part_names().any(|part| is_changed(part)))
+        let Some((text, _)) = student_changes(old, new)
+            .filter(|_| is_changed("") || part_names().any(|part| is_changed(part)))
         else {
             continue;
         };
@@ -123,7 +128,8 @@ fn student_changes(before: &Row, after: &Row) -> Option<(String, bool)> {
     let [old, new] = [before, after].map(|row| row.member.submission.as_deref());
     if let (true, Some(new)) = (old != new, new) {
         let old = old.unwrap_or("nothing");
-        let _ = writeln!(reasons, "      the submission that counts is now {new}, previously {old}");
+        let _ =
+            writeln!(reasons, "      the submission that counts is now {new}, previously {old}");
     }
     for (name, part) in &after.student.parts {
         let Some(previous) = before.student.parts.get(name) else {
@@ -137,18 +143,20 @@ fn student_changes(before: &Row, after: &Row) -> Option<(String, bool)> {
             let earlier = previous.results.iter().find(|earlier| earlier.test == result.test);
             reasons.push_str(&test_change(earlier, result).unwrap_or_default());
         }
-        let still_exists = |test: &TestResult| part.results.iter().any(|result| result.test == test.test);
+        let still_exists =
+            |test: &TestResult| part.results.iter().any(|result| result.test == test.test);
         for removed in previous.results.iter().filter(|earlier| !still_exists(earlier)) {
             let _ = writeln!(reasons, "      {}: this test no longer exists", removed.test);
         }
-        let [old, new] =
-            [previous, part].map(|part| part.ceiling.as_ref().map(|_| ceiling::ceiling_message(name, part)));
+        let [old, new] = [previous, part]
+            .map(|part| part.ceiling.as_ref().map(|_| ceiling::ceiling_message(name, part)));
         if old != new {
             let text = new.flatten().unwrap_or_else(|| format!("{name} is no longer limited."));
             let _ = writeln!(reasons, "      {text}");
         }
     }
-    let parts: BTreeSet<&String> = before.student.parts.keys().chain(after.student.parts.keys()).collect();
+    let parts: BTreeSet<&String> =
+        before.student.parts.keys().chain(after.student.parts.keys()).collect();
     for name in &parts {
         if !after.student.parts.contains_key(*name) {
             let _ = writeln!(reasons, "      {name} was graded before, but not now");
@@ -156,11 +164,13 @@ fn student_changes(before: &Row, after: &Row) -> Option<(String, bool)> {
         let [old, new] = [before, after].map(|row| row.late.get(*name).copied().unwrap_or(0.0));
         if differs(old, new) {
             let [old, new] = [old, new].map(format_points);
-            let _ = writeln!(reasons, "      {name}: the late penalty is {new} points; it was {old}");
+            let _ =
+                writeln!(reasons, "      {name}: the late penalty is {new} points; it was {old}");
         }
     }
     for (row, other, qualifier) in [(before, after, "no longer "), (after, before, "")] {
-        for adjustment in row.adjustments.iter().filter(|adjustment| !other.adjustments.contains(adjustment))
+        for adjustment in
+            row.adjustments.iter().filter(|adjustment| !other.adjustments.contains(adjustment))
         {
             let _ = writeln!(
                 reasons,
@@ -177,9 +187,10 @@ fn student_changes(before: &Row, after: &Row) -> Option<(String, bool)> {
         }
         reasons.push_str("      The course's grading rules have changed.\n");
     }
-    // Flags a part whose points dropped even if newly graded parts raise the total. Points that are now ungraded are
-    // not lost yet, but need attention.
-    let has_dropped = |name: &str| after.points(name).points < before.points(name).points - MIN_DIFFERENCE;
+    // Flags a part whose points dropped even if newly graded parts raise the total. Points that are
+    // now ungraded are not lost yet, but need attention.
+    let has_dropped =
+        |name: &str| after.points(name).points < before.points(name).points - MIN_DIFFERENCE;
     let is_lower = has_dropped("") || parts.iter().any(|name| has_dropped(name));
     let mark = if is_lower { "!" } else { " " };
     let [old, new] = [before, after].map(|row| row.points("").format_short());
@@ -207,8 +218,13 @@ fn test_change(before: Option<&TestResult>, after: &TestResult) -> Option<String
     match before {
         None => format_line(format!("new test, {}{}", status_label(after.status), reason(after))),
         Some(before) if before.status != after.status => {
-            let reason = if after.status == Status::Passed { reason(before) } else { reason(after) };
-            format_line(format!("{} → {}{reason}", status_label(before.status), status_label(after.status)))
+            let reason =
+                if after.status == Status::Passed { reason(before) } else { reason(after) };
+            format_line(format!(
+                "{} → {}{reason}",
+                status_label(before.status),
+                status_label(after.status)
+            ))
         }
         Some(before) if before.worth != after.worth => format_line(format!(
             "now worth {} points, previously {}",

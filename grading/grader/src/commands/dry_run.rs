@@ -1,4 +1,5 @@
-//! `cargo grade run --dry-run`: lists who submitted what and when, without building or grading anything.
+//! `cargo grade run --dry-run`: lists who submitted what and when, without building or grading
+//! anything.
 
 use crate::delivery::text::single_line as one_line;
 use crate::grades::gradebook::{Gradebook, Row};
@@ -12,7 +13,8 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use unicode_width::UnicodeWidthStr;
 
-/// Prints the submissions, the rules, and what is doubtful about the times. `parts` are those that would be graded.
+/// Prints the submissions, the rules, and what is doubtful about the times. `parts` are those that
+/// would be graded.
 pub fn print(
     contents: &ClassContents,
     matches: &MatchedClass,
@@ -23,21 +25,26 @@ pub fn print(
     say!("{}", table(contents, matches, student_files, rubric, parts).trim_end());
     describe_rules(rubric).iter().for_each(|rule| say!("{rule}"));
     let row_for = |student: MatchedStudent| {
-        let submission =
-            contents.submissions.iter().find(|other| Some(&other.id) == student.submission.as_ref())?;
+        let submission = contents
+            .submissions
+            .iter()
+            .find(|other| Some(&other.id) == student.submission.as_ref())?;
         let mut member = Member { id: student.person.id.clone(), ..Member::default() };
-        parts.iter().for_each(|part| member.record_submission(part, &student.person, submission, rubric));
+        parts
+            .iter()
+            .for_each(|part| member.record_submission(part, &student.person, submission, rubric));
         Some(Row { member, ..Row::default() })
     };
-    let rows = with_unlisted(matches, &contents.submissions).into_iter().filter_map(row_for).collect();
+    let rows =
+        with_unlisted(matches, &contents.submissions).into_iter().filter_map(row_for).collect();
     let gradebook = Gradebook { rows, rubric: rubric.clone(), ..Gradebook::default() };
     for note in [gradebook.time_notes(), gradebook.flag_notes()].concat() {
         note!("{note}");
     }
 }
 
-/// Returns one line for each student, and one for each submission that matches no student. It says for each deadline of
-/// these parts how late the submission is.
+/// Returns one line for each student, and one for each submission that matches no student. It says
+/// for each deadline of these parts how late the submission is.
 pub fn table(
     contents: &ClassContents,
     matches: &MatchedClass,
@@ -46,14 +53,18 @@ pub fn table(
     parts: &[String],
 ) -> String {
     let mut students = with_unlisted(matches, &contents.submissions);
-    students[matches.people.len()..].iter_mut().for_each(|unlisted| unlisted.person.id = "?".to_owned());
+    students[matches.people.len()..]
+        .iter_mut()
+        .for_each(|unlisted| unlisted.person.id = "?".to_owned());
     let label = |student: &MatchedStudent| {
         one_line(format!("{}  {}", student.person.id, student.person.name).trim_end())
     };
     let max_width = students.iter().map(|student| label(student).width()).max().unwrap_or(0);
     let format_line = |student: &MatchedStudent| {
-        let submission =
-            contents.submissions.iter().find(|other| Some(&other.id) == student.submission.as_ref());
+        let submission = contents
+            .submissions
+            .iter()
+            .find(|other| Some(&other.id) == student.submission.as_ref());
         let description = match submission {
             None => "nothing".to_owned(),
             Some(submission) => {
@@ -67,7 +78,8 @@ pub fn table(
     students.iter().map(format_line).collect()
 }
 
-/// Lists the deadlines, late rules, teams and seeds as they were read from the rubric, one per line.
+/// Lists the deadlines, late rules, teams and seeds as they were read from the rubric, one per
+/// line.
 pub fn describe_rules(rubric: &Rubric) -> Vec<String> {
     let mut parts: BTreeMap<Timestamp, Vec<&str>> = BTreeMap::new();
     for (part, deadline) in &rubric.deadlines {
@@ -75,16 +87,25 @@ pub fn describe_rules(rubric: &Rubric) -> Vec<String> {
     }
     let zone = rubric.time_zone();
     let deadline = |(time, parts): (Timestamp, Vec<&str>)| {
-        let time = time.to_zoned_datetime(zone.clone()).strftime("%Y-%m-%d %H:%M:%S %:z").to_string();
+        let time =
+            time.to_zoned_datetime(zone.clone()).strftime("%Y-%m-%d %H:%M:%S %:z").to_string();
         format!("deadline of {}: {time}", parts.join(", "))
     };
     let late = rubric.late.map(|rule| format!("late: {}", String::from(rule)));
-    let grace =
-        (!rubric.grace.is_zero()).then(|| format!("grace period after each deadline: {:#}", rubric.grace));
+    let grace = (!rubric.grace.is_zero())
+        .then(|| format!("grace period after each deadline: {:#}", rubric.grace));
     let days = rubric.late_days.map(|days| format!("late days per term: {days}"));
     let teams = rubric.teams.as_ref().map(|teams| format!("team name prefix: {teams}"));
     let seeds = rubric.seeds.map(|seeds| format!("seeds per test: {seeds}"));
-    parts.into_iter().map(deadline).chain(grace).chain(late).chain(days).chain(teams).chain(seeds).collect()
+    parts
+        .into_iter()
+        .map(deadline)
+        .chain(grace)
+        .chain(late)
+        .chain(days)
+        .chain(teams)
+        .chain(seeds)
+        .collect()
 }
 
 /// Describes a submission: its name, time and contents.
@@ -121,8 +142,10 @@ fn describe_deadlines(
     let history = OnceCell::new();
     // The files of the last commit before a deadline.
     let last_on_time_version = |due| {
-        let history = history.get_or_init(|| History::for_submission(submission, student_files)).as_ref()?;
-        let last_commit = history.lines().into_iter().flatten().find(|commit| commit.time <= due)?;
+        let history =
+            history.get_or_init(|| History::for_submission(submission, student_files)).as_ref()?;
+        let last_commit =
+            history.lines().into_iter().flatten().find(|commit| commit.time <= due)?;
         Some((
             history.files(last_commit.commit.as_ref()?, student_files)?.files,
             format_time(&zone, last_commit.time),
@@ -130,22 +153,29 @@ fn describe_deadlines(
     };
     let mut text = String::new();
     for ((due, deadline), group) in &groups {
-        let is_whole_lab =
-            |name: &str| parts.iter().all(|part| lab(part) != name || group.contains(&part.as_str()));
-        let mut names: Vec<&str> =
-            group.iter().map(|part| if is_whole_lab(lab(part)) { lab(part) } else { part }).collect();
+        let is_whole_lab = |name: &str| {
+            parts.iter().all(|part| lab(part) != name || group.contains(&part.as_str()))
+        };
+        let mut names: Vec<&str> = group
+            .iter()
+            .map(|part| if is_whole_lab(lab(part)) { lab(part) } else { part })
+            .collect();
         names.dedup();
         let names = if group.len() == parts.len() { String::new() } else { names.join(", ") + " " };
         let extension_note = if *due > *deadline + rubric.grace { " (extended)" } else { "" };
         let verdict = match submission.submitted_at.map(|time| days_late(&zone, *due, time)) {
             None if submission.marked_late => "late by an unknown time".to_owned(),
-            None if submission.platform == Platform::Canvas => "on time according to Canvas".to_owned(),
+            None if submission.platform == Platform::Canvas => {
+                "on time according to Canvas".to_owned()
+            }
             None => "no time known".to_owned(),
             Some(0) => "on time".to_owned(),
             Some(days) => {
                 let late = format!("{days} day{} late", if days == 1 { "" } else { "s" });
                 match last_on_time_version(*due) {
-                    Some((files, time)) if files == intake::extract(submission, student_files).files => {
+                    Some((files, time))
+                        if files == intake::extract(submission, student_files).files =>
+                    {
                         format!("on time, unchanged since the commit of {time}")
                     }
                     Some((_, time)) => format!("{late}, unless the commit of {time} earns as much"),
@@ -155,5 +185,8 @@ fn describe_deadlines(
         };
         text += &format!("; {names}due {}{extension_note}: {verdict}", format_time(&zone, *due));
     }
-    text + &person.late_days.map(|days| format!("; {days} late days for the term")).unwrap_or_default()
+    text + &person
+        .late_days
+        .map(|days| format!("; {days} late days for the term"))
+        .unwrap_or_default()
 }

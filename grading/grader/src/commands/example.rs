@@ -1,8 +1,8 @@
 //! `cargo grade example`: creates a small class for trying out the grader.
 //!
-//! The submissions are whole starters, and most are repositories with a commit for each part. They are derived from the
-//! course's own solution, so they always match the kit. Each planted bug replaces a fragment that occurs exactly once; a
-//! test checks this.
+//! The submissions are whole starters, and most are repositories with a commit for each part. They
+//! are derived from the course's own solution, so they always match the kit. Each planted bug
+//! replaces a fragment that occurs exactly once; a test checks this.
 
 use crate::cli::ExampleArguments;
 use crate::disk::ensure_empty;
@@ -93,7 +93,8 @@ pub fn submissions(kit: &Kit) -> anyhow::Result<Vec<(String, Files)>> {
     let half_solved_index = kit.student_files.position(HALF_SOLVED_PART)?;
     let mut half_solved_files = stubs.clone();
     for path in kit.student_files.parts[..=half_solved_index].iter().flat_map(|part| &part.files) {
-        half_solved_files.extend(kit.reference.get(path).map(|bytes| (path.clone(), bytes.clone())));
+        half_solved_files
+            .extend(kit.reference.get(path).map(|bytes| (path.clone(), bytes.clone())));
     }
     let mut class = vec![
         ("reference".to_owned(), kit.reference.clone()),
@@ -103,7 +104,8 @@ pub fn submissions(kit: &Kit) -> anyhow::Result<Vec<(String, Files)>> {
         ("half-done".to_owned(), half_solved_files),
     ];
     for &(name, path, old, new) in PLANTED_BUGS {
-        let text = kit.reference.get(path).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
+        let text =
+            kit.reference.get(path).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
         if text.matches(old).count() != 1 {
             bail!("the example {name} replaces `{old}`, which must occur exactly once in {path}");
         }

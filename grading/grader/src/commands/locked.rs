@@ -1,6 +1,6 @@
-//! `grade locked PROGRAM …`: runs a program from a student's checkout in the sandbox. The checkout's cargo
-//! configuration uses this command as its runner, so `cargo test` and `cargo labs` never run a student's code with the
-//! instructor's privileges.
+//! `grade locked PROGRAM …`: runs a program from a student's checkout in the sandbox. The
+//! checkout's cargo configuration uses this command as its runner, so `cargo test` and `cargo labs`
+//! never run a student's code with the instructor's privileges.
 
 use crate::sandbox::{Job, Limits, Outcome, Purpose, Sandbox};
 use anyhow::Context;
@@ -13,7 +13,8 @@ use std::time::Duration;
 
 /// The name of the command.
 pub const COMMAND: &str = "locked";
-/// The kit's own programs that cargo runs in a checkout. They contain no student code and launch the other programs.
+/// The kit's own programs that cargo runs in a checkout. They contain no student code and launch
+/// the other programs.
 const TRUSTED_PROGRAMS: [&str; 2] = ["launch", "labs"];
 /// Prefixes of the environment variables that the lab programs read.
 const ENV_PREFIXES: [&str; 6] =
@@ -32,15 +33,20 @@ const RUN_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 pub fn main(command_line: &[OsString]) -> Result<ExitCode, CliError> {
     let [program, arguments @ ..] = command_line else {
         return Err(CliError::usage(
-            "`grade locked` needs a program to run. It is meant to be invoked by a checkout's cargo configuration",
+            "`grade locked` needs a program to run. It is meant to be invoked by a checkout's \
+             cargo configuration",
         ));
     };
     let program = Path::new(program);
-    if program.file_stem().is_some_and(|name| TRUSTED_PROGRAMS.iter().any(|trusted| name == *trusted)) {
+    if program
+        .file_stem()
+        .is_some_and(|name| TRUSTED_PROGRAMS.iter().any(|trusted| name == *trusted))
+    {
         return run_directly(program, arguments);
     }
     let current_dir = std::env::current_dir().map_err(|error| spawn_error(program, &error))?;
-    // A checkout is usually inside the course, whose solution, seeds and grades must stay unreadable.
+    // A checkout is usually inside the course, whose solution, seeds and grades must stay
+    // unreadable.
     let root = current_dir
         .ancestors()
         .take_while(|folder| !folder.join("grading/grader").is_dir())
@@ -49,16 +55,23 @@ pub fn main(command_line: &[OsString]) -> Result<ExitCode, CliError> {
         .unwrap_or(&current_dir)
         .to_owned();
     // Traces and the last results are stored next to the built programs.
-    let target = program.ancestors().find(|folder| folder.ends_with("debug") || folder.ends_with("release"));
+    let target =
+        program.ancestors().find(|folder| folder.ends_with("debug") || folder.ends_with("release"));
     let results = std::env::var_os(RESULTS_DIR_VAR).map(PathBuf::from);
-    let results = results.unwrap_or_else(|| target.and_then(Path::parent).unwrap_or(&root).join("raftlab"));
+    let results =
+        results.unwrap_or_else(|| target.and_then(Path::parent).unwrap_or(&root).join("raftlab"));
     std::fs::create_dir_all(&results).map_err(|error| spawn_error(program, &error))?;
     let mut writable = vec![results.clone()];
     // With `--apart`, the servers' cores listen on a socket.
     let option_value = |word: &str| {
-        arguments.iter().position(|argument| argument == word).and_then(|index| arguments.get(index + 1))
+        arguments
+            .iter()
+            .position(|argument| argument == word)
+            .and_then(|index| arguments.get(index + 1))
     };
-    writable.extend(option_value("cores").and_then(|socket| Some(Path::new(socket).parent()?.to_owned())));
+    writable.extend(
+        option_value("cores").and_then(|socket| Some(Path::new(socket).parent()?.to_owned())),
+    );
     if let (Some(_), Some(judge)) = (option_value("--cores"), std::env::var_os(JUDGE_VAR)) {
         // As in a graded run, the judge contains no student code and needs no sandbox.
         return run_directly(Path::new(&judge), arguments);
@@ -75,8 +88,9 @@ pub fn main(command_line: &[OsString]) -> Result<ExitCode, CliError> {
         purpose: Purpose::Run,
     };
     let mut command = Sandbox::best().map_err(CliError::usage)?.command(&job);
-    let is_known =
-        |name: &str| ENV_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) && name != LAUNCHER_VAR;
+    let is_known = |name: &str| {
+        ENV_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) && name != LAUNCHER_VAR
+    };
     command.envs(std::env::vars().filter(|(name, _)| is_known(name))).env(RESULTS_DIR_VAR, results);
     let status = command
         .args(arguments)
@@ -102,7 +116,8 @@ fn spawn_error(program: &Path, error: &std::io::Error) -> CliError {
     CliError::failed(format!("cannot start {}: {error}", program.display()))
 }
 
-/// Returns the environment variables that make the lab commands start a student's programs through this command.
+/// Returns the environment variables that make the lab commands start a student's programs through
+/// this command.
 ///
 /// # Errors
 /// Returns an error if the path of this executable cannot be determined.
@@ -120,7 +135,8 @@ pub fn variables(judge: &Path) -> Result<[(&'static str, String); 2], CliError> 
 /// Returns an error if the path of this executable cannot be determined.
 pub fn cargo_config(judge: &Path) -> Result<String, CliError> {
     let text = |text: &str| serde_json::to_string(text).unwrap_or_default();
-    let variables = variables(judge)?.map(|(name, value)| format!("{name} = {}\n", text(&value))).concat();
+    let variables =
+        variables(judge)?.map(|(name, value)| format!("{name} = {}\n", text(&value))).concat();
     Ok(format!(
         "\n# This is a student's code. Its programs run in the grader's \
          sandbox.\n[env]\n{variables}\n[target.'cfg(all())']\nrunner = [{}, {}]\n",
@@ -130,6 +146,7 @@ pub fn cargo_config(judge: &Path) -> Result<String, CliError> {
 }
 
 fn current_exe_path() -> Result<String, CliError> {
-    let executable = std::env::current_exe().context("cannot determine the path of this executable")?;
+    let executable =
+        std::env::current_exe().context("cannot determine the path of this executable")?;
     Ok(executable.to_string_lossy().into_owned())
 }

@@ -1,5 +1,5 @@
-//! One file for each command of `cargo grade`. Larger commands have their own folders: `delivery`, `exam`, `interview`
-//! and `selftest`.
+//! One file for each command of `cargo grade`. Larger commands have their own folders: `delivery`,
+//! `exam`, `interview` and `selftest`.
 
 pub mod adjust;
 pub mod archive;

@@ -1,5 +1,5 @@
-//! Regrades stored submissions under the original conditions: each part with the files that were submitted for it, the
-//! same seeds, and the solutions that have been released.
+//! Regrades stored submissions under the original conditions: each part with the files that were
+//! submitted for it, the same seeds, and the solutions that have been released.
 
 use crate::grades::gradebook::{Gradebook, RUBRIC_FILE};
 use crate::grades::record::is_selected;
@@ -41,26 +41,30 @@ impl Regrade {
                 regrade.solved = regrade.solved.max(result.conditions.solved.clone());
             }
             regrade.work.extend(
-                versions(store, student)?.into_iter().map(|(files, parts)| Work::Stored(files, parts)),
+                versions(store, student)?
+                    .into_iter()
+                    .map(|(files, parts)| Work::Stored(files, parts)),
             );
             for mut attempt in store.attempts(&student.id)? {
                 // The results of the newest files apply to every attempt that has them.
-                attempt
-                    .results
-                    .parts
-                    .retain(|part, old| student.parts.get(part).is_some_and(|new| new.files != old.files));
+                attempt.results.parts.retain(|part, old| {
+                    student.parts.get(part).is_some_and(|new| new.files != old.files)
+                });
                 let earlier_versions = versions(store, &attempt.results)?.into_iter();
-                regrade.work.extend(earlier_versions.map(|(files, parts)| Work::Earlier(files, parts)));
+                regrade
+                    .work
+                    .extend(earlier_versions.map(|(files, parts)| Work::Earlier(files, parts)));
             }
         }
         Ok(regrade)
     }
 
-    /// Regrades the submissions with the current kit and writes the results to `destination`, using the limits from the rubric
-    /// stored there.
+    /// Regrades the submissions with the current kit and writes the results to `destination`, using
+    /// the limits from the rubric stored there.
     ///
     /// # Errors
-    /// Returns an error if none of the parts was graded before, or if the kit or the machine is at fault.
+    /// Returns an error if none of the parts was graded before, or if the kit or the machine is at
+    /// fault.
     pub fn grade(self, destination: &Store, mut options: Options) -> Result<Gradebook, CliError> {
         let kit = Kit::discover()?;
         let is_graded = |part: &str| self.seeds.iter().any(|(graded_part, _)| graded_part == part);
@@ -69,8 +73,8 @@ impl Regrade {
         parts.retain(|part| is_graded(part) && is_selected(part, &options.parts));
         if parts.is_empty() {
             return Err(CliError::usage(
-                "none of these parts has been graded yet. Grade them with `cargo grade run CLASS --part \
-                 PART`",
+                "none of these parts has been graded yet. Grade them with `cargo grade run CLASS \
+                 --part PART`",
             ));
         }
         options.parts = parts;
@@ -85,7 +89,10 @@ impl Regrade {
 }
 
 /// Returns each set of files that these results are for, with its parts.
-fn versions(store: &Store, student: &Student) -> Result<Vec<(SubmittedFiles, Vec<String>)>, CliError> {
+fn versions(
+    store: &Store,
+    student: &Student,
+) -> Result<Vec<(SubmittedFiles, Vec<String>)>, CliError> {
     let mut versions: BTreeMap<(&String, &Vec<String>), Vec<String>> = BTreeMap::new();
     for (part, result) in &student.parts {
         versions.entry((&result.files, &result.notes)).or_default().push(part.clone());

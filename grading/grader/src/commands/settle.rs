@@ -20,17 +20,20 @@ use std::process::ExitCode;
 pub fn main(arguments: &SettleArguments) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.grades.grades)?;
     let rows = show::rows(&store, &arguments.student)?;
-    let submissions: BTreeSet<&String> = rows.iter().flat_map(|row| row.member.submissions()).collect();
+    let submissions: BTreeSet<&String> =
+        rows.iter().flat_map(|row| row.member.submissions()).collect();
     let mut students = Vec::new();
     let mut parts = BTreeSet::new();
     for id in submissions {
         let Some(student) = store.student(id)? else { continue };
-        // The decision is about the files that the grades show, which may be those of an earlier attempt.
+        // The decision is about the files that the grades show, which may be those of an earlier
+        // attempt.
         let mut reviewed_student = student.clone();
         let attempts = store.attempts(id)?;
         for (part, result) in attempts.iter().flat_map(|attempt| &attempt.results.parts) {
-            let is_counted =
-                |row: &Row| row.student.parts.get(part).is_some_and(|graded| graded.files == result.files);
+            let is_counted = |row: &Row| {
+                row.student.parts.get(part).is_some_and(|graded| graded.files == result.files)
+            };
             if rows.iter().any(is_counted) && result.has_ungraded_tests() {
                 reviewed_student.parts.insert(part.clone(), result.clone());
             }
@@ -43,7 +46,8 @@ pub fn main(arguments: &SettleArguments) -> Result<ExitCode, CliError> {
     }
     if students.is_empty() {
         return Err(CliError::usage(format!(
-            "{} has no results awaiting a decision. To add or deduct points, use `cargo grade adjust`",
+            "{} has no results awaiting a decision. To add or deduct points, use `cargo grade \
+             adjust`",
             arguments.student
         )));
     }

@@ -30,7 +30,8 @@ pub fn main(arguments: &ShowArguments) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the grades of the student named on the command line. For a group, returns its first member's grades.
+/// Returns the grades of the student named on the command line. For a group, returns its first
+/// member's grades.
 ///
 /// # Errors
 /// See [`rows`].
@@ -38,15 +39,15 @@ pub fn row(store: &Store, name: &str) -> Result<Row, CliError> {
     Ok(rows(store, name)?.swap_remove(0))
 }
 
-/// Returns the grades for the student, group or submission named on the command line, with one row per member. The
-/// result is never empty.
+/// Returns the grades for the student, group or submission named on the command line, with one row
+/// per member. The result is never empty.
 ///
 /// # Errors
 /// Returns an error if nobody matches, or if several people do. The message lists the candidates.
 pub fn rows(store: &Store, name: &str) -> Result<Vec<Row>, CliError> {
     let gradebook = Gradebook::load(store)?;
-    // A group's submission often has the ID of one of its members. In that case the name refers to the member, not the
-    // group.
+    // A group's submission often has the ID of one of its members. In that case the name refers to
+    // the member, not the group.
     let people: Vec<Person> = gradebook.rows.iter().map(|row| row.member.person()).collect();
     let index = Index::new(&people);
     let is_selected =
@@ -59,20 +60,25 @@ pub fn rows(store: &Store, name: &str) -> Result<Vec<Row>, CliError> {
     }
     let mut matches = index.resolve_name(name);
     if matches.is_empty() {
-        matches = (0..gradebook.rows.len()).filter(|index| has_name(&gradebook.rows[*index], name)).collect();
+        matches = (0..gradebook.rows.len())
+            .filter(|index| has_name(&gradebook.rows[*index], name))
+            .collect();
     }
-    let matches: Vec<Row> = matches.into_iter().map(|index| gradebook.rows[index].clone()).collect();
+    let matches: Vec<Row> =
+        matches.into_iter().map(|index| gradebook.rows[index].clone()).collect();
     match &matches[..] {
         [] => {}
         [_] => return Ok(matches),
         // A group name expands to all of its members.
         [first, ..]
-            if !first.member.group.is_empty() && normalize(&first.member.group) == normalize(name) =>
+            if !first.member.group.is_empty()
+                && normalize(&first.member.group) == normalize(name) =>
         {
             return Ok(matches);
         }
         matching_rows => {
-            let ids: Vec<String> = matching_rows.iter().map(|row| row.member.display_name()).collect();
+            let ids: Vec<String> =
+                matching_rows.iter().map(|row| row.member.display_name()).collect();
             return Err(CliError::usage(format!(
                 "`{name}` is ambiguous: it could be {}. Specify one of them",
                 ids.join(" or ")
@@ -81,7 +87,11 @@ pub fn rows(store: &Store, name: &str) -> Result<Vec<Row>, CliError> {
     }
     let known_ids: Vec<String> = gradebook.rows.into_iter().map(|row| row.member.id).collect();
     let suggestions = suggest::nearest(name, &known_ids).join(" or ");
-    let hint = if suggestions.is_empty() { String::new() } else { format!("; did you mean {suggestions}?") };
+    let hint = if suggestions.is_empty() {
+        String::new()
+    } else {
+        format!("; did you mean {suggestions}?")
+    };
     Err(CliError::usage(format!("unknown student `{name}` in {}{hint}", store.path.display())))
 }
 
@@ -115,7 +125,8 @@ fn find<'a>(student: &'a Student, prefix: &str) -> Result<&'a TestResult, CliErr
     // A part name selects that part's first failure.
     let first = matches.iter().find(|result| result.status != Status::Passed).or(matches.first());
     exact_match.or(first).copied().ok_or_else(|| {
-        let known_tests: Vec<String> = student.results().map(|result| result.test.clone()).collect();
+        let known_tests: Vec<String> =
+            student.results().map(|result| result.test.clone()).collect();
         CliError::usage(suggest::unknown_prefix(prefix, &known_tests))
     })
 }
@@ -130,14 +141,20 @@ fn overview(row: &Row) -> String {
         } else {
             String::new()
         };
-        format!("{lab} {} of {}{ungraded_note}", format_points(points.points), format_points(points.max))
+        format!(
+            "{lab} {} of {}{ungraded_note}",
+            format_points(points.points),
+            format_points(points.max)
+        )
     });
     let name = row.member.display_name();
     let mut out = format!("{name}: {}\n", points.collect::<Vec<_>>().join(", "));
     if student.parts.is_empty() {
         return format!("{name}: nothing was submitted.\n");
     }
-    row.remarks().into_iter().for_each(|note| out.push_str(&format!("note: {}\n", single_line(&note))));
+    row.remarks()
+        .into_iter()
+        .for_each(|note| out.push_str(&format!("note: {}\n", single_line(&note))));
     let problems: Vec<&TestResult> =
         student.results().filter(|result| result.status != Status::Passed).collect();
     let Some(first) = student.first_problem().or(problems.first().copied()) else {
@@ -150,9 +167,11 @@ fn overview(row: &Row) -> String {
         *parts.entry(other.test.split('_').next().unwrap_or_default()).or_default() += 1;
     }
     if let Some((part, _)) = parts.first_key_value() {
-        let counts: Vec<String> = parts.iter().map(|(part, count)| format!("{count} in {part}")).collect();
+        let counts: Vec<String> =
+            parts.iter().map(|(part, count)| format!("{count} in {part}")).collect();
         out.push_str(&format!(
-            "\nOther tests that did not pass: {}. To see the first one in a part, run `cargo grade show {} {part}`\n",
+            "\nOther tests that did not pass: {}. To see the first one in a part, run `cargo grade \
+             show {} {part}`\n",
             counts.join(", "),
             row.member.id
         ));
@@ -166,7 +185,8 @@ fn describe_failure(result: &TestResult) -> String {
     match (result.status, &result.report) {
         (Status::Passed, _) if result.on_reference => {
             format!(
-                "{} passed with the reference Raft implementation, but not with the student's own.\n",
+                "{} passed with the reference Raft implementation, but not with the student's \
+                 own.\n",
                 result.test
             )
         }

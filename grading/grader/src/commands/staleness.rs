@@ -1,5 +1,5 @@
-//! Finds out whether the kit, the lists or the submissions have changed since the last run. Commands that hand grades on
-//! check this first.
+//! Finds out whether the kit, the lists or the submissions have changed since the last run.
+//! Commands that hand grades on check this first.
 
 use crate::grades::run_state::{Changes, Inputs, RunState};
 use crate::grades::store::{Store, hash};
@@ -13,10 +13,15 @@ use std::path::{Path, PathBuf};
 
 impl Inputs {
     /// Records the inputs of a run. `submissions` has the hashes of their lab files.
-    pub fn record(class: &Path, submissions: BTreeMap<String, String>, lists: &[PathBuf]) -> Inputs {
+    pub fn record(
+        class: &Path,
+        submissions: BTreeMap<String, String>,
+        lists: &[PathBuf],
+    ) -> Inputs {
         // JSON cannot hold a path that is not Unicode.
-        let absolute =
-            |path: &Path| PathBuf::from(&*std::path::absolute(path).unwrap_or_default().to_string_lossy());
+        let absolute = |path: &Path| {
+            PathBuf::from(&*std::path::absolute(path).unwrap_or_default().to_string_lossy())
+        };
         let lists = lists.iter().map(|path| (absolute(path), hash_file(path))).collect();
         Inputs { class: absolute(class), submissions, lists }
     }
@@ -26,14 +31,16 @@ fn hash_file(path: &Path) -> Option<String> {
     Some(kit_record::hash(&std::fs::read(path).ok()?))
 }
 
-/// Records what has changed, so that the pages say so too. Inputs that are not on this machine count as unchanged. With
-/// `only`, no other submission is read.
+/// Records what has changed, so that the pages say so too. Inputs that are not on this machine
+/// count as unchanged. With `only`, no other submission is read.
 pub(crate) fn check(store: &Store, only: Option<&str>) -> Result<(), CliError> {
     let mut state = RunState::load(store)?;
     let mut changes = Changes { shared: Vec::new(), ..state.changes.clone() };
     for (path, old) in &state.inputs.lists {
         if hash_file(path).is_some_and(|new| Some(new) != *old) {
-            changes.shared.push(path.file_name().unwrap_or_default().to_string_lossy().into_owned());
+            changes
+                .shared
+                .push(path.file_name().unwrap_or_default().to_string_lossy().into_owned());
         }
     }
 
@@ -45,7 +52,9 @@ pub(crate) fn check(store: &Store, only: Option<&str>) -> Result<(), CliError> {
         }
         let submissions =
             intake::find(&state.inputs.class).map(|class| class.submissions).unwrap_or_default();
-        for submission in submissions.iter().filter(|submission| only.is_none_or(|id| id == submission.id)) {
+        for submission in
+            submissions.iter().filter(|submission| only.is_none_or(|id| id == submission.id))
+        {
             let files = hash(&intake::extract(submission, &kit.student_files).files);
             if state.inputs.submissions.get(&submission.id) == Some(&files) {
                 changes.submissions.remove(&submission.id);
@@ -61,7 +70,8 @@ pub(crate) fn check(store: &Store, only: Option<&str>) -> Result<(), CliError> {
             // A read-only folder can still be exported.
             note!("the grades may be stale, but their files will not say so: {error}");
         } else if !state.inputs.submissions.is_empty() {
-            // Not for the grades of an earlier release: `rehearse` compares with what that release wrote.
+            // Not for the grades of an earlier release: `rehearse` compares with what that release
+            // wrote.
             summary::write(&Store::create(&store.path)?)?;
         }
     }

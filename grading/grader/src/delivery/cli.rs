@@ -11,8 +11,8 @@ use std::path::PathBuf;
 pub enum Command {
     /// Build an autograder for the course's platform, which grades each submission as it arrives.
     #[command(
-        after_help = "Example:\n  cargo grade bundle gradescope --out raft.zip --part lab2\n\nThe file \
-            contains no secret seeds and, without --solved, no solution."
+        after_help = "Example:\n  cargo grade bundle gradescope --out raft.zip --part lab2\n\nThe \
+                      file contains no secret seeds and, without --solved, no solution."
     )]
     Bundle(BundleArguments),
     /// Export the grades for gradebooks, platforms and other tools.
@@ -20,15 +20,16 @@ pub enum Command {
     Export(Export),
     /// Prepare each student's feedback page for distribution.
     #[command(
-        after_help = "Examples:\n  cargo grade pages class     an archive to upload to Canvas or Moodle, if the \
-            submissions were downloaded from there\n  cargo grade pages           a folder with a list of email \
-            addresses, for mail merge"
+        after_help = "Examples:\n  cargo grade pages class     an archive to upload to Canvas or \
+                      Moodle, if the submissions were downloaded from there\n  cargo grade \
+                      pages           a folder with a list of email addresses, for mail merge"
     )]
     Pages(PagesArguments),
     /// Merge the grades from several machines that ran `cargo grade run --shard`.
     #[command(
-        after_help = "Example:\n  cargo grade merge grades-1 grades-2 grades-3 --out grades\n\nNothing is \
-            written if a submission is missing or duplicated, or if kits, seeds or sandboxes differ."
+        after_help = "Example:\n  cargo grade merge grades-1 grades-2 grades-3 --out grades\n\n\
+                      Nothing is written if a submission is missing or duplicated, or if kits, \
+                      seeds or sandboxes differ."
     )]
     Merge(MergeArguments),
     /// Generate secret seeds for a final run on several machines.
@@ -82,14 +83,15 @@ pub struct BundleArguments {
     /// The first seed to use.
     #[arg(long, value_name = "SEED", default_value = "0", value_parser = value_parser!(u64).range(..=1 << 52))]
     pub first_seed: u64,
-    /// Include the released Raft solution up to this part, and retry failed tests of later labs with it.
+    /// Include the released Raft solution up to this part, and retry failed tests of later labs
+    /// with it.
     #[arg(long, value_name = "PART")]
     pub solved: Option<String>,
     /// The course's grading rules, as in `cargo grade run`.
     #[arg(long, value_name = "FILE")]
     pub rubric: Option<PathBuf>,
-    /// Sandbox for students' programs on the platform [default: the strongest one that works there, which requires
-    /// Landlock or root; `none` works everywhere, but only enforces limits].
+    /// Sandbox for students' programs on the platform [default: the strongest one that works there,
+    /// which requires Landlock or root; `none` works everywhere, but only enforces limits].
     #[arg(long, value_name = "LEVEL", value_enum)]
     pub sandbox: Option<Level>,
     /// The platform's time limit for one submission, in minutes.
@@ -118,20 +120,24 @@ pub struct BundledArguments {
 #[derive(Debug, Subcommand)]
 pub enum Export {
     /// Fill in a gradebook exported from Canvas, ready to be imported again.
-    #[command(after_help = "Example:\n  cargo grade export canvas Grades.csv --column 'lab2=Lab 2: Raft'")]
+    #[command(
+        after_help = "Example:\n  cargo grade export canvas Grades.csv --column 'lab2=Lab 2: Raft'"
+    )]
     Canvas(GradebookArguments),
     /// Fill in a plain text gradebook exported from Moodle, ready to be imported again.
     #[command(
-        after_help = "Example:\n  cargo grade export moodle Grades.csv\n\nWhen importing in Moodle, map \
-            `Email address` to `Email address` and the filled columns to their grade items."
+        after_help = "Example:\n  cargo grade export moodle Grades.csv\n\nWhen importing in \
+                      Moodle, map `Email address` to `Email address` and the filled columns to \
+                      their grade items."
     )]
     Moodle(GradebookArguments),
     /// Export the whole class as JUnit XML, which most CI systems can display.
     Junit(ClassArguments),
     /// Export the whole class as Markdown, for a GitHub Actions job summary.
     #[command(
-        after_help = "Example:\n  cargo grade export github >> \"$GITHUB_STEP_SUMMARY\"\n\nThe summary \
-            contains names, which everyone with read access to the repository can see."
+        after_help = "Example:\n  cargo grade export github >> \"$GITHUB_STEP_SUMMARY\"\n\nThe \
+                      summary contains names, which everyone with read access to the repository \
+                      can see."
     )]
     Github(ClassArguments),
     /// Export one submission for Gradescope. `cargo grade bundle` creates a complete autograder.
@@ -146,9 +152,8 @@ pub enum Export {
     #[command(after_help = "Example, in a Custom Test:\n  cargo grade export codegrade >&3")]
     Codegrade(SubmissionArguments),
     /// Export the class's code, anonymized, for a plagiarism checker.
-    #[command(
-        after_help = "Example:\n  cargo grade export similarity --for dolos --archive class-2025.tar.gz"
-    )]
+    #[command(after_help = "Example:\n  cargo grade export similarity --for dolos --archive \
+                      class-2025.tar.gz")]
     Similarity(SimilarityArguments),
 }
 
@@ -208,10 +213,12 @@ pub struct GradebookArguments {
     /// The file exported from the platform. It is not modified.
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
-    /// The column that receives the points for a lab, a part, or the `total` [default: matched by title]. Repeatable.
+    /// The column that receives the points for a lab, a part, or the `total` [default: matched by
+    /// title]. Repeatable.
     #[arg(long, value_name = "PART=COLUMN")]
     pub column: Vec<String>,
-    /// Enter zero for each lab that a student has not handed in [default: leave their cells unchanged].
+    /// Enter zero for each lab that a student has not handed in [default: leave their cells
+    /// unchanged].
     #[arg(long = "nothing-is-zero")]
     pub missing_is_zero: bool,
     /// Output file [default: next to the exported file].
@@ -225,8 +232,8 @@ pub struct GradebookArguments {
 /// Arguments of `run` for grading a class on several machines.
 #[derive(Debug, Default, Args)]
 pub struct MachinesArguments {
-    /// Grade only this machine's share of the class: 2/8 is the second of eight. Combine the results with `cargo grade
-    /// merge`.
+    /// Grade only this machine's share of the class: 2/8 is the second of eight. Combine the
+    /// results with `cargo grade merge`.
     #[arg(long, value_name = "I/N")]
     pub shard: Option<Shard>,
     /// Secret seeds file from `cargo grade seeds` [default: generate new seeds].

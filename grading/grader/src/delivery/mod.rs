@@ -1,6 +1,8 @@
-//! Exports grades to platforms, gradebooks and other tools, and distributes grading across several machines.
+//! Exports grades to platforms, gradebooks and other tools, and distributes grading across several
+//! machines.
 //!
-//! Invariants: an ungraded result is never exported as a zero, and text written by students is escaped in every format.
+//! Invariants: an ungraded result is never exported as a zero, and text written by students is
+//! escaped in every format.
 
 pub mod bundle;
 pub mod cli;

@@ -1,9 +1,9 @@
 //! `cargo grade pages`: prepares every student's feedback page for distribution.
 //!
-//! Canvas and Moodle accept files whose names have the same prefix as the downloaded submissions, and show each file to
-//! the corresponding student. See Canvas's `infer_comment_context_from_filename` and Moodle's
-//! `mod/assign/feedback/file/importziplib.php`. For other platforms, the command writes a folder with a list for mail
-//! merge programs.
+//! Canvas and Moodle accept files whose names have the same prefix as the downloaded submissions,
+//! and show each file to the corresponding student. See Canvas's
+//! `infer_comment_context_from_filename` and Moodle's `mod/assign/feedback/file/importziplib.php`.
+//! For other platforms, the command writes a folder with a list for mail merge programs.
 
 use crate::delivery::bundle;
 use crate::delivery::cli::PagesArguments;
@@ -35,7 +35,9 @@ pub(super) fn main(arguments: &PagesArguments) -> Result<ExitCode, CliError> {
     let pages = pages(&store, &gradebook)?;
     warn(&store, &gradebook)?;
     match &arguments.class {
-        None => write_folder(&gradebook, pages, arguments.out.as_deref().unwrap_or(Path::new("pages"))),
+        None => {
+            write_folder(&gradebook, pages, arguments.out.as_deref().unwrap_or(Path::new("pages")))
+        }
         Some(class) => {
             let contents = intake::find(class).map_err(CliError::usage)?;
             let path = arguments.out.as_deref().unwrap_or(Path::new("pages.zip"));
@@ -60,17 +62,22 @@ fn warn(store: &Store, gradebook: &Gradebook) -> Result<(), CliError> {
     summary::warn(gradebook);
     let published = seeds::published(store)?;
     let parts = gradebook.rows.iter().flat_map(|row| &row.student.parts);
-    let secret = parts.filter(|(name, part)| part.conditions.seeds.secret && !published.contains(name));
+    let secret =
+        parts.filter(|(name, part)| part.conditions.seeds.secret && !published.contains(name));
     let secret: BTreeSet<&str> = secret.map(|(name, _)| name.as_str()).collect();
     if !secret.is_empty() {
         note!(
-            "the pages do not show the results for {} yet. Run `cargo grade publish` to include the results of a \
-             final run",
+            "the pages do not show the results for {} yet. Run `cargo grade publish` to include \
+             the results of a final run",
             secret.into_iter().collect::<Vec<_>>().join(", ")
         );
     }
-    let ungraded: Vec<String> =
-        gradebook.rows.iter().filter(|row| row.needs_review()).map(|row| row.member.display_name()).collect();
+    let ungraded: Vec<String> = gradebook
+        .rows
+        .iter()
+        .filter(|row| row.needs_review())
+        .map(|row| row.member.display_name())
+        .collect();
     if !ungraded.is_empty() {
         note!("some tests are still ungraded for {}; their pages say so", ungraded.join(", "));
     }
@@ -78,20 +85,28 @@ fn warn(store: &Store, gradebook: &Gradebook) -> Result<(), CliError> {
 }
 
 /// Writes a page for each student, and a list of the pages.
-fn write_folder(gradebook: &Gradebook, pages: Vec<Vec<u8>>, folder: &Path) -> Result<ExitCode, CliError> {
+fn write_folder(
+    gradebook: &Gradebook,
+    pages: Vec<Vec<u8>>,
+    folder: &Path,
+) -> Result<ExitCode, CliError> {
     ensure_empty(folder, "Choose a different folder with --out")?;
     let mut writer = csv::Writer::from_writer(Vec::new());
-    let write_error =
-        |error: &dyn std::fmt::Display| CliError::failed(format!("cannot write {INDEX_FILE}: {error}"));
+    let write_error = |error: &dyn std::fmt::Display| {
+        CliError::failed(format!("cannot write {INDEX_FILE}: {error}"))
+    };
     writer.write_record(["email", "name", "file"]).map_err(|error| write_error(&error))?;
     let mut files = Files::new();
     let mut without_email = Vec::new();
-    for ((row, name), page) in gradebook.rows.iter().zip(summary::page_names(&gradebook.rows)).zip(pages) {
+    for ((row, name), page) in
+        gradebook.rows.iter().zip(summary::page_names(&gradebook.rows)).zip(pages)
+    {
         let member = &row.member;
         if member.email.is_empty() {
             without_email.push(member.display_name());
         }
-        let cells = [escape_formula(&member.email), escape_formula(member.name_or_id()), name.clone()];
+        let cells =
+            [escape_formula(&member.email), escape_formula(member.name_or_id()), name.clone()];
         writer.write_record(&cells).map_err(|error| write_error(&error))?;
         files.insert(name, page);
     }
@@ -104,15 +119,15 @@ fn write_folder(gradebook: &Gradebook, pages: Vec<Vec<u8>>, folder: &Path) -> Re
         note!("no email address for {}. Add addresses to the class list", without_email.join(", "));
     }
     say!(
-        "{0} contains {count} pages. {0}/{INDEX_FILE} lists the student and email address for each page, for use in a \
-         mail merge with attachments.",
+        "{0} contains {count} pages. {0}/{INDEX_FILE} lists the student and email address for each \
+         page, for use in a mail merge with attachments.",
         folder.display()
     );
     Ok(ExitCode::SUCCESS)
 }
 
-/// Writes an archive that can be uploaded to the platform. `student_rows` contains the rows as students see them, with their
-/// pages.
+/// Writes an archive that can be uploaded to the platform. `student_rows` contains the rows as
+/// students see them, with their pages.
 fn write_upload_archive(
     gradebook: &Gradebook,
     student_rows: (&[Row], &[Vec<u8>]),
@@ -132,33 +147,35 @@ fn write_upload_archive(
         archive.insert(path, page);
         platforms.insert(match submission.platform {
             Platform::Moodle => {
-                "In Moodle, open the assignment's Submissions and choose Upload multiple \
-                feedback files in a zip."
+                "In Moodle, open the assignment's Submissions and choose Upload multiple feedback \
+                 files in a zip."
             }
             _ => {
-                "In Canvas, open the assignment and choose Re-Upload Submissions, which appears after you \
-                have downloaded the submissions."
+                "In Canvas, open the assignment and choose Re-Upload Submissions, which appears \
+                 after you have downloaded the submissions."
             }
         });
     }
     if archive.is_empty() {
         return Err(CliError::usage(
-            "only Canvas and Moodle accept feedback pages, and only if the downloaded submissions have not been \
-             renamed. To send the pages by email, run `cargo grade pages` without a class",
+            "only Canvas and Moodle accept feedback pages, and only if the downloaded submissions \
+             have not been renamed. To send the pages by email, run `cargo grade pages` without a \
+             class",
         ));
     }
     bundle::write(&archive, path)
         .map_err(|error| CliError::usage(format!("cannot write {}: {error}", path.display())))?;
-    let has_work =
-        |index: &usize| gradebook.rows[*index].member.submission.is_some() && !recipients.contains(index);
+    let has_work = |index: &usize| {
+        gradebook.rows[*index].member.submission.is_some() && !recipients.contains(index)
+    };
     let without_page: Vec<String> = (0..gradebook.rows.len())
         .filter(has_work)
         .map(|index| gradebook.rows[index].member.display_name())
         .collect();
     if !without_page.is_empty() {
         note!(
-            "no submission in this class belongs to {}, so the archive has no page for them. To write all \
-             pages to a folder, run `cargo grade pages` without a class",
+            "no submission in this class belongs to {}, so the archive has no page for them. To \
+             write all pages to a folder, run `cargo grade pages` without a class",
             without_page.join(", ")
         );
     }
@@ -167,8 +184,8 @@ fn write_upload_archive(
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns who can read a page attached to this submission: one student, or the whole group in the case of a group
-/// submission.
+/// Returns who can read a page attached to this submission: one student, or the whole group in the
+/// case of a group submission.
 fn readers(index: &Index, gradebook: &Gradebook, submission: &Submission) -> BTreeSet<usize> {
     let readers: BTreeSet<usize> = submission
         .submitters

@@ -4,14 +4,17 @@
 pub fn sanitize(text: &str) -> String {
     let replace_control = |ch: char| match ch {
         '\n' | '\t' => ch,
-        '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => '\u{fffd}',
+        '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => {
+            '\u{fffd}'
+        }
         _ if ch.is_control() => '\u{fffd}',
         _ => ch,
     };
     text.replace("\r\n", "\n").chars().map(replace_control).collect()
 }
 
-/// Returns plain text on a single line, because a line break could be used to forge output for another student.
+/// Returns plain text on a single line, because a line break could be used to forge output for
+/// another student.
 pub fn single_line(text: &str) -> String {
     sanitize(text).split(['\n', '\t']).map(str::trim_end).collect::<Vec<_>>().join(" ")
 }
@@ -31,7 +34,8 @@ pub fn escape_markdown(text: &str) -> String {
     for ch in sanitize(text).chars() {
         match ch {
             '\n' | '\t' => out.push(' '),
-            // A backslash makes any ASCII punctuation character literal, including the one that ends a table cell.
+            // A backslash makes any ASCII punctuation character literal, including the one that
+            // ends a table cell.
             _ if ch.is_ascii_punctuation() => out.extend(['\\', ch]),
             _ => out.push(ch),
         }

@@ -46,7 +46,10 @@ pub(super) fn main(
         };
         let Some(result) = row.student.parts.get(part) else { continue };
         if result.has_ungraded_tests() {
-            say!("{student}: not graded yet; see `cargo grade show {id} --grades {}`", grades.display());
+            say!(
+                "{student}: not graded yet; see `cargo grade show {id} --grades {}`",
+                grades.display()
+            );
             ungraded_count += 1;
             continue;
         }
@@ -58,25 +61,30 @@ pub(super) fn main(
         add(store, &student, part, points, &verdict)?;
         say!("{student}: {} points, {verdict}", format_points(points));
         let read_text = |path: PathBuf| tracecheck::text::read(path).unwrap_or_default();
-        let answer = naming::find_file(&returned_dir.join(id), ANSWER_FILE).map_err(CliError::usage)?;
+        let answer =
+            naming::find_file(&returned_dir.join(id), ANSWER_FILE).map_err(CliError::usage)?;
         let answer_text = answer.map(read_text).unwrap_or_default();
         let solution = read_text(solutions.join(format!("{id}.txt")));
         if !answer_text.trim().is_empty() {
             say!("  their answer: {}", answer_text.trim());
         }
-        solution.lines().filter(|line| is_changed(line)).for_each(|line| say!("  {}", line.trim_start()));
+        solution
+            .lines()
+            .filter(|line| is_changed(line))
+            .for_each(|line| say!("  {}", line.trim_start()));
     }
     summary::write(store)?;
     if ungraded_count > 0 {
         say!(
-            "\nNot graded: {ungraded_count}. Settle them with `cargo grade settle`, then run this command again."
+            "\nNot graded: {ungraded_count}. Settle them with `cargo grade settle`, then run this \
+             command again."
         );
     }
     Ok(ExitCode::SUCCESS)
 }
 
-/// Adds these points, unless the student already has points from this exam. If an earlier run awarded a different
-/// number, an instructor has to decide which one counts.
+/// Adds these points, unless the student already has points from this exam. If an earlier run
+/// awarded a different number, an instructor has to decide which one counts.
 fn add(store: &Store, id: &str, part: &str, points: f64, verdict: &str) -> Result<(), CliError> {
     let new = Adjustment {
         id: id.to_owned(),
@@ -92,7 +100,8 @@ fn add(store: &Store, id: &str, part: &str, points: f64, verdict: &str) -> Resul
     if let Some(previous) = previous {
         if previous.points != points {
             note!(
-                "{id} already has {} points from this exam. They are unchanged; edit adjustments.toml to change them",
+                "{id} already has {} points from this exam. They are unchanged; edit \
+                 adjustments.toml to change them",
                 format_points(previous.points)
             );
         }

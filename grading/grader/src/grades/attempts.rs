@@ -1,10 +1,12 @@
-//! Chooses, for each part, which of a student's attempts counts: the newest, or one from before a deadline.
+//! Chooses, for each part, which of a student's attempts counts: the newest, or one from before a
+//! deadline.
 //!
-//! Invariant: the choice gives the highest total. Handing in earlier, an extension or one more attempt therefore never
-//! lowers it.
+//! Invariant: the choice gives the highest total. Handing in earlier, an extension or one more
+//! attempt therefore never lowers it.
 //!
-//! Decision: late days go where they gain the most over the whole term. Rejected: spending them on the first lab that gains
-//! anything, because a small fix to an old lab would then use up the days that the next lab needs.
+//! Decision: late days go where they gain the most over the whole term. Rejected: spending them on
+//! the first lab that gains anything, because a small fix to an old lab would then use up the days
+//! that the next lab needs.
 
 use crate::grades::late_days::group_by_deadline;
 use crate::grades::member::{Member, Timing};
@@ -19,7 +21,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Differences below this are rounding errors.
 const EPSILON: f64 = 1e-6;
 
-/// A version of a submission whose time is known, with its results in the parts for which it may count.
+/// A version of a submission whose time is known, with its results in the parts for which it may
+/// count.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Attempt {
     /// When it was handed in.
@@ -62,8 +65,9 @@ struct Candidate<'a> {
 }
 
 impl Candidate<'_> {
-    /// Returns the points after the penalty. Tests that are not graded count as passed here, so that a fault of the machine
-    /// never decides against an attempt. They stay open if it is chosen.
+    /// Returns the points after the penalty. Tests that are not graded count as passed here, so
+    /// that a fault of the machine never decides against an attempt. They stay open if it is
+    /// chosen.
     fn value(&self, free_days: u64, rubric: &Rubric) -> f64 {
         let Points { points, ungraded, max } = self.points;
         let days = self.days_late.saturating_sub(free_days);
@@ -92,8 +96,10 @@ fn candidates<'a>(
     for Attempt { submitted, results } in
         attempts.iter().rev().filter(|attempt| attempt.submitted.time < last.time)
     {
-        let Some(result) =
-            results.parts.get(part).filter(|result| result.conditions.seeds == newest.conditions.seeds)
+        let Some(result) = results
+            .parts
+            .get(part)
+            .filter(|result| result.conditions.seeds == newest.conditions.seeds)
         else {
             continue;
         };
@@ -126,10 +132,13 @@ impl Plan {
         let total_of = |plan: &Plan| plan.values.iter().sum::<f64>();
         let values = self.values.iter().copied().zip(other.values.iter().copied());
         let mut pairs = [(total_of(self), total_of(other))].into_iter().chain(values);
-        pairs.find(|(left, right)| (left - right).abs() > EPSILON).is_some_and(|(left, right)| left > right)
+        pairs
+            .find(|(left, right)| (left - right).abs() > EPSILON)
+            .is_some_and(|(left, right)| left > right)
     }
 
-    /// Adds a lab in which no part is more than `limit` days late. Returns `None` if a part has no such candidate.
+    /// Adds a lab in which no part is more than `limit` days late. Returns `None` if a part has no
+    /// such candidate.
     fn add_lab(
         &self,
         lab: &[(&String, Vec<Candidate<'_>>)],
@@ -141,13 +150,15 @@ impl Plan {
         let mut sum = 0.0;
         for (part, candidates) in lab {
             let value_of = |candidate: &Candidate<'_>| candidate.value(free_days, rubric);
-            let allowed_candidates =
-                || candidates.iter().enumerate().filter(|(_, candidate)| candidate.days_late <= limit);
+            let allowed_candidates = || {
+                candidates.iter().enumerate().filter(|(_, candidate)| candidate.days_late <= limit)
+            };
             let best_value =
                 allowed_candidates().map(|(_, candidate)| value_of(candidate)).reduce(f64::max)?;
-            let ties =
-                allowed_candidates().filter(|(_, candidate)| value_of(candidate) > best_value - EPSILON);
-            plan.chosen.insert((*part).clone(), ties.min_by_key(|(_, candidate)| candidate.days_late)?.0);
+            let ties = allowed_candidates()
+                .filter(|(_, candidate)| value_of(candidate) > best_value - EPSILON);
+            plan.chosen
+                .insert((*part).clone(), ties.min_by_key(|(_, candidate)| candidate.days_late)?.0);
             sum += best_value;
         }
         plan.values.push(sum);
@@ -155,8 +166,8 @@ impl Plan {
     }
 }
 
-/// Replaces the newest results and their times wherever an earlier attempt counts. `attempts` are those of all
-/// submissions, by ID.
+/// Replaces the newest results and their times wherever an earlier attempt counts. `attempts` are
+/// those of all submissions, by ID.
 pub(super) fn choose(
     member: &mut Member,
     student: &mut Student,
@@ -164,8 +175,10 @@ pub(super) fn choose(
     rubric: &Rubric,
 ) {
     let candidates_for = |part: &String| {
-        let own_attempts =
-            member.submission_for(part).and_then(|id| attempts.get(id)).map_or(&[][..], Vec::as_slice);
+        let own_attempts = member
+            .submission_for(part)
+            .and_then(|id| attempts.get(id))
+            .map_or(&[][..], Vec::as_slice);
         candidates(part, member, student, own_attempts, rubric)
     };
     let parts: BTreeSet<String> = member.late.keys().chain(member.timing.keys()).cloned().collect();
@@ -176,20 +189,28 @@ pub(super) fn choose(
     // The best plan for each number of late days that are left.
     let mut plans = BTreeMap::from([(member.budget(rubric).unwrap_or(0), Plan::default())]);
     for lab in &labs {
-        let limits: BTreeSet<u64> =
-            lab.iter().flat_map(|(_, candidates)| candidates).map(|candidate| candidate.days_late).collect();
+        let limits: BTreeSet<u64> = lab
+            .iter()
+            .flat_map(|(_, candidates)| candidates)
+            .map(|candidate| candidate.days_late)
+            .collect();
         for (days_left, plan) in std::mem::take(&mut plans) {
             for limit in &limits {
                 let free_days = days_left.min(*limit);
                 let Some(next) = plan.add_lab(lab, *limit, free_days, rubric) else { continue };
-                if plans.get(&(days_left - free_days)).is_none_or(|existing| next.is_better_than(existing)) {
+                if plans
+                    .get(&(days_left - free_days))
+                    .is_none_or(|existing| next.is_better_than(existing))
+                {
                     plans.insert(days_left - free_days, next);
                 }
             }
         }
     }
-    let best =
-        plans.into_values().rev().reduce(|best, next| if next.is_better_than(&best) { next } else { best });
+    let best = plans
+        .into_values()
+        .rev()
+        .reduce(|best, next| if next.is_better_than(&best) { next } else { best });
     let chosen = best.unwrap_or_default().chosen;
     for (part, candidates) in labs.iter().flatten() {
         if let Some((submitted, result)) = candidates[chosen[*part]].earlier {

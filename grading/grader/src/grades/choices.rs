@@ -50,7 +50,12 @@ impl Choices {
     ///
     /// # Errors
     /// Returns an error if the file cannot be read or written.
-    pub fn add(store: &Store, submission: &str, part: &str, choice: Choice) -> Result<(), CliError> {
+    pub fn add(
+        store: &Store,
+        submission: &str,
+        part: &str,
+        choice: Choice,
+    ) -> Result<(), CliError> {
         let Choices(mut choices) = Choices::load(store)?;
         choices.entry(submission.to_owned()).or_default().insert(part.to_owned(), choice);
         store.write_json(&store.path.join(FILE), &choices)
@@ -84,7 +89,11 @@ impl Choices {
             match member.submission_for(part).and_then(|id| self.get(id, part)) {
                 None => {}
                 Some(Choice::Dismissed(dismissed)) => {
-                    member.flags.entry(part.clone()).or_default().retain(|flag| !dismissed.contains(flag));
+                    member
+                        .flags
+                        .entry(part.clone())
+                        .or_default()
+                        .retain(|flag| !dismissed.contains(flag));
                 }
                 Some(Choice::Version(version)) if version.files == result.files => {
                     member.flags.remove(part);
@@ -99,9 +108,12 @@ impl Choices {
                 Some(Choice::Version(version)) => {
                     let commit = version.submitted.commit.as_deref().unwrap_or_default();
                     let message = format!(
-                        "Commit {commit:.8} was chosen, but other files were graded. Choose it again."
+                        "Commit {commit:.8} was chosen, but other files were graded. Choose it \
+                         again."
                     );
-                    member.flags.insert(part.clone(), vec![Flag { message, concern: Concern::Version }]);
+                    member
+                        .flags
+                        .insert(part.clone(), vec![Flag { message, concern: Concern::Version }]);
                 }
             }
         }

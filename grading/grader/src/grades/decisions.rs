@@ -1,7 +1,7 @@
 //! Staff decisions on submissions that were held for review.
 //!
-//! A decision applies only to the files that were reviewed. If a student submits different files, a new review is
-//! required.
+//! A decision applies only to the files that were reviewed. If a student submits different files, a
+//! new review is required.
 
 use crate::grades::record::{PartResult, Status, Student};
 use crate::grades::store::{Store, hash};
@@ -75,9 +75,15 @@ impl Decisions {
         }
     }
 
-    /// Returns the latest decision about exactly these files. Notes are compared only if there are no files, because
-    /// their wording can change between versions.
-    fn latest_for(&self, submission: &str, part: &str, files: &str, notes: &[String]) -> Option<&Decision> {
+    /// Returns the latest decision about exactly these files. Notes are compared only if there are
+    /// no files, because their wording can change between versions.
+    fn latest_for(
+        &self,
+        submission: &str,
+        part: &str,
+        files: &str,
+        notes: &[String],
+    ) -> Option<&Decision> {
         let is_empty = files.is_empty() || files == hash(&Files::new());
         self.0.iter().rev().find(|decision| {
             decision.submission == submission
@@ -112,8 +118,12 @@ impl Decisions {
                 let previous_reason = result.reason.take().unwrap_or_default();
                 result.status = Status::Failed;
                 result.reason = Some(match decision.reason.as_str() {
-                    "" => format!("An instructor reviewed this and awarded no points: {previous_reason}"),
-                    reason => format!("An instructor reviewed this and awarded no points: {reason}"),
+                    "" => format!(
+                        "An instructor reviewed this and awarded no points: {previous_reason}"
+                    ),
+                    reason => {
+                        format!("An instructor reviewed this and awarded no points: {reason}")
+                    }
                 });
             }
         }
@@ -123,7 +133,10 @@ impl Decisions {
     ///
     /// # Errors
     /// Returns an error if they cannot be written.
-    pub(crate) fn add(store: &Store, new: impl IntoIterator<Item = Decision>) -> Result<(), CliError> {
+    pub(crate) fn add(
+        store: &Store,
+        new: impl IntoIterator<Item = Decision>,
+    ) -> Result<(), CliError> {
         let mut decisions = Decisions::load(store)?.0;
         decisions.extend(new);
         store.write_json(&store.path.join(FILE), &decisions)

@@ -1,7 +1,8 @@
 //! The grades of all students: test results, late penalties and manual adjustments.
 //!
-//! Each row represents a student, not a submission. A group's submission counts for all its members, and students
-//! without a submission also get a row. All grade files and tables are generated from these rows.
+//! Each row represents a student, not a submission. A group's submission counts for all its
+//! members, and students without a submission also get a row. All grade files and tables are
+//! generated from these rows.
 
 use crate::grades::choices::Choices;
 use crate::grades::decisions::Decisions;
@@ -13,7 +14,9 @@ use crate::grades::run_state::RunState;
 use crate::grades::store::Store;
 use crate::grades::{attempts, member};
 use crate::intake::Submission;
-use crate::people::{Adjustment, Adjustments, Index, Lateness, MatchedClass, Person, Rubric, format_time};
+use crate::people::{
+    Adjustment, Adjustments, Index, Lateness, MatchedClass, Person, Rubric, format_time,
+};
 use labs::error::CliError;
 use labs::student_files::StudentFiles;
 use labs::targets::Workspace;
@@ -80,8 +83,8 @@ impl Gradebook {
         }
 
         let mut members: Vec<Member> = store.read_json(PEOPLE_FILE)?.unwrap_or_default();
-        // If an unassigned submission has the ID of a student who now has a different submission, it is that student's
-        // earlier work.
+        // If an unassigned submission has the ID of a student who now has a different submission,
+        // it is that student's earlier work.
         let is_listed = |id: &String| {
             let is_known = |member: &Member| {
                 member.submissions().any(|submission| submission == id)
@@ -89,26 +92,35 @@ impl Gradebook {
             };
             members.iter().any(is_known)
         };
-        let unlisted_ids: Vec<String> = students.keys().filter(|id| !is_listed(id)).cloned().collect();
-        let unlisted_member = |id: String| Member { submission: Some(id.clone()), id, ..Member::default() };
+        let unlisted_ids: Vec<String> =
+            students.keys().filter(|id| !is_listed(id)).cloned().collect();
+        let unlisted_member =
+            |id: String| Member { submission: Some(id.clone()), id, ..Member::default() };
         members.extend(unlisted_ids.into_iter().map(unlisted_member));
         let people: Vec<Person> = members.iter().map(Member::person).collect();
         let index = Index::new(&people);
         let parts = if adjustments.entries.is_empty() { Vec::new() } else { parts() };
         let row = |(position, mut member): (usize, Member)| {
-            let mut student =
-                member.submission.as_ref().and_then(|id| students.get(id)).cloned().unwrap_or_default();
+            let mut student = member
+                .submission
+                .as_ref()
+                .and_then(|id| students.get(id))
+                .cloned()
+                .unwrap_or_default();
             for (part, id) in &member.earlier {
                 let result = students.get(id).and_then(|other| other.parts.get(part)).cloned();
                 student.parts.extend(result.map(|result| (part.clone(), result)));
                 // The combined results no longer correspond to a single submission.
                 student.id.clone_from(&member.id);
             }
-            // An adjustment refers to a student or to a whole group's submission. If a student and a submission have
-            // the same ID, the student takes precedence.
+            // An adjustment refers to a student or to a whole group's submission. If a student and
+            // a submission have the same ID, the student takes precedence.
             let is_for_member = |adjustment: &&Adjustment| match index.resolve_id(&adjustment.id) {
                 Some(people) => people.contains(&position),
-                None => member.submission.as_ref().is_some_and(|id| id.eq_ignore_ascii_case(&adjustment.id)),
+                None => member
+                    .submission
+                    .as_ref()
+                    .is_some_and(|id| id.eq_ignore_ascii_case(&adjustment.id)),
             };
             let valid_adjustments =
                 adjustments.entries.iter().filter(|adjustment| is_part(&parts, &adjustment.part));
@@ -120,13 +132,20 @@ impl Gradebook {
         let mut rows: Vec<Row> = members.into_iter().enumerate().map(row).collect();
         let is_counted =
             |adjustment: &&Adjustment| rows.iter().any(|row| row.adjustments.contains(adjustment));
-        let unmatched =
-            adjustments.entries.iter().filter(|adjustment| !is_counted(adjustment)).cloned().collect();
+        let unmatched = adjustments
+            .entries
+            .iter()
+            .filter(|adjustment| !is_counted(adjustment))
+            .cloned()
+            .collect();
         if store.path.join(member::SHARD_FILE).is_file() {
             // Submissions that other machines grade would otherwise appear with zero points.
-            rows.retain(|row| row.member.submission.as_ref().is_none_or(|id| students.contains_key(id)));
+            rows.retain(|row| {
+                row.member.submission.as_ref().is_none_or(|id| students.contains_key(id))
+            });
         }
-        let mut gradebook = Gradebook { rows, rubric, unmatched_adjustments: unmatched, caveats: Vec::new() };
+        let mut gradebook =
+            Gradebook { rows, rubric, unmatched_adjustments: unmatched, caveats: Vec::new() };
         state.add_caveats(&mut gradebook);
         Ok(gradebook)
     }
@@ -148,9 +167,11 @@ impl Gradebook {
     }
 }
 
-/// Returns the parts of the course. The list is empty where the course tree is unavailable, for example on a platform.
+/// Returns the parts of the course. The list is empty where the course tree is unavailable, for
+/// example on a platform.
 fn parts() -> Vec<String> {
-    let course = Workspace::current().ok().and_then(|workspace| StudentFiles::load(&workspace.root).ok());
+    let course =
+        Workspace::current().ok().and_then(|workspace| StudentFiles::load(&workspace.root).ok());
     course
         .map(|student_files| student_files.parts.into_iter().map(|part| part.lab).collect())
         .unwrap_or_default()
@@ -158,12 +179,19 @@ fn parts() -> Vec<String> {
 
 /// Returns whether points can be given for this name: a part, a lab or the total.
 fn is_part(parts: &[String], name: &str) -> bool {
-    name == "total" || parts.is_empty() || parts.iter().any(|part| part == name || lab(part) == name)
+    name == "total"
+        || parts.is_empty()
+        || parts.iter().any(|part| part == name || lab(part) == name)
 }
 
 impl Row {
     /// Calculates a student's grade. Every table, page and export gets its points from such a row.
-    pub fn new(member: Member, mut student: Student, adjustments: Vec<Adjustment>, rubric: &Rubric) -> Row {
+    pub fn new(
+        member: Member,
+        mut student: Student,
+        adjustments: Vec<Adjustment>,
+        rubric: &Rubric,
+    ) -> Row {
         student.apply_rubric(rubric);
         let late = late_days::penalties(&member, &student, rubric);
         let late_days = late_days::balance(&member, rubric);
@@ -172,12 +200,17 @@ impl Row {
         row
     }
 
-    /// Returns the points for a lab or part, including penalties and adjustments. An empty name stands for the total.
+    /// Returns the points for a lab or part, including penalties and adjustments. An empty name
+    /// stands for the total.
     pub fn points(&self, lab_or_part: &str) -> Points {
         let mut points = self.student.points(lab_or_part);
         let is_selected = |part: &str| part.starts_with(lab_or_part);
-        points.points -=
-            self.late.iter().filter(|(part, _)| is_selected(part)).map(|(_, cost)| cost).sum::<f64>();
+        points.points -= self
+            .late
+            .iter()
+            .filter(|(part, _)| is_selected(part))
+            .map(|(_, cost)| cost)
+            .sum::<f64>();
         let adjustment_points = self
             .adjustments
             .iter()
@@ -190,7 +223,8 @@ impl Row {
 
     /// Keeps only the results of parts whose names start with one of these prefixes.
     pub fn keep_parts(&mut self, prefixes: &[String]) {
-        let is_selected = |part: &String| prefixes.iter().any(|prefix| part.starts_with(prefix.as_str()));
+        let is_selected =
+            |part: &String| prefixes.iter().any(|prefix| part.starts_with(prefix.as_str()));
         self.student.parts.retain(|part, _| is_selected(part));
         self.late.retain(|part, _| is_selected(part));
     }
@@ -200,8 +234,9 @@ impl Row {
         let late = |(part, delay): (&String, &Option<i64>)| {
             let late = Lateness { delay: delay.map(jiff::SignedDuration::from_secs) };
             let cost = self.late.get(part).filter(|cost| **cost > 0.0);
-            let cost = cost
-                .map_or_else(String::new, |cost| format!(", which costs {} points", format_points(*cost)));
+            let cost = cost.map_or_else(String::new, |cost| {
+                format!(", which costs {} points", format_points(*cost))
+            });
             format!("{part} was {late}{cost}")
         };
         let mut clauses: Vec<String> = self.member.late.iter().map(late).collect();
@@ -232,21 +267,34 @@ impl Row {
         let earlier_version_notes = graded_timings.filter_map(|(part, timing)| {
             let submitted = timing.submitted.as_ref().filter(|_| timing.is_earlier_attempt)?;
             let commit = submitted.commit.as_ref().and_then(|id| id.get(..8));
-            let description = commit.map_or_else(|| "the submission".to_owned(), |id| format!("commit {id}"));
+            let description =
+                commit.map_or_else(|| "the submission".to_owned(), |id| format!("commit {id}"));
             let time = format_time(&jiff::tz::TimeZone::UTC, submitted.time);
             Some(format!(
-                "For {part}, {description} of {time} counts, because later work earns no more under the late rule."
+                "For {part}, {description} of {time} counts, because later work earns no more \
+                 under the late rule."
             ))
         });
         let adjustments = self.adjustments.iter().map(|adjustment| {
-            format!("{} points for {}: {}", adjustment.signed_points(), adjustment.part, adjustment.reason)
+            format!(
+                "{} points for {}: {}",
+                adjustment.signed_points(),
+                adjustment.part,
+                adjustment.reason
+            )
         });
-        earlier_version_notes.chain(self.lateness()).chain(adjustments).chain(self.caveats.clone()).collect()
+        earlier_version_notes
+            .chain(self.lateness())
+            .chain(adjustments)
+            .chain(self.caveats.clone())
+            .collect()
     }
 
     /// Returns whether any result still needs review.
     pub fn needs_review(&self) -> bool {
-        self.student.results().any(|result| result.status == Status::NotGraded && result.worth > 0.0)
+        self.student
+            .results()
+            .any(|result| result.status == Status::NotGraded && result.worth > 0.0)
     }
 }
 
@@ -282,7 +330,8 @@ impl Points {
         }
     }
 
-    /// Returns the points in human-readable form. No number is shown until something has been graded.
+    /// Returns the points in human-readable form. No number is shown until something has been
+    /// graded.
     pub fn format_long(&self) -> String {
         match self.ungraded {
             0.0 => format!("{} of {}", format_points(self.points), format_points(self.max)),

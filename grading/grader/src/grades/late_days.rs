@@ -1,7 +1,10 @@
-//! Calculates late penalties: the term's free late days are spent first, and then the course's late rule applies.
+//! Calculates late penalties: the term's free late days are spent first, and then the course's late
+//! rule applies.
 //!
-//! - Free days are spent in the order of the course's deadlines, in whole days. Students do not have to request them.
-//! - Parts with the same deadline are submitted together as one lab, so they share the late days they use.
+//! - Free days are spent in the order of the course's deadlines, in whole days. Students do not
+//!   have to request them.
+//! - Parts with the same deadline are submitted together as one lab, so they share the late days
+//!   they use.
 
 use crate::grades::member::Member;
 use crate::grades::record::{Points, Student, lab};
@@ -46,9 +49,12 @@ pub(crate) fn balance(member: &Member, rubric: &Rubric) -> Option<LateDays> {
     let mut balance = LateDays { total, remaining: total, used: BTreeMap::new() };
     for parts in group_by_deadline(member.late.keys(), member, rubric) {
         let days_late_for = |part: &String| member.days_late(part, rubric);
-        let used = parts.iter().map(|part| days_late_for(part)).max().unwrap_or(0).min(balance.remaining);
+        let used =
+            parts.iter().map(|part| days_late_for(part)).max().unwrap_or(0).min(balance.remaining);
         balance.remaining -= used;
-        balance.used.extend(parts.into_iter().map(|part| (part.clone(), days_late_for(part).min(used))));
+        balance
+            .used
+            .extend(parts.into_iter().map(|part| (part.clone(), days_late_for(part).min(used))));
     }
     Some(balance)
 }
@@ -56,11 +62,18 @@ pub(crate) fn balance(member: &Member, rubric: &Rubric) -> Option<LateDays> {
 /// Returns how many days late a student has been, summed over the deadlines.
 pub(crate) fn total(member: &Member, rubric: &Rubric) -> u64 {
     let deadlines = group_by_deadline(member.late.keys(), member, rubric);
-    deadlines.iter().filter_map(|parts| parts.iter().map(|part| member.days_late(part, rubric)).max()).sum()
+    deadlines
+        .iter()
+        .filter_map(|parts| parts.iter().map(|part| member.days_late(part, rubric)).max())
+        .sum()
 }
 
 /// Returns the late penalty for each part.
-pub(crate) fn penalties(member: &Member, student: &Student, rubric: &Rubric) -> BTreeMap<String, f64> {
+pub(crate) fn penalties(
+    member: &Member,
+    student: &Student,
+    rubric: &Rubric,
+) -> BTreeMap<String, f64> {
     let Some(rule) = rubric.late else { return BTreeMap::new() };
     let free_days = balance(member, rubric).unwrap_or_default().used;
     let penalty_for = |part: &String| {

@@ -1,4 +1,5 @@
-//! The members of a class as the grades folder records them: whose submission counts, and when it was due.
+//! The members of a class as the grades folder records them: whose submission counts, and when it
+//! was due.
 
 use crate::grades::store::Store;
 use crate::intake::{Concern, Flag, Platform, Submission, SubmissionTime, TimeSource};
@@ -36,8 +37,8 @@ pub struct Member {
     pub other_ids: Vec<String>,
     /// The submission that counts toward the student's grade; `None` if they submitted nothing.
     pub submission: Option<String>,
-    /// Maps each part that was graded from a different submission to that submission's ID. These parts were graded
-    /// before the student's group or submission name changed.
+    /// Maps each part that was graded from a different submission to that submission's ID. These
+    /// parts were graded before the student's group or submission name changed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub earlier: BTreeMap<String, String>,
     /// The parts that were submitted late, and by how many seconds if the platform reports it.
@@ -81,7 +82,12 @@ impl Timing {
     ) -> Option<Timing> {
         let deadline = *rubric.deadlines.get(part)?;
         let due = person.deadline(part, deadline, &rubric.time_zone()).checked_add(rubric.grace);
-        Some(Timing { deadline, due: due.unwrap_or(Timestamp::MAX), submitted, is_earlier_attempt: false })
+        Some(Timing {
+            deadline,
+            due: due.unwrap_or(Timestamp::MAX),
+            submitted,
+            is_earlier_attempt: false,
+        })
     }
 }
 
@@ -101,8 +107,10 @@ impl Member {
     /// Records when a part was due and when it was handed in, and with that whether it is late.
     pub fn set_timing(&mut self, part: &str, timing: Timing) {
         self.forget_timing(part);
-        let delay =
-            timing.submitted.as_ref().map(|submitted| submitted.time.duration_since(timing.due).as_secs());
+        let delay = timing
+            .submitted
+            .as_ref()
+            .map(|submitted| submitted.time.duration_since(timing.due).as_secs());
         if let Some(delay) = delay.filter(|delay| *delay > 0) {
             self.late.insert(part.to_owned(), Some(delay));
             self.due.insert(part.to_owned(), timing.deadline);
@@ -123,13 +131,17 @@ impl Member {
         self.flags.insert(part.to_owned(), flags_for(part, submission, timing.as_ref(), rubric));
         self.flags.retain(|_, flags| !flags.is_empty());
         let is_measured = timing.is_some() && submission.submitted_at.is_some();
-        // Canvas says whether a submission is late, so one that it does not mark is not reported as having no time.
-        if let Some(timing) = timing.filter(|_| is_measured || submission.platform != Platform::Canvas) {
+        // Canvas says whether a submission is late, so one that it does not mark is not reported as
+        // having no time.
+        if let Some(timing) =
+            timing.filter(|_| is_measured || submission.platform != Platform::Canvas)
+        {
             self.set_timing(part, timing);
         }
         if submission.marked_late && !is_measured {
             self.late.insert(part.to_owned(), None);
-            self.due.extend(rubric.deadlines.get(part).map(|deadline| (part.to_owned(), *deadline)));
+            self.due
+                .extend(rubric.deadlines.get(part).map(|deadline| (part.to_owned(), *deadline)));
         }
     }
 
@@ -152,7 +164,11 @@ impl Member {
         let due = self.timing.get(part).map(|timing| timing.due).or(self.due.get(part).copied());
         let zone = if due.is_some() { rubric.time_zone() } else { TimeZone::UTC };
         let due = due.unwrap_or_default();
-        days_late(&zone, due, due.checked_add(SignedDuration::from_secs(*seconds)).unwrap_or(Timestamp::MAX))
+        days_late(
+            &zone,
+            due,
+            due.checked_add(SignedDuration::from_secs(*seconds)).unwrap_or(Timestamp::MAX),
+        )
     }
 
     /// Returns the number of late days that this student has for the term.
@@ -181,9 +197,14 @@ impl Member {
     }
 }
 
-/// Returns the flags that concern a part. A rebase flags every commit, so of those about times only the one that could
-/// gain the most is kept.
-fn flags_for(part: &str, submission: &Submission, timing: Option<&Timing>, rubric: &Rubric) -> Vec<Flag> {
+/// Returns the flags that concern a part. A rebase flags every commit, so of those about times only
+/// the one that could gain the most is kept.
+fn flags_for(
+    part: &str,
+    submission: &Submission,
+    timing: Option<&Timing>,
+    rubric: &Rubric,
+) -> Vec<Flag> {
     let has_commit_time =
         submission.submitted().is_some_and(|submitted| submitted.source == TimeSource::Commit);
     let due = timing.map(|timing| timing.due).filter(|_| has_commit_time);
@@ -202,18 +223,27 @@ fn flags_for(part: &str, submission: &Submission, timing: Option<&Timing>, rubri
             _ => {}
         }
     }
-    flags.extend(about_times.into_iter().min_by_key(|(days, _)| *days).map(|(_, flag)| flag.clone()));
+    flags.extend(
+        about_times.into_iter().min_by_key(|(days, _)| *days).map(|(_, flag)| flag.clone()),
+    );
     flags
 }
 
-/// Returns the students, followed by a stand-in for the owner of each submission that counts for none of them. Those get
-/// a grade too, by the same rules.
-pub(crate) fn with_unlisted(matches: &MatchedClass, submissions: &[Submission]) -> Vec<MatchedStudent> {
-    // A submission with the ID of a student for whom another one counts is that student's earlier work.
+/// Returns the students, followed by a stand-in for the owner of each submission that counts for
+/// none of them. Those get a grade too, by the same rules.
+pub(crate) fn with_unlisted(
+    matches: &MatchedClass,
+    submissions: &[Submission],
+) -> Vec<MatchedStudent> {
+    // A submission with the ID of a student for whom another one counts is that student's earlier
+    // work.
     let is_listed = |id: &String| {
         let mut students = matches.people.iter();
         students.any(|student| {
-            student.submission.as_ref().is_some_and(|submission| submission == id || student.person.id == *id)
+            student
+                .submission
+                .as_ref()
+                .is_some_and(|submission| submission == id || student.person.id == *id)
         })
     };
     let unlisted = submissions.iter().map(|submission| &submission.id).filter(|id| !is_listed(id));
@@ -224,7 +254,8 @@ pub(crate) fn with_unlisted(matches: &MatchedClass, submissions: &[Submission]) 
     matches.people.iter().cloned().chain(unlisted.map(placeholder_for)).collect()
 }
 
-/// Returns the members after a run that grades these parts. What is known about other parts is preserved.
+/// Returns the members after a run that grades these parts. What is known about other parts is
+/// preserved.
 pub(super) fn update(
     store: &Store,
     rubric: &Rubric,
@@ -239,7 +270,9 @@ pub(super) fn update(
         let previous = namesakes.min_by_key(|member| member.submission != id);
         // Until now, the submission may have counted for nobody in the class list.
         let find_unlisted = || {
-            previous_members.iter().find(|member| Some(&member.id) == id.as_ref() && member.submission == id)
+            previous_members
+                .iter()
+                .find(|member| Some(&member.id) == id.as_ref() && member.submission == id)
         };
         let Member { late, due, timing, flags, .. } = previous
             .filter(|previous| previous.submission.is_some())
@@ -255,7 +288,9 @@ pub(super) fn update(
             other_ids: person.other_ids.clone(),
             submission: id.clone().or_else(|| previous?.submission.clone()),
             earlier: match (previous, &id) {
-                (Some(previous), Some(now)) => earlier_submissions(store, previous, now, parts, matches)?,
+                (Some(previous), Some(now)) => {
+                    earlier_submissions(store, previous, now, parts, matches)?
+                }
                 (Some(previous), None) => previous.earlier.clone(),
                 _ => BTreeMap::new(),
             },
@@ -279,16 +314,19 @@ pub(super) fn update(
         }
         members.push(member);
     }
-    // Students who submitted nothing this time and are missing from the class list keep their previous grades.
+    // Students who submitted nothing this time and are missing from the class list keep their
+    // previous grades.
     let has_left = |old: &Member| {
         old.submission.is_some()
             && members.iter().all(|new| new.id != old.id && new.submission != old.submission)
     };
-    let former_members: Vec<Member> = previous_members.iter().filter(|old| has_left(old)).cloned().collect();
+    let former_members: Vec<Member> =
+        previous_members.iter().filter(|old| has_left(old)).cloned().collect();
     Ok([members, former_members].concat())
 }
 
-/// Returns the parts that this run does not grade and that were graded from a submission other than `current_id`.
+/// Returns the parts that this run does not grade and that were graded from a submission other than
+/// `current_id`.
 fn earlier_submissions(
     store: &Store,
     previous: &Member,
@@ -299,11 +337,12 @@ fn earlier_submissions(
     let graded_parts = store.student(current_id)?.unwrap_or_default().parts;
     let mut earlier = BTreeMap::new();
     for id in previous.submissions().filter(|id| *id != current_id) {
-        let belongs_to_other = matches.people.iter().any(|student| student.submission.as_ref() == Some(id));
+        let belongs_to_other =
+            matches.people.iter().any(|student| student.submission.as_ref() == Some(id));
         for part in store.student(id)?.unwrap_or_default().parts.into_keys() {
             let is_counted = previous.submission_for(&part) == Some(id);
-            // If the submission now belongs to another student, it was matched to this student by mistake. It is kept
-            // only if there is no other result.
+            // If the submission now belongs to another student, it was matched to this student by
+            // mistake. It is kept only if there is no other result.
             let is_mismatch = belongs_to_other && graded_parts.contains_key(&part);
             if is_counted && !parts.contains(&part) && !is_mismatch {
                 earlier.insert(part, id.clone());

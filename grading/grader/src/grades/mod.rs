@@ -1,7 +1,8 @@
 //! Turns test results into grades, and stores them.
 //!
-//! `record` defines the results and `store` their files. `gradebook` combines them with caps, each `member`'s `attempts`,
-//! late days and adjustments, and `summary` and `spreadsheet` write the outcome.
+//! `record` defines the results and `store` their files. `gradebook` combines them with caps, each
+//! `member`'s `attempts`, late days and adjustments, and `summary` and `spreadsheet` write the
+//! outcome.
 
 pub mod attempts;
 pub(crate) mod ceiling;

@@ -1,16 +1,18 @@
 //! The results of grading, as stored in one file per student and in `grades.json`.
 //!
-//! Other programs may read these formats: existing fields keep their names and meanings, and new fields may be added.
-//! Readers should ignore unknown fields.
+//! Other programs may read these formats: existing fields keep their names and meanings, and new
+//! fields may be added. Readers should ignore unknown fields.
 
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// The format version. It is incremented only if a reader of the previous version would misinterpret the data.
+/// The format version. It is incremented only if a reader of the previous version would
+/// misinterpret the data.
 pub const FORMAT_VERSION: u32 = 1;
 
-/// The conditions under which a part was graded. They are the same for the whole class, so grades are comparable.
+/// The conditions under which a part was graded. They are the same for the whole class, so grades
+/// are comparable.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct GradingConditions {
     /// The kit version: a hash of everything that affects a run, except student code.
@@ -19,11 +21,12 @@ pub struct GradingConditions {
     pub sandbox: String,
     /// The seeds used for the runs.
     pub seeds: Seeds,
-    /// The last Raft part whose solution had been released. Tests that failed with the student's own Raft were retried
-    /// with it.
+    /// The last Raft part whose solution had been released. Tests that failed with the student's
+    /// own Raft were retried with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub solved: Option<String>,
-    /// A hash of what else can change a result: the compiler, the memory limit and the released solution's code.
+    /// A hash of what else can change a result: the compiler, the memory limit and the released
+    /// solution's code.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub setup: String,
 }
@@ -123,7 +126,8 @@ pub struct TestResult {
     /// Why the test did not pass, in one sentence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// An identifier for the cause. It is the same for all failures with that cause, across all students.
+    /// An identifier for the cause. It is the same for all failures with that cause, across all
+    /// students.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
     /// The failure report that the student's own kit would print. `grades.json` omits it.
@@ -148,8 +152,8 @@ pub enum Status {
     Passed,
     /// The student's code failed the test.
     Failed,
-    /// The outcome is unknown: the kit or the machine is at fault, a platform limit was reached, or the submission
-    /// needs review.
+    /// The outcome is unknown: the kit or the machine is at fault, a platform limit was reached, or
+    /// the submission needs review.
     NotGraded,
 }
 
@@ -170,12 +174,15 @@ impl TestResult {
         }
     }
 
-    /// Returns the command that reproduces the failure on a student's machine. Raft tests run as they were graded, with
-    /// one process per server.
+    /// Returns the command that reproduces the failure on a student's machine. Raft tests run as
+    /// they were graded, with one process per server.
     pub fn replay_command(&self) -> Option<String> {
         let seed = self.seed.filter(|_| self.status == Status::Failed)?;
-        let option =
-            if ["lab2", "lab4"].iter().any(|lab| self.test.starts_with(lab)) { " --apart" } else { "" };
+        let option = if ["lab2", "lab4"].iter().any(|lab| self.test.starts_with(lab)) {
+            " --apart"
+        } else {
+            ""
+        };
         Some(format!("cargo labs replay {} {seed}{option}", self.test))
     }
 
@@ -238,8 +245,8 @@ impl PartResult {
 }
 
 impl Student {
-    /// Returns the score for this lab or part, based on its test results and ceilings. An empty name stands for the
-    /// total.
+    /// Returns the score for this lab or part, based on its test results and ceilings. An empty
+    /// name stands for the total.
     pub fn points(&self, lab_or_part: &str) -> Points {
         let parts = self.parts.iter().filter(|(part, _)| part.starts_with(lab_or_part));
         parts.map(|(_, part)| part.points()).sum()
@@ -250,9 +257,11 @@ impl Student {
         self.parts.values().flat_map(|part| &part.results)
     }
 
-    /// Returns the first failed test that is worth points, or else the first test that is not graded.
+    /// Returns the first failed test that is worth points, or else the first test that is not
+    /// graded.
     pub fn first_problem(&self) -> Option<&TestResult> {
-        let first_with = |status| self.results().find(|result| result.worth > 0.0 && result.status == status);
+        let first_with =
+            |status| self.results().find(|result| result.worth > 0.0 && result.status == status);
         first_with(Status::Failed).or_else(|| first_with(Status::NotGraded))
     }
 }

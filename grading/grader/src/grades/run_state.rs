@@ -1,9 +1,13 @@
-//! What the runs set out to grade. Comparing it with the results shows which grades are incomplete or stale.
+//! What the runs set out to grade. Comparing it with the results shows which grades are incomplete
+//! or stale.
 //!
-//! Invariant: a run writes this before it grades anything, so no interruption leaves old points looking current.
+//! Invariant: a run writes this before it grades anything, so no interruption leaves old points
+//! looking current.
 
 use crate::grades::choices::Choices;
-use crate::grades::record::{GradingConditions, PartResult, Seeds, Status, Student, Test, TestResult};
+use crate::grades::record::{
+    GradingConditions, PartResult, Seeds, Status, Student, Test, TestResult,
+};
 use crate::grades::store::{Store, hash};
 use labs::error::CliError;
 use labs::files::Files;
@@ -86,25 +90,37 @@ impl RunState {
         RunState { solved, ..RunState::default() }.save(store)
     }
 
-    /// Records that a part is about to be graded for these submissions, which are among the [inputs](Self::inputs).
-    pub fn plan(&mut self, part: &str, conditions: GradingConditions, tests: &[Test], ids: &[String]) {
-        let mut submissions = self.parts.remove(part).map(|old| old.submissions).unwrap_or_default();
+    /// Records that a part is about to be graded for these submissions, which are among the
+    /// [inputs](Self::inputs).
+    pub fn plan(
+        &mut self,
+        part: &str,
+        conditions: GradingConditions,
+        tests: &[Test],
+        ids: &[String],
+    ) {
+        let mut submissions =
+            self.parts.remove(part).map(|old| old.submissions).unwrap_or_default();
         for (id, files) in self.inputs.submissions.iter().filter(|(id, _)| ids.contains(id)) {
-            submissions.insert(id.clone(), Expected { files: files.clone(), seeds: conditions.seeds });
+            submissions
+                .insert(id.clone(), Expected { files: files.clone(), seeds: conditions.seeds });
         }
         let tests = tests.iter().filter(|test| test.part == part);
-        let pending_results =
-            tests.map(|test| TestResult::not_passed(test, Status::NotGraded, PENDING_REASON)).collect();
-        self.parts.insert(part.to_owned(), PlannedPart { conditions, pending_results, submissions });
+        let pending_results = tests
+            .map(|test| TestResult::not_passed(test, Status::NotGraded, PENDING_REASON))
+            .collect();
+        self.parts
+            .insert(part.to_owned(), PlannedPart { conditions, pending_results, submissions });
     }
 
-    /// Records that a run has graded all its submissions. One that an interrupted run saw, but that has left the class
-    /// without ever being graded, is no longer expected.
+    /// Records that a run has graded all its submissions. One that an interrupted run saw, but that
+    /// has left the class without ever being graded, is no longer expected.
     ///
     /// # Errors
     /// Returns an error if the grades folder cannot be read or written.
     pub fn finish(store: &Store, parts: &[String]) -> Result<(), CliError> {
-        let graded: BTreeSet<String> = store.students()?.into_iter().map(|student| student.id).collect();
+        let graded: BTreeSet<String> =
+            store.students()?.into_iter().map(|student| student.id).collect();
         let mut state = RunState::load(store)?;
         state.unfinished.retain(|part| !parts.contains(part));
         for (_, planned) in state.parts.iter_mut().filter(|(part, _)| parts.contains(part)) {
@@ -118,15 +134,19 @@ impl RunState {
         Some(&self.parts.get(part)?.conditions)
     }
 
-    /// Replaces results that are not for the expected files and seeds with ungraded ones, which no export counts.
+    /// Replaces results that are not for the expected files and seeds with ungraded ones, which no
+    /// export counts.
     pub(super) fn mark_pending(&self, students: &mut BTreeMap<String, Student>, choices: &Choices) {
         for (part, planned) in &self.parts {
             for (id, expected) in &planned.submissions {
-                let files = choices.version(id, part).map_or(&expected.files, |version| &version.files);
+                let files =
+                    choices.version(id, part).map_or(&expected.files, |version| &version.files);
                 let student = students.entry(id.clone()).or_default();
                 student.id.clone_from(id);
                 let old = student.parts.get(part);
-                if old.is_some_and(|old| old.files == *files && old.conditions.seeds == expected.seeds) {
+                if old.is_some_and(|old| {
+                    old.files == *files && old.conditions.seeds == expected.seeds
+                }) {
                     continue;
                 }
                 let pending = PartResult {
@@ -150,6 +170,8 @@ impl Store {
     pub fn released(&self) -> Result<Option<String>, CliError> {
         // Older folders record it only with the results.
         let results = self.students()?.into_iter().flat_map(|student| student.parts.into_values());
-        Ok(results.map(|result| result.conditions.solved).fold(RunState::load(self)?.solved, Ord::max))
+        Ok(results
+            .map(|result| result.conditions.solved)
+            .fold(RunState::load(self)?.solved, Ord::max))
     }
 }

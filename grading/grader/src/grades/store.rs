@@ -8,7 +8,8 @@
 //! grades.csv, grades.json, staff.html, class.html, reports/alice.html    generated from the students' files
 //! ```
 //!
-//! A student's file is written as soon as the submission is graded, so an interrupted run can resume.
+//! A student's file is written as soon as the submission is graded, so an interrupted run can
+//! resume.
 
 use crate::grades::record::{FORMAT_VERSION, Student};
 use flate2::read::GzDecoder;
@@ -56,7 +57,8 @@ impl Store {
     /// Returns an error if the folder would not be writable.
     pub fn planned(folder: &Path) -> Result<Store, CliError> {
         let absolute = std::path::absolute(folder).map_err(|error| write_error(folder, &error))?;
-        let existing_ancestor = absolute.ancestors().find(|folder| folder.exists()).unwrap_or(folder);
+        let existing_ancestor =
+            absolute.ancestors().find(|folder| folder.exists()).unwrap_or(folder);
         // An anonymous temporary file, which is deleted immediately.
         tempfile::tempfile_in(existing_ancestor).map_err(|error| write_error(folder, &error))?;
         Ok(Store { path: folder.to_owned() })
@@ -72,8 +74,8 @@ impl Store {
             return Ok(Store { path: folder.to_owned() });
         }
         Err(CliError::usage(format!(
-            "no grades found in {0}. Grade a class first with `cargo grade run CLASS --out {0}`, or specify the \
-             folder with --grades",
+            "no grades found in {0}. Grade a class first with `cargo grade run CLASS --out {0}`, \
+             or specify the folder with --grades",
             folder.display()
         )))
     }
@@ -109,12 +111,14 @@ impl Store {
         let bytes = match std::fs::read(&path) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(CliError::failed(format!("cannot read {}: {error}", path.display()))),
+            Err(error) => {
+                return Err(CliError::failed(format!("cannot read {}: {error}", path.display())));
+            }
         };
         let read_error = |reason: String| {
             CliError::failed(format!(
-                "cannot read the student file {}: {reason}. Delete it, and grade the class again with `cargo \
-                 grade run`",
+                "cannot read the student file {}: {reason}. Delete it, and grade the class again \
+                 with `cargo grade run`",
                 path.display()
             ))
         };
@@ -138,7 +142,9 @@ impl Store {
         let entries = match std::fs::read_dir(&folder) {
             Ok(entries) => entries,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
-            Err(error) => return Err(CliError::failed(format!("cannot read {}: {error}", folder.display()))),
+            Err(error) => {
+                return Err(CliError::failed(format!("cannot read {}: {error}", folder.display())));
+            }
         };
         let names = entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
         let mut ids: Vec<String> =
@@ -170,7 +176,8 @@ impl Store {
         files::read(&folder, paths).map_err(CliError::failed)
     }
 
-    /// Reads the files that a student's parts were graded from. Those of later parts take precedence.
+    /// Reads the files that a student's parts were graded from. Those of later parts take
+    /// precedence.
     pub(crate) fn load_graded_files(&self, student: &Student) -> Result<Files, CliError> {
         let mut files = Files::new();
         for part in student.parts.values() {
@@ -200,9 +207,9 @@ impl Store {
         let read_error =
             |reason: String| CliError::failed(format!("cannot read {}: {reason}", path.display()));
         match std::fs::read(&path) {
-            Ok(bytes) => {
-                serde_json::from_slice(&bytes).map(Some).map_err(|error| read_error(error.to_string()))
-            }
+            Ok(bytes) => serde_json::from_slice(&bytes)
+                .map(Some)
+                .map_err(|error| read_error(error.to_string())),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(read_error(error.to_string())),
         }
@@ -215,7 +222,8 @@ impl Store {
     pub fn write(&self, path: &Path, bytes: &[u8]) -> Result<(), CliError> {
         let mut partial_path = path.as_os_str().to_owned();
         partial_path.push(".part");
-        let result = std::fs::write(&partial_path, bytes).and_then(|()| std::fs::rename(&partial_path, path));
+        let result = std::fs::write(&partial_path, bytes)
+            .and_then(|()| std::fs::rename(&partial_path, path));
         result.map_err(|error| write_error(path, &error))
     }
 

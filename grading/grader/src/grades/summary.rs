@@ -1,4 +1,5 @@
-//! Writes the grades of a class as a terminal table, as JSON, and as pages. `spreadsheet` writes them as CSV.
+//! Writes the grades of a class as a terminal table, as JSON, and as pages. `spreadsheet` writes
+//! them as CSV.
 
 use crate::grades::gradebook::{Gradebook, Member, Row};
 use crate::grades::late_days::{self, LateDays};
@@ -13,7 +14,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use unicode_width::UnicodeWidthStr;
 
-/// The contents of `grades.json`: everything except the failure reports, which are in the students' own files.
+/// The contents of `grades.json`: everything except the failure reports, which are in the students'
+/// own files.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Grades {
     /// The version of the format.
@@ -53,7 +55,8 @@ const STAFF_PAGE: &str = "staff.html";
 /// The folder with the students' pages.
 pub(crate) const PAGES_DIR: &str = "reports";
 
-/// Returns the file name of each row's page. Two IDs may differ only in characters that are not allowed in file names.
+/// Returns the file name of each row's page. Two IDs may differ only in characters that are not
+/// allowed in file names.
 pub(crate) fn page_names(rows: &[Row]) -> Vec<String> {
     let mut names = BTreeSet::new();
     let unique_name = |row: &Row| {
@@ -91,8 +94,8 @@ pub fn write(store: &Store) -> Result<Gradebook, CliError> {
     Ok(gradebook)
 }
 
-/// Returns the grades without hidden tests. Files for students contain neither the hidden results nor any numbers from
-/// which they could be inferred.
+/// Returns the grades without hidden tests. Files for students contain neither the hidden results
+/// nor any numbers from which they could be inferred.
 fn without_hidden(gradebook: &Gradebook) -> Gradebook {
     let mut visible = gradebook.clone();
     for part in visible.rows.iter_mut().flat_map(|row| row.student.parts.values_mut()) {
@@ -102,8 +105,8 @@ fn without_hidden(gradebook: &Gradebook) -> Gradebook {
     visible
 }
 
-/// Returns the grades as shown on the students' own pages: without hidden tests, and without the parts of a final run
-/// until it is published.
+/// Returns the grades as shown on the students' own pages: without hidden tests, and without the
+/// parts of a final run until it is published.
 ///
 /// # Errors
 /// Returns an error if the seeds cannot be read.
@@ -111,10 +114,14 @@ pub(crate) fn for_students(store: &Store, gradebook: &Gradebook) -> Result<Vec<R
     let published = seeds::published(store)?;
     let mut rows = without_hidden(gradebook).rows;
     for row in &mut rows {
-        let is_secret =
-            |part: &String, result: &PartResult| result.conditions.seeds.secret && !published.contains(part);
+        let is_secret = |part: &String, result: &PartResult| {
+            result.conditions.seeds.secret && !published.contains(part)
+        };
         row.adjustments.retain(|adjustment| {
-            !row.student.parts.get(&adjustment.part).is_some_and(|result| is_secret(&adjustment.part, result))
+            !row.student
+                .parts
+                .get(&adjustment.part)
+                .is_some_and(|result| is_secret(&adjustment.part, result))
         });
         row.student.parts.retain(|part, result| !is_secret(part, result));
         row.late = late_days::penalties(&row.member, &row.student, &gradebook.rubric);
@@ -124,7 +131,8 @@ pub(crate) fn for_students(store: &Store, gradebook: &Gradebook) -> Result<Vec<R
 
 /// Converts an ID to a file name. A class list may contain any text as an ID.
 pub fn file_name(id: &str) -> String {
-    let sanitize_char = |ch: char| if ch.is_alphanumeric() || "-_.@+".contains(ch) { ch } else { '_' };
+    let sanitize_char =
+        |ch: char| if ch.is_alphanumeric() || "-_.@+".contains(ch) { ch } else { '_' };
     let name: String = id.chars().map(sanitize_char).collect();
     if name.starts_with('.') { format!("_{name}") } else { name }
 }
@@ -149,8 +157,8 @@ fn student_grades(row: &Row) -> StudentGrades {
     }
 }
 
-/// Returns the grades as last written, or an empty list if there are none. Later manual edits to other files are not
-/// reflected.
+/// Returns the grades as last written, or an empty list if there are none. Later manual edits to
+/// other files are not reflected.
 ///
 /// # Errors
 /// Returns an error if they cannot be read.
@@ -158,8 +166,8 @@ pub fn load_previous(store: &Store) -> Result<Vec<Row>, CliError> {
     load_rows(store, GRADES_FILE)
 }
 
-/// Keeps the current grades for [`take_baseline`], unless an interrupted run has done so. A run's first step marks grades
-/// as pending, which would hide whose points it lowers.
+/// Keeps the current grades for [`take_baseline`], unless an interrupted run has done so. A run's
+/// first step marks grades as pending, which would hide whose points it lowers.
 pub(crate) fn keep_baseline(store: &Store) -> Result<(), CliError> {
     let path = store.path.join(BASELINE_FILE);
     if path.exists() {
@@ -179,13 +187,17 @@ pub(crate) fn take_baseline(store: &Store) -> Result<Vec<Row>, CliError> {
 
 fn load_rows(store: &Store, file: &str) -> Result<Vec<Row>, CliError> {
     // If the file is damaged, the same data can be read from the students' files.
-    let Ok(grades) = store.read_json::<Grades>(file) else { return Ok(Gradebook::load(store)?.rows) };
+    let Ok(grades) = store.read_json::<Grades>(file) else {
+        return Ok(Gradebook::load(store)?.rows);
+    };
     let row = |graded: StudentGrades| {
         let StudentGrades { member, points, adjustments, late_days, caveats, parts } = graded;
         let student = Student { id: member.submission.clone().unwrap_or_default(), parts };
-        let mut row = Row { member, student, adjustments, late: BTreeMap::new(), late_days, caveats };
+        let mut row =
+            Row { member, student, adjustments, late: BTreeMap::new(), late_days, caveats };
         for part in row.member.late.keys() {
-            let penalty = points.get(part).map_or(0.0, |points| row.points(part).points - points.points);
+            let penalty =
+                points.get(part).map_or(0.0, |points| row.points(part).points - points.points);
             row.late.insert(part.clone(), penalty);
         }
         row
@@ -193,7 +205,8 @@ fn load_rows(store: &Store, file: &str) -> Result<Vec<Row>, CliError> {
     Ok(grades.into_iter().flat_map(|grades| grades.students).map(row).collect())
 }
 
-/// Returns the terminal table: one line per student, with the points for each lab and the first problem.
+/// Returns the terminal table: one line per student, with the points for each lab and the first
+/// problem.
 pub fn table(gradebook: &Gradebook) -> String {
     let labs = labs(gradebook.rows.iter().map(|row| &row.student));
     let label = |row: &Row| one_line(&row.member);
@@ -218,7 +231,7 @@ pub fn table(gradebook: &Gradebook) -> String {
     if gradebook.rows.iter().any(Row::needs_review) {
         out.push_str(
             "\n?  Some tests could not be graded and need your review. Run `cargo grade show \
-            STUDENT` to see why, and `cargo grade settle` to decide.\n",
+             STUDENT` to see why, and `cargo grade settle` to decide.\n",
         );
     }
     out
@@ -234,13 +247,15 @@ fn describe_problem(result: &TestResult) -> String {
     format!("{}: {truncated}{ellipsis}", result.test)
 }
 
-/// Returns a student's ID and name on a single line. A line break could be used to forge another student's line.
+/// Returns a student's ID and name on a single line. A line break could be used to forge another
+/// student's line.
 fn one_line(member: &Member) -> String {
     let label = format!("{}  {}", member.id, member.name);
     label.trim_end().replace(|ch: char| ch.is_control(), "\u{fffd}")
 }
 
-/// Warns about grades that may still change, and about adjustments that have no effect or take a grade out of its range.
+/// Warns about grades that may still change, and about adjustments that have no effect or take a
+/// grade out of its range.
 pub(crate) fn warn(gradebook: &Gradebook) {
     for note in [gradebook.caveat_notes(), gradebook.flag_notes()].concat() {
         note!("{note}");
@@ -248,8 +263,8 @@ pub(crate) fn warn(gradebook: &Gradebook) {
     gradebook.rows.iter().flat_map(Row::range_warnings).for_each(|warning| note!("{warning}"));
     for adjustment in &gradebook.unmatched_adjustments {
         note!(
-            "{ADJUSTMENTS}: the adjustment of {} points for `{}` in `{}` has no effect: unknown student or \
-             part",
+            "{ADJUSTMENTS}: the adjustment of {} points for `{}` in `{}` has no effect: unknown \
+             student or part",
             format_points(adjustment.points),
             adjustment.id,
             adjustment.part

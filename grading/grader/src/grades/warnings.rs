@@ -24,9 +24,11 @@ impl Gradebook {
 
     /// Returns notes about why the grades are incomplete or stale, and for whom.
     pub fn caveat_notes(&self) -> Vec<String> {
-        let names = self.names(|row| row.caveats.iter().any(|caveat| !self.caveats.contains(caveat)));
+        let names =
+            self.names(|row| row.caveats.iter().any(|caveat| !self.caveats.contains(caveat)));
         let advice = "To update the grades, repeat `cargo grade run`.".to_owned();
-        let details = names.map(|names| format!("This affects {names}.")).into_iter().chain([advice]);
+        let details =
+            names.map(|names| format!("This affects {names}.")).into_iter().chain([advice]);
         self.caveats.iter().cloned().chain(details.filter(|_| !self.caveats.is_empty())).collect()
     }
 
@@ -36,25 +38,29 @@ impl Gradebook {
         for row in &self.rows {
             let name = one_line(&row.member.display_name());
             notes.extend(
-                row.flag_messages().iter().map(|message| format!("{name} needs a decision on {message}")),
+                row.flag_messages()
+                    .iter()
+                    .map(|message| format!("{name} needs a decision on {message}")),
             );
         }
         if !notes.is_empty() {
             notes.push(
-                "To decide, see `cargo grade choose --help`. Until then, the usual rules apply.".to_owned(),
+                "To decide, see `cargo grade choose --help`. Until then, the usual rules apply."
+                    .to_owned(),
             );
         }
         notes
     }
 
-    /// Returns a note about late submissions for which no penalty was applied, because the platform does not report how
-    /// late they were.
+    /// Returns a note about late submissions for which no penalty was applied, because the platform
+    /// does not report how late they were.
     pub fn unpenalized_note(&self) -> Option<String> {
         let rule = String::from(self.rubric.late?);
         let names = self.names(|row| row.member.late.values().any(Option::is_none))?;
         Some(format!(
-            "The platform marks submissions as late but does not say by how much, so `late = \"{rule}\"` has no effect \
-             for {names}. {TIMES_FILE_HINT}, or deduct points with `cargo grade adjust`."
+            "The platform marks submissions as late but does not say by how much, so `late = \
+             \"{rule}\"` has no effect for {names}. {TIMES_FILE_HINT}, or deduct points with \
+             `cargo grade adjust`."
         ))
     }
 
@@ -62,20 +68,30 @@ impl Gradebook {
     pub fn time_notes(&self) -> Vec<String> {
         let rows_with_source = |source: Option<TimeSource>| {
             self.names(|row| {
-                row.member
-                    .timing
-                    .values()
-                    .any(|Timing { submitted, .. }| submitted.as_ref().map(|time| time.source) == source)
+                row.member.timing.values().any(|Timing { submitted, .. }| {
+                    submitted.as_ref().map(|time| time.source) == source
+                })
             })
         };
         let unknown_time_note = rows_with_source(None).map(|names| {
-            format!("No submission time is known for {names}, so they count as on time. {TIMES_FILE_HINT}.")
+            format!(
+                "No submission time is known for {names}, so they count as on time. \
+                 {TIMES_FILE_HINT}."
+            )
         });
         let has_effect = self.rubric.late.is_some() || self.rubric.late_days.is_some();
-        let commit_time_note = rows_with_source(Some(TimeSource::Commit)).filter(|_| has_effect).map(|names| {
-            format!("The grades of {names} depend on commit dates, which students can set. {TIMES_FILE_HINT} to use those instead.")
-        });
-        unknown_time_note.into_iter().chain(self.unpenalized_note()).chain(commit_time_note).collect()
+        let commit_time_note =
+            rows_with_source(Some(TimeSource::Commit)).filter(|_| has_effect).map(|names| {
+                format!(
+                    "The grades of {names} depend on commit dates, which students can set. \
+                     {TIMES_FILE_HINT} to use those instead."
+                )
+            });
+        unknown_time_note
+            .into_iter()
+            .chain(self.unpenalized_note())
+            .chain(commit_time_note)
+            .collect()
     }
 }
 
@@ -102,22 +118,29 @@ impl Row {
                 parts.entry(&flag.message).or_default().push(part);
             }
         }
-        parts.into_iter().map(|(message, parts)| format!("{}: {message}", parts.join(", "))).collect()
+        parts
+            .into_iter()
+            .map(|(message, parts)| format!("{}: {message}", parts.join(", ")))
+            .collect()
     }
 
-    /// Returns a warning for each grade that is negative or above its maximum. Only adjustments can cause that.
+    /// Returns a warning for each grade that is negative or above its maximum. Only adjustments can
+    /// cause that.
     pub fn range_warnings(&self) -> Vec<String> {
         let adjusted_parts = self
             .adjustments
             .iter()
             .map(|adjustment| adjustment.part.as_str())
             .filter(|name| *name != "total");
-        let names: BTreeSet<&str> = adjusted_parts.flat_map(|name| [name, lab(name)]).chain([""]).collect();
+        let names: BTreeSet<&str> =
+            adjusted_parts.flat_map(|name| [name, lab(name)]).chain([""]).collect();
         let warning_for = |name: &str| {
             let Points { points, max, .. } = self.points(name);
             let problem = match points {
                 ..0.0 => "less than zero".to_owned(),
-                _ if points > max + 0.005 => format!("more than the maximum of {}", format_points(max)),
+                _ if points > max + 0.005 => {
+                    format!("more than the maximum of {}", format_points(max))
+                }
                 _ => return None,
             };
             let student = one_line(&self.member.display_name());
@@ -142,28 +165,38 @@ impl RunState {
         }
         if !self.changes.shared.is_empty() {
             let names = self.changes.shared.join(" and ");
-            gradebook.caveats.push(format!("The grades are stale: {names} changed after the last run."));
+            gradebook
+                .caveats
+                .push(format!("The grades are stale: {names} changed after the last run."));
         }
 
         for row in &mut gradebook.rows {
             row.caveats = [gradebook.caveats.clone(), self.caveats_of(row)].concat();
         }
-        let is_new =
-            |id: &&String| gradebook.rows.iter().all(|row| row.member.submission.as_ref() != Some(id));
+        let is_new = |id: &&String| {
+            gradebook.rows.iter().all(|row| row.member.submission.as_ref() != Some(id))
+        };
         let count = gradebook.rows.iter().filter(|row| row.caveats != gradebook.caveats).count()
             + self.changes.submissions.iter().filter(is_new).count();
         match count {
             0 => {}
             1 => gradebook.caveats.push("One student's grade is missing or stale.".to_owned()),
-            _ => gradebook.caveats.push(format!("The grades of {count} students are missing or stale.")),
+            _ => gradebook
+                .caveats
+                .push(format!("The grades of {count} students are missing or stale.")),
         }
     }
 
     fn caveats_of(&self, row: &Row) -> Vec<String> {
         let mut caveats = Vec::new();
-        let is_pending = row.student.results().any(|result| result.reason.as_deref() == Some(PENDING_REASON));
+        let is_pending =
+            row.student.results().any(|result| result.reason.as_deref() == Some(PENDING_REASON));
         if is_pending
-            || row.member.submission.as_ref().is_some_and(|id| self.changes.submissions.contains(id))
+            || row
+                .member
+                .submission
+                .as_ref()
+                .is_some_and(|id| self.changes.submissions.contains(id))
         {
             caveats.push(PENDING_REASON.to_owned());
         }

@@ -1,6 +1,7 @@
 //! Copies what git needs out of the first `.git` folder in an archive.
 //!
-//! Invariant: only objects are written to disk, under names that consist of hexadecimal digits. Branches stay in memory.
+//! Invariant: only objects are written to disk, under names that consist of hexadecimal digits.
+//! Branches stay in memory.
 
 use super::names;
 use super::repository::Repository;
@@ -26,8 +27,8 @@ fn is_object(path: &[String]) -> bool {
     let is_hex = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_hexdigit());
     let [objects, folder, name] = path else { return false };
     let pack = name.strip_prefix("pack-").and_then(|name| name.split_once('.'));
-    let is_pack =
-        folder == "pack" && pack.is_some_and(|(id, kind)| is_hex(id) && ["pack", "idx"].contains(&kind));
+    let is_pack = folder == "pack"
+        && pack.is_some_and(|(id, kind)| is_hex(id) && ["pack", "idx"].contains(&kind));
     objects == "objects" && (is_pack || (is_hex(folder) && is_hex(name)))
 }
 
@@ -37,8 +38,8 @@ impl ArchivedGit {
         let Some(index) = path.iter().position(|name| name == ".git") else { return false };
         let (root, git_path) = path.split_at(index + 1);
         let name = git_path.join("/");
-        let is_text =
-            ["HEAD", "packed-refs", "shallow"].contains(&name.as_str()) || name.starts_with("refs/heads/");
+        let is_text = ["HEAD", "packed-refs", "shallow"].contains(&name.as_str())
+            || name.starts_with("refs/heads/");
         if self.root.is_empty() && (is_text || is_object(git_path)) {
             self.root = root.to_vec();
         }
@@ -80,7 +81,8 @@ impl ArchivedGit {
             None => head,
         };
         fs::write(folder.join("HEAD"), commit).ok()?;
-        fs::write(folder.join("shallow"), self.texts.get("shallow").map_or("", String::as_str)).ok()?;
+        fs::write(folder.join("shallow"), self.texts.get("shallow").map_or("", String::as_str))
+            .ok()?;
         Repository::open(folder).ok().filter(|_| self.bytes <= MAX_BYTES)
     }
 }

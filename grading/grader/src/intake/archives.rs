@@ -25,8 +25,8 @@ const UNSUPPORTED_FORMATS: [(&[u8], &str); 6] = [
 
 /// File name extensions of archives.
 const EXTENSIONS: [&str; 12] = [
-    ".tar.gz", ".tar.xz", ".tar.bz2", ".tar.zst", ".zip", ".tar", ".tgz", ".txz", ".tbz2", ".rar", ".7z",
-    ".gz",
+    ".tar.gz", ".tar.xz", ".tar.bz2", ".tar.zst", ".zip", ".tar", ".tgz", ".txz", ".tbz2", ".rar",
+    ".7z", ".gz",
 ];
 
 /// Documents that are internally zip archives, but never contain a student's code.
@@ -42,7 +42,10 @@ pub(super) fn is_document(name: &str) -> bool {
 /// Detects the format from a file's first bytes; `None` if it is not an archive.
 pub(super) fn detect_format(prefix: &[u8]) -> Option<ArchiveFormat> {
     let find_unsupported = || UNSUPPORTED_FORMATS.iter().find(|(mark, _)| prefix.starts_with(mark));
-    if [&b"PK\x03\x04"[..], b"PK\x05\x06", b"PK\x07\x08"].iter().any(|mark| prefix.starts_with(mark)) {
+    if [&b"PK\x03\x04"[..], b"PK\x05\x06", b"PK\x07\x08"]
+        .iter()
+        .any(|mark| prefix.starts_with(mark))
+    {
         Some(ArchiveFormat::Zip)
     } else if prefix.starts_with(b"\x1f\x8b") {
         Some(ArchiveFormat::Gzip)
@@ -53,8 +56,8 @@ pub(super) fn detect_format(prefix: &[u8]) -> Option<ArchiveFormat> {
     }
 }
 
-/// Returns whether these are the first bytes of a tar archive. The oldest format has no magic number, but all have a
-/// header checksum.
+/// Returns whether these are the first bytes of a tar archive. The oldest format has no magic
+/// number, but all have a header checksum.
 fn is_tar(prefix: &[u8]) -> bool {
     const CHECKSUM_RANGE: std::ops::Range<usize> = 148..156;
     let Some(header) = prefix.get(..HEADER_BYTES) else { return false };

@@ -1,8 +1,9 @@
 //! Maps submitted files to workspace files.
 //!
-//! A file is identified by its name and whichever parent folders are present: `my-raft/raft/src/core/election.rs`,
-//! `core/election.rs` and a lone `election.rs` are all the same file. The files under a common folder form a tree. If a
-//! file occurs several times, the copy in the most complete tree is used, because the others are usually backups.
+//! A file is identified by its name and whichever parent folders are present:
+//! `my-raft/raft/src/core/election.rs`, `core/election.rs` and a lone `election.rs` are all the
+//! same file. The files under a common folder form a tree. If a file occurs several times, the copy
+//! in the most complete tree is used, because the others are usually backups.
 
 use super::collect::{Anomaly, Candidate, Collector};
 use super::{ExtractedFiles, Flag, names, source_text};
@@ -11,7 +12,8 @@ use labs::student_files::StudentFiles;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Kit folders whose files can share a name with a student file, for example `tracecheck/src/read.rs`.
+/// Kit folders whose files can share a name with a student file, for example
+/// `tracecheck/src/read.rs`.
 const KIT_FOLDERS: [&str; 4] = ["src", "tests", "benches", "examples"];
 
 /// A possible match between a submitted file and a workspace file.
@@ -37,11 +39,16 @@ impl Match<'_> {
         names::display_name(&self.candidate.path.join("/"))
     }
 
-    /// Ranks the matches within a tree: first by the number of matching path components, then by how many also match in
-    /// case.
+    /// Ranks the matches within a tree: first by the number of matching path components, then by
+    /// how many also match in case.
     fn rank(&self) -> (usize, usize) {
-        let exact_components =
-            self.candidate.path.iter().rev().zip(self.file.rsplit('/')).filter(|(left, right)| left == right);
+        let exact_components = self
+            .candidate
+            .path
+            .iter()
+            .rev()
+            .zip(self.file.rsplit('/'))
+            .filter(|(left, right)| left == right);
         (self.matched_components, exact_components.count())
     }
 }
@@ -53,13 +60,15 @@ pub(super) fn choose(collector: Collector, student_files: &StudentFiles) -> Extr
     let mut extracted = ExtractedFiles { notes: collector.notes, ..ExtractedFiles::default() };
     let all_matches =
         collector.candidates.iter().flat_map(|candidate| find_matches(candidate, student_files));
-    let matches = without_ambiguous(&without_kit_files(all_matches.collect()), &mut extracted.notes);
+    let matches =
+        without_ambiguous(&without_kit_files(all_matches.collect()), &mut extracted.notes);
     let trees = ranked_roots(&matches);
     let mut chosen = Vec::new();
     for file in student_files.files() {
         let best_match_in = |root: &&[String]| {
-            let tree_matches =
-                matches.iter().filter(|candidate| candidate.file == file && candidate.root() == *root);
+            let tree_matches = matches
+                .iter()
+                .filter(|candidate| candidate.file == file && candidate.root() == *root);
             // An archive may contain a file twice. The last copy wins, as it would when extracting.
             tree_matches.max_by_key(|candidate| candidate.rank())
         };
@@ -83,7 +92,10 @@ pub(super) fn choose(collector: Collector, student_files: &StudentFiles) -> Extr
         extracted.flag(note);
     }
     extracted.notes.extend(
-        collector.anomalies.iter().map(|(anomaly, (count, first))| anomaly_note(*anomaly, *count, first)),
+        collector
+            .anomalies
+            .iter()
+            .map(|(anomaly, (count, first))| anomaly_note(*anomaly, *count, first)),
     );
     extracted.ignored = sibling_files(&chosen, &collector.other_files);
     extracted.review_reason = review_reason(&extracted, &collector.read_errors, student_files);
@@ -100,7 +112,9 @@ pub(super) fn choose(collector: Collector, student_files: &StudentFiles) -> Extr
 
 /// Returns all sources in the tree that is graded, by workspace path.
 fn sources_below(root: &[String], mut sources: Files, candidates: &[Candidate]) -> Files {
-    sources.extend(candidates.iter().map(|candidate| (candidate.path.join("/"), candidate.bytes.clone())));
+    sources.extend(
+        candidates.iter().map(|candidate| (candidate.path.join("/"), candidate.bytes.clone())),
+    );
     let prefix: String = root.iter().map(|folder| format!("{folder}/")).collect();
     sources
         .into_iter()
@@ -119,8 +133,8 @@ fn add_text(chosen_match: &Match<'_>, extracted: &mut ExtractedFiles) {
     }
     if let Some(line) = invalid_line {
         extracted.notes.push(format!(
-            "{file}, line {line}, contains invalid UTF-8. Each invalid character was replaced with \u{fffd}. Save \
-             the file as UTF-8."
+            "{file}, line {line}, contains invalid UTF-8. Each invalid character was replaced with \
+             \u{fffd}. Save the file as UTF-8."
         ));
     }
     extracted.files.insert(file.to_owned(), text.into_bytes());
@@ -142,14 +156,24 @@ fn sibling_files<'a>(chosen: &[&Match<'a>], others: &BTreeSet<String>) -> Vec<St
 
 /// Finds the workspace files that best match a candidate.
 fn find_matches<'a>(candidate: &'a Candidate, student_files: &'a StudentFiles) -> Vec<Match<'a>> {
-    let mut components: Vec<String> = candidate.path.iter().map(|part| part.to_lowercase()).collect();
+    let mut components: Vec<String> =
+        candidate.path.iter().map(|part| part.to_lowercase()).collect();
     if let Some(name) = components.last_mut() {
         *name = names::canonical_name(name);
     }
     let match_file = |file: &'a str| {
-        let parts =
-            components.iter().rev().zip(file.rsplit('/')).take_while(|(left, right)| left == right).count();
-        Match { file, candidate, matched_components: parts, is_full_match: parts == file.split('/').count() }
+        let parts = components
+            .iter()
+            .rev()
+            .zip(file.rsplit('/'))
+            .take_while(|(left, right)| left == right)
+            .count();
+        Match {
+            file,
+            candidate,
+            matched_components: parts,
+            is_full_match: parts == file.split('/').count(),
+        }
     };
     let mut matches: Vec<Match<'a>> = student_files.files().into_iter().map(match_file).collect();
     let best = matches.iter().map(|candidate| candidate.matched_components).fold(1, usize::max);
@@ -161,9 +185,9 @@ fn find_matches<'a>(candidate: &'a Candidate, student_files: &'a StudentFiles) -
     let text = source_text::decode(&candidate.bytes).0;
     let has_marker = |lab: &str| text.contains(&format!("// region {lab}:"));
     let is_in_marked_part = |file: &str| {
-        student_files
-            .all()
-            .any(|part| has_marker(&part.lab) && part.files.iter().any(|part_file| part_file == file))
+        student_files.all().any(|part| {
+            has_marker(&part.lab) && part.files.iter().any(|part_file| part_file == file)
+        })
     };
     let marked: Vec<Match<'a>> =
         matches.iter().filter(|candidate| is_in_marked_part(candidate.file)).copied().collect();
@@ -191,15 +215,18 @@ fn without_kit_files(matches: Vec<Match<'_>>) -> Vec<Match<'_>> {
     let has_folders = matches.iter().any(|candidate| candidate.matched_components > 1);
     let is_workspace = matches.iter().any(|candidate| candidate.is_full_match);
     let is_kit_file = |candidate: &Match<'_>| {
-        // In a workspace every package has a `src` folder, so that name does not distinguish packages.
+        // In a workspace every package has a `src` folder, so that name does not distinguish
+        // packages.
         let folders = if is_workspace { &candidate.candidate.path } else { candidate.root() };
-        let is_in_kit = folders.iter().any(|part| KIT_FOLDERS.contains(&part.to_lowercase().as_str()));
+        let is_in_kit =
+            folders.iter().any(|part| KIT_FOLDERS.contains(&part.to_lowercase().as_str()));
         !candidate.is_full_match && has_folders && is_in_kit
     };
     matches.into_iter().filter(|candidate| !is_kit_file(candidate)).collect()
 }
 
-/// Returns the roots of all trees: the most recently submitted first, then by completeness, then by depth.
+/// Returns the roots of all trees: the most recently submitted first, then by completeness, then by
+/// depth.
 fn ranked_roots<'a>(matches: &'a [Match<'a>]) -> Vec<&'a [String]> {
     let mut trees: BTreeMap<&[String], (BTreeSet<&str>, BTreeSet<&str>)> = BTreeMap::new();
     let mut last_piece_by_root: BTreeMap<&[String], usize> = BTreeMap::new();
@@ -220,7 +247,8 @@ fn ranked_roots<'a>(matches: &'a [Match<'a>]) -> Vec<&'a [String]> {
     roots.into_iter().map(|(root, _)| root).collect()
 }
 
-/// Returns notes about files with several versions. Files that occur in the same trees share one note.
+/// Returns notes about files with several versions. Files that occur in the same trees share one
+/// note.
 fn duplicate_notes(chosen: &[&Match<'_>], matches: &[Match<'_>]) -> Vec<String> {
     /// A selected file, and the paths of its other versions.
     type Copies<'a> = (&'a Match<'a>, BTreeSet<String>);
@@ -231,7 +259,8 @@ fn duplicate_notes(chosen: &[&Match<'_>], matches: &[Match<'_>]) -> Vec<String> 
         };
         let others: Vec<&Match<'_>> = matches.iter().filter(is_different_copy).collect();
         if !others.is_empty() {
-            let trees = std::iter::once(chosen_match.root()).chain(others.iter().map(|other| other.root()));
+            let trees =
+                std::iter::once(chosen_match.root()).chain(others.iter().map(|other| other.root()));
             let others = others.iter().map(|other| other.display_path()).collect();
             copies_by_trees.entry(trees.collect()).or_default().push((chosen_match, others));
         }
@@ -243,13 +272,15 @@ fn duplicate_notes(chosen: &[&Match<'_>], matches: &[Match<'_>]) -> Vec<String> 
         match files.len() {
             1 => {
                 format!(
-                    "The submission contains several versions of {}: {used_path} was used, not {others}.",
+                    "The submission contains several versions of {}: {used_path} was used, not \
+                     {others}.",
                     first.file
                 )
             }
             count => format!(
-                "The submission contains several versions of {count} files. For example, {used_path} was used, \
-                 not {others}. The other files were taken from the same folder."
+                "The submission contains several versions of {count} files. For example, \
+                 {used_path} was used, not {others}. The other files were taken from the same \
+                 folder."
             ),
         }
     };
@@ -280,7 +311,8 @@ fn review_reason(
     match (extracted.files.is_empty(), read_errors) {
         (_, [first, ..]) if !extracted.missing.is_empty() => Some(first.clone()),
         (true, _) => {
-            let example = student_files.files().first().map(|file| (*file).to_owned()).unwrap_or_default();
+            let example =
+                student_files.files().first().map(|file| (*file).to_owned()).unwrap_or_default();
             Some(format!("The submission contains none of the lab files, for example {example}."))
         }
         _ => None,

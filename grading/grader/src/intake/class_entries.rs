@@ -11,7 +11,8 @@ use std::io::{self, BufReader};
 use std::path::Path;
 use std::sync::Arc;
 
-/// Maximum size of a class delivered as a compressed tar archive, which is unpacked to an anonymous temporary file.
+/// Maximum size of a class delivered as a compressed tar archive, which is unpacked to an anonymous
+/// temporary file.
 const MAX_CLASS_BYTES: u64 = 8 * 1024 * 1024 * 1024;
 /// Entries indicating that a folder is a single student's work rather than a class.
 const SUBMISSION_MARKERS: [&str; 9] = [
@@ -71,8 +72,8 @@ pub(super) fn in_folder(path: &Path, notes: &mut Vec<String>) -> io::Result<Vec<
 
 /// Returns the entries of an archive; `None` if the file is not an archive.
 ///
-/// An archive that may come from a student is as untrusted as any submission. Only zip archives are opened in this
-/// case, because platforms export no other format.
+/// An archive that may come from a student is as untrusted as any submission. Only zip archives are
+/// opened in this case, because platforms export no other format.
 pub(super) fn in_archive(path: &Path, is_untrusted: bool) -> anyhow::Result<Option<Vec<Entry>>> {
     let display_path = path.display();
     let io_error = |error: &dyn std::fmt::Display| anyhow!("cannot read {display_path}: {error}");
@@ -83,7 +84,8 @@ pub(super) fn in_archive(path: &Path, is_untrusted: bool) -> anyhow::Result<Opti
         None => return Ok(None),
         Some(ArchiveFormat::Unsupported(format)) => {
             bail!(
-                "{display_path} is {format}, which is not supported. Extract it and pass the folder instead"
+                "{display_path} is {format}, which is not supported. Extract it and pass the \
+                 folder instead"
             );
         }
         Some(ArchiveFormat::Zip) => {
@@ -98,7 +100,8 @@ pub(super) fn in_archive(path: &Path, is_untrusted: bool) -> anyhow::Result<Opti
         Some(ArchiveFormat::Tar) => in_tar(&input).map_err(|error| io_error(&error))?,
         Some(ArchiveFormat::Gzip) => {
             let mut decoder = MultiGzDecoder::new(BufReader::new(input));
-            let copy = Input::copy_of(&mut decoder, MAX_CLASS_BYTES).map_err(|error| io_error(&error))?;
+            let copy =
+                Input::copy_of(&mut decoder, MAX_CLASS_BYTES).map_err(|error| io_error(&error))?;
             let copy = copy.with_context(|| {
                 format!("{display_path} is too large. Extract it and pass the folder instead")
             })?;
@@ -125,7 +128,8 @@ fn group_pieces(pieces: Vec<Piece>) -> Vec<Entry> {
     let mut entries: BTreeMap<(String, bool), Vec<Piece>> = BTreeMap::new();
     for piece in pieces {
         let (components, _) = names::split_path(&piece.name);
-        let is_skipped = |part: &String| ["__MACOSX", "target", ".DS_Store"].contains(&part.as_str());
+        let is_skipped =
+            |part: &String| ["__MACOSX", "target", ".DS_Store"].contains(&part.as_str());
         // A history further down is a student's.
         let is_history = components.first().is_some_and(|top| top == ".git");
         if piece.name.ends_with(['/', '\\']) || is_history || components.iter().any(is_skipped) {
@@ -133,15 +137,22 @@ fn group_pieces(pieces: Vec<Piece>) -> Vec<Entry> {
         }
         match &components[..] {
             [] => {}
-            [file] => {
-                entries.entry((file.clone(), false)).or_default().push(Piece { name: file.clone(), ..piece })
-            }
+            [file] => entries
+                .entry((file.clone(), false))
+                .or_default()
+                .push(Piece { name: file.clone(), ..piece }),
             [top, rest @ ..] => {
-                entries.entry((top.clone(), true)).or_default().push(Piece { name: rest.join("/"), ..piece });
+                entries
+                    .entry((top.clone(), true))
+                    .or_default()
+                    .push(Piece { name: rest.join("/"), ..piece });
             }
         }
     }
-    entries.into_iter().map(|((name, is_folder), pieces)| Entry { name, is_folder, pieces }).collect()
+    entries
+        .into_iter()
+        .map(|((name, is_folder), pieces)| Entry { name, is_folder, pieces })
+        .collect()
 }
 
 /// Returns whether these entries are the work of one student, not a class.
@@ -150,16 +161,21 @@ pub(super) fn is_single_submission(entries: &[Entry]) -> bool {
         let is_plain = || platforms::parse(&entry.name, false).is_plain();
         !entry.is_folder && entry.name.to_lowercase().ends_with(".rs") && is_plain()
     };
-    let is_student = |entry: &&Entry| entry.is_folder || archives::extension_len(&entry.name).is_some();
-    // A single stray source file next to thirty students does not turn the class into one submission.
+    let is_student =
+        |entry: &&Entry| entry.is_folder || archives::extension_len(&entry.name).is_some();
+    // A single stray source file next to thirty students does not turn the class into one
+    // submission.
     let source_count = entries.iter().filter(is_source).count();
     let has_sources = source_count > 0 && source_count >= entries.iter().filter(is_student).count();
     has_sources
-        || entries.iter().any(|entry| SUBMISSION_MARKERS.contains(&entry.name.to_lowercase().as_str()))
+        || entries
+            .iter()
+            .any(|entry| SUBMISSION_MARKERS.contains(&entry.name.to_lowercase().as_str()))
 }
 
-/// Returns whether these entries are one student's repository, although the workspace is not at its top. Instructors keep
-/// classes in repositories too, and those have a class's files or a student's repository in them.
+/// Returns whether these entries are one student's repository, although the workspace is not at its
+/// top. Instructors keep classes in repositories too, and those have a class's files or a student's
+/// repository in them.
 pub(super) fn is_student_repository(entries: &[Entry]) -> bool {
     let shows_class = |entry: &Entry| {
         let name = entry.name.to_lowercase();
@@ -187,13 +203,19 @@ pub(super) fn unwrap_class(entries: Vec<Entry>) -> Vec<Entry> {
             return if is_single_submission(&level) || level.is_empty() { entries } else { level };
         };
         let inner = match (&entry.pieces[..], entry.is_folder) {
-            ([Piece { location: Location::Disk(path), .. }], true) => in_folder(path, &mut Vec::new()).ok(),
-            ([Piece { location: Location::Disk(path), .. }], false) => in_archive(path, true).ok().flatten(),
+            ([Piece { location: Location::Disk(path), .. }], true) => {
+                in_folder(path, &mut Vec::new()).ok()
+            }
+            ([Piece { location: Location::Disk(path), .. }], false) => {
+                in_archive(path, true).ok().flatten()
+            }
             (pieces, true) => Some(group_pieces(pieces.to_vec())),
             _ => None,
         };
         match inner {
-            Some(inner) if !is_single_submission(&inner) && !is_student_repository(&inner) => level = inner,
+            Some(inner) if !is_single_submission(&inner) && !is_student_repository(&inner) => {
+                level = inner
+            }
             _ => return entries,
         }
     }

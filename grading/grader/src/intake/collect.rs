@@ -16,8 +16,8 @@ pub(super) const MAX_SOURCE_BYTES: u64 = 1024 * 1024;
 const MAX_NESTED_ARCHIVE_BYTES: u64 = 256 * 1024 * 1024;
 /// Maximum size of a single submission's archive inside a class archive.
 const MAX_SUBMISSION_ARCHIVE_BYTES: u64 = 1024 * 1024 * 1024;
-/// Maximum number of bytes to decompress just to skip them. Students often include the build directory, which is about
-/// 2 GiB.
+/// Maximum number of bytes to decompress just to skip them. Students often include the build
+/// directory, which is about 2 GiB.
 const MAX_SKIPPED_BYTES: u64 = 4 * 1024 * 1024 * 1024;
 /// Maximum number of files and folders to visit.
 const MAX_ENTRIES: usize = 100_000;
@@ -40,7 +40,8 @@ pub(super) struct Candidate {
     pub(super) path: Vec<String>,
     /// The contents.
     pub(super) bytes: Vec<u8>,
-    /// The index of the piece of the submission that contains the file. Later pieces have higher numbers.
+    /// The index of the piece of the submission that contains the file. Later pieces have higher
+    /// numbers.
     pub(super) piece_index: usize,
 }
 
@@ -81,8 +82,8 @@ pub(super) struct Collector {
     unpack: UnpackFn,
 }
 
-/// Reads a file that may be an archive. Archives can be nested, so the archive readers call this function recursively
-/// through the collector.
+/// Reads a file that may be an archive. Archives can be nested, so the archive readers call this
+/// function recursively through the collector.
 type UnpackFn = fn(&mut Collector, &str, Input, usize);
 
 /// How to handle a file, judging by its name.
@@ -123,9 +124,11 @@ impl Collector {
         }
     }
 
-    /// Returns whether the submission contains a student-designed core, in which case the usual Raft files are ignored.
+    /// Returns whether the submission contains a student-designed core, in which case the usual
+    /// Raft files are ignored.
     pub(super) fn has_own_core(&self) -> bool {
-        let is_own_core = |name: &String| OWN_CORE.ends_with(&format!("/{}", names::canonical_name(name)));
+        let is_own_core =
+            |name: &String| OWN_CORE.ends_with(&format!("/{}", names::canonical_name(name)));
         self.candidates.iter().any(|candidate| candidate.path.last().is_some_and(is_own_core))
     }
 
@@ -136,7 +139,8 @@ impl Collector {
         }
     }
 
-    /// Records why the file at `path` was not read. `problem` continues a sentence that starts with the path.
+    /// Records why the file at `path` was not read. `problem` continues a sentence that starts with
+    /// the path.
     pub(super) fn reject(&mut self, path: &str, problem: &str) {
         self.record_read_error(format!("{} {problem}", names::display_name(path)));
     }
@@ -146,13 +150,15 @@ impl Collector {
         self.anomalies.entry(anomaly).or_insert_with(|| (0, names::display_name(path))).0 += 1;
     }
 
-    /// Counts a file or folder toward the entry limit and returns how to handle it. `depth` is the number of enclosing
-    /// archives.
+    /// Counts a file or folder toward the entry limit and returns how to handle it. `depth` is the
+    /// number of enclosing archives.
     pub(super) fn classify(&mut self, path: &str, depth: usize) -> FileHandling {
         self.entries += 1;
         let (components, is_outside) = names::split_path(path);
         let Some(name) = components.last() else { return FileHandling::Skip };
-        if !path.ends_with(['/', '\\']) && self.git.as_mut().is_some_and(|git| git.needs_file(&components)) {
+        if !path.ends_with(['/', '\\'])
+            && self.git.as_mut().is_some_and(|git| git.needs_file(&components))
+        {
             return FileHandling::History;
         }
         if components.iter().any(|part| SKIPPED_FOLDERS.contains(&part.to_lowercase().as_str()))
@@ -177,7 +183,9 @@ impl Collector {
         match archives::extension_len(name) {
             Some(_) if depth < 2 && !name.starts_with('.') => FileHandling::Archive,
             _ if name == numbered::SETTINGS_FILE => FileHandling::Settings,
-            _ if self.kit_sources.is_some() && KIT_SUFFIXES.iter().any(|suffix| name.ends_with(suffix)) => {
+            _ if self.kit_sources.is_some()
+                && KIT_SUFFIXES.iter().any(|suffix| name.ends_with(suffix)) =>
+            {
                 FileHandling::KitSource
             }
             _ => FileHandling::Skip,
@@ -188,7 +196,8 @@ impl Collector {
     pub(super) fn should_enter(&mut self, path: &str) -> bool {
         self.entries += 1;
         let name = path.rsplit('/').next().unwrap_or(path);
-        (name == ".git" && self.git.is_some()) || !SKIPPED_FOLDERS.contains(&name.to_lowercase().as_str())
+        (name == ".git" && self.git.is_some())
+            || !SKIPPED_FOLDERS.contains(&name.to_lowercase().as_str())
     }
 
     /// Returns whether the limit on visited files has been reached.
@@ -203,25 +212,38 @@ impl Collector {
     }
 
     /// Reads a file as a source file or an archive, according to `handling`.
-    pub(super) fn read(&mut self, handling: FileHandling, path: &str, reader: &mut dyn Read, depth: usize) {
+    pub(super) fn read(
+        &mut self,
+        handling: FileHandling,
+        path: &str,
+        reader: &mut dyn Read,
+        depth: usize,
+    ) {
         match handling {
             FileHandling::Skip => {}
             FileHandling::Source => self.read_source(path, reader),
             FileHandling::KitSource => self.read_kit_source(path, reader),
             FileHandling::Settings => {
-                let settings = serde_json::from_reader::<_, serde_json::Value>(reader.take(MAX_SOURCE_BYTES));
-                self.attempts.active = settings.ok().and_then(|settings| settings["active_version"].as_u64());
+                let settings =
+                    serde_json::from_reader::<_, serde_json::Value>(reader.take(MAX_SOURCE_BYTES));
+                self.attempts.active =
+                    settings.ok().and_then(|settings| settings["active_version"].as_u64());
             }
-            // A history that is incomplete cannot be opened, which leaves the submission without a time.
+            // A history that is incomplete cannot be opened, which leaves the submission without a
+            // time.
             FileHandling::History => drop(self.git.as_mut().map(|git| git.copy(path, reader))),
             FileHandling::Archive => {
-                let max_bytes =
-                    if depth == 0 { MAX_SUBMISSION_ARCHIVE_BYTES } else { MAX_NESTED_ARCHIVE_BYTES };
+                let max_bytes = if depth == 0 {
+                    MAX_SUBMISSION_ARCHIVE_BYTES
+                } else {
+                    MAX_NESTED_ARCHIVE_BYTES
+                };
                 match Input::copy_of(reader, max_bytes) {
                     Ok(Some(input)) => self.read_file(path, input, depth),
                     Ok(None) => {
                         let problem = format!(
-                            "is larger than {} MiB and was not read. Submit it again without the `target` folder.",
+                            "is larger than {} MiB and was not read. Submit it again without the \
+                             `target` folder.",
                             max_bytes >> 20
                         );
                         self.reject(path, &problem);
@@ -232,11 +254,13 @@ impl Collector {
         }
     }
 
-    /// Stores a file for comparison with the kit. It is never graded, so errors and limits are not reported.
+    /// Stores a file for comparison with the kit. It is never graded, so errors and limits are not
+    /// reported.
     fn read_kit_source(&mut self, path: &str, reader: &mut dyn Read) {
         let limit = MAX_SOURCE_BYTES.min(MAX_KIT_BYTES - self.kit_bytes);
         let mut bytes = Vec::new();
-        let is_whole = reader.take(limit).read_to_end(&mut bytes).is_ok_and(|count| (count as u64) < limit);
+        let is_whole =
+            reader.take(limit).read_to_end(&mut bytes).is_ok_and(|count| (count as u64) < limit);
         self.kit_bytes += bytes.len() as u64;
         if let Some(sources) = self.kit_sources.as_mut().filter(|_| is_whole) {
             sources.insert(names::split_path(path).0.join("/"), bytes);
@@ -248,7 +272,8 @@ impl Collector {
         let mut bytes = Vec::new();
         if self.candidates.len() >= MAX_CANDIDATES {
             self.record_read_error(format!(
-                "More than {MAX_CANDIDATES} files have the same name as a lab file. The rest were ignored."
+                "More than {MAX_CANDIDATES} files have the same name as a lab file. The rest were \
+                 ignored."
             ));
         } else if let Err(error) = reader.take(MAX_SOURCE_BYTES + 1).read_to_end(&mut bytes) {
             self.record_io_error(path, &error);
@@ -283,7 +308,8 @@ impl Collector {
         }
     }
 
-    /// Wraps a reader to limit how much data is decompressed and skipped across all archives in the submission.
+    /// Wraps a reader to limit how much data is decompressed and skipped across all archives in the
+    /// submission.
     pub(super) fn metered_reader<'a>(&mut self, reader: &'a mut dyn Read) -> MeteredReader<'a> {
         MeteredReader { reader, remaining: MAX_SKIPPED_BYTES.saturating_sub(self.unpacked_bytes) }
     }
@@ -293,8 +319,8 @@ impl Collector {
         self.unpacked_bytes = MAX_SKIPPED_BYTES - remaining;
         if remaining == 0 {
             self.record_read_error(format!(
-                "{} contains more than {} GiB of data, and the rest was not read. Submit it again without the \
-                 `target` folder.",
+                "{} contains more than {} GiB of data, and the rest was not read. Submit it again \
+                 without the `target` folder.",
                 names::display_name(path),
                 MAX_SKIPPED_BYTES >> 30
             ));

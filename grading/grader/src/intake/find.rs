@@ -35,12 +35,14 @@ pub fn find(class: &Path) -> anyhow::Result<ClassContents> {
     } else {
         class_entries::in_archive(class, false)?.with_context(|| {
             format!(
-                "{display_path} is neither a folder nor an archive. Specify the folder that contains the submissions"
+                "{display_path} is neither a folder nor an archive. Specify the folder that \
+                 contains the submissions"
             )
         })?
     };
-    let students =
-        entries.iter().filter(|entry| !is_auxiliary(entry) && (entry.is_folder || is_archive(entry)));
+    let students = entries
+        .iter()
+        .filter(|entry| !is_auxiliary(entry) && (entry.is_folder || is_archive(entry)));
     let is_one_repository = class_entries::is_student_repository(&entries)
         && students.count() < 2
         && class_entries::unwrap_class(entries.clone()).iter().any(|entry| entry.name == ".git");
@@ -51,8 +53,8 @@ pub fn find(class: &Path) -> anyhow::Result<ClassContents> {
     if contents.submissions.is_empty() {
         let first_note = contents.notes.first().map(|note| format!(" {note}")).unwrap_or_default();
         bail!(
-            "no submissions found in {display_path}. It must contain a folder, an archive or a repository for each \
-             student.{first_note}"
+            "no submissions found in {display_path}. It must contain a folder, an archive or a \
+             repository for each student.{first_note}"
         );
     }
     contents.submissions.sort_by(|left, right| left.id.cmp(&right.id));
@@ -74,8 +76,11 @@ fn collect_submissions(class: &Path, entries: Vec<Entry>, mut notes: Vec<String>
         if let Some(metadata) = metadata_by_folder.remove(&folder) {
             submission.platform = Platform::Gradescope;
             submission.submitted_at = metadata.submitted_at;
-            submission.submitters =
-                if metadata.submitters.is_empty() { submission.submitters } else { metadata.submitters };
+            submission.submitters = if metadata.submitters.is_empty() {
+                submission.submitters
+            } else {
+                metadata.submitters
+            };
         } else if let (true, [Piece { location: Location::Disk(path), .. }]) =
             (submission.platform.uses_commits(), &submission.pieces[..])
         {
@@ -106,7 +111,9 @@ fn collect_submissions(class: &Path, entries: Vec<Entry>, mut notes: Vec<String>
 /// Returns the name and number by which a platform identifies a person.
 fn name_and_number(submission: &Submission) -> Option<(String, &String)> {
     match submission.submitters.first()?.identifiers.as_slice() {
-        [name, number] if submission.platform != Platform::Gradescope => Some((names::to_id(name), number)),
+        [name, number] if submission.platform != Platform::Gradescope => {
+            Some((names::to_id(name), number))
+        }
         _ => None,
     }
 }
@@ -121,12 +128,18 @@ fn base_id(submission: &Submission) -> String {
         .unwrap_or_default()
 }
 
-fn assign_id(submission: &Submission, name_counts: &BTreeMap<String, usize>, ids: &mut Ids) -> String {
-    let identifiers = submission.submitters.iter().take(1).flat_map(|identity| &identity.identifiers);
+fn assign_id(
+    submission: &Submission,
+    name_counts: &BTreeMap<String, usize>,
+    ids: &mut Ids,
+) -> String {
+    let identifiers =
+        submission.submitters.iter().take(1).flat_map(|identity| &identity.identifiers);
     let words: Vec<&str> = identifiers.map(String::as_str).collect();
     let base = base_id(submission);
-    // If two names map to the same ID (文 and 闻 are both `wen`), both get a suffix: a number or a hash of the name. If
-    // only the second one did, a later submission could take over another student's ID, and with it their grades.
+    // If two names map to the same ID (文 and 闻 are both `wen`), both get a suffix: a number or a
+    // hash of the name. If only the second one did, a later submission could take over another
+    // student's ID, and with it their grades.
     let is_shared = name_counts.get(&base).is_some_and(|count| *count > 1);
     match name_and_number(submission) {
         Some((_, number)) if is_shared => ids.assign(&[&names::with_suffix(&base, number)]),
@@ -159,7 +172,10 @@ fn misplaced_file_note(class: &Path, entry: &Entry) -> Option<String> {
     let is_read = matches!(&entry.pieces[..], [Piece { location: Location::Disk(path), .. }] if path.parent() == Some(class));
     let advice = "move it to the top level of the folder being graded, or pass it with";
     (!is_read).then(|| {
-        format!("{name} is in a subfolder of {} and is ignored; {advice} {option}.", class.display())
+        format!(
+            "{name} is in a subfolder of {} and is ignored; {advice} {option}.",
+            class.display()
+        )
     })
 }
 
@@ -173,16 +189,22 @@ fn group_by_student(entries: Vec<Entry>, notes: &mut Vec<String>) -> Vec<Vec<(Pa
         }
         let mut parsed = platforms::parse(&entry.name, entry.is_folder);
         if parsed.is_plain() && !entry.is_folder && !is_archive(&entry) {
-            let advice =
-                if entry.name.ends_with(".bundle") { " Unpack a git bundle with `git clone`." } else { "" };
-            notes.push(format!("{} is not a submission.{advice}", names::display_name(&entry.name)));
+            let advice = if entry.name.ends_with(".bundle") {
+                " Unpack a git bundle with `git clone`."
+            } else {
+                ""
+            };
+            notes
+                .push(format!("{} is not a submission.{advice}", names::display_name(&entry.name)));
             continue;
         }
         if let (Platform::Plain, Some(student)) =
             (parsed.platform, affixes.strip(&parsed.submitter.identifiers[0]))
         {
-            (parsed.key, parsed.platform) =
-                (normalize(student), if is_repository(&entry) { Platform::GitHub } else { Platform::Plain });
+            (parsed.key, parsed.platform) = (
+                normalize(student),
+                if is_repository(&entry) { Platform::GitHub } else { Platform::Plain },
+            );
             parsed.submitter.identifiers.insert(0, student.to_owned());
         }
         // One student's platform ID can collide with another student's plain folder name.
@@ -192,8 +214,8 @@ fn group_by_student(entries: Vec<Entry>, notes: &mut Vec<String>) -> Vec<Vec<(Pa
     students.into_values().collect()
 }
 
-/// Builds a student's submission from the relevant entries: all files that were submitted together, or else the latest
-/// one. The result has no ID yet.
+/// Builds a student's submission from the relevant entries: all files that were submitted together,
+/// or else the latest one. The result has no ID yet.
 fn latest_submission(
     class: &Path,
     mut entries: Vec<(ParsedName, Entry)>,
@@ -219,8 +241,9 @@ fn latest_submission(
         Platform::Blackboard => parsed.submitted_at == last.submitted_at,
         _ => false,
     };
-    let (latest, earlier): (Vec<_>, Vec<_>) =
-        entries.into_iter().partition(|(parsed, entry)| is_in_last_upload(parsed) || entry.name == last_name);
+    let (latest, earlier): (Vec<_>, Vec<_>) = entries
+        .into_iter()
+        .partition(|(parsed, entry)| is_in_last_upload(parsed) || entry.name == last_name);
     if !earlier.is_empty() {
         let is_known = |(parsed, _): &(ParsedName, Entry)| {
             parsed.submitted_at.is_some_and(|time| Some(time) < last.submitted_at)
@@ -249,8 +272,9 @@ fn latest_submission(
     let number = if latest.iter().any(|(_, entry)| entry.is_folder) { 0 } else { last.number };
     let pieces = latest.into_iter().flat_map(|(ParsedName { file, .. }, entry)| {
         let keeps_name = entry.is_folder || file.is_empty();
-        let rename =
-            move |piece: Piece| if keeps_name { piece } else { Piece { name: file.clone(), ..piece } };
+        let rename = move |piece: Piece| {
+            if keeps_name { piece } else { Piece { name: file.clone(), ..piece } }
+        };
         entry.pieces.into_iter().map(rename)
     });
     Submission {
@@ -293,7 +317,8 @@ fn common_affixes(entries: &[Entry]) -> Affixes {
     };
     let names: Vec<String> = entries.iter().filter_map(|entry| plain_name_of(&entry)).collect();
     // Two names with a common prefix may be a coincidence, unless they are repositories.
-    let has_naming_pattern = names.len() > 2 || (names.len() == 2 && entries.iter().any(is_repository));
+    let has_naming_pattern =
+        names.len() > 2 || (names.len() == 2 && entries.iter().any(is_repository));
     if has_naming_pattern {
         Affixes::from_names(&names.iter().map(String::as_str).collect::<Vec<_>>())
     } else {
@@ -304,8 +329,9 @@ fn common_affixes(entries: &[Entry]) -> Affixes {
 /// Returns whether a file is an archive, judging by its name or first bytes.
 fn is_archive(entry: &Entry) -> bool {
     let has_archive_header = |path: &Path| {
-        let prefix =
-            folder::open(path).and_then(Input::new).and_then(|input| input.read_prefix(HEADER_BYTES));
+        let prefix = folder::open(path)
+            .and_then(Input::new)
+            .and_then(|input| input.read_prefix(HEADER_BYTES));
         prefix.is_ok_and(|prefix| archives::detect_format(&prefix).is_some())
     };
     let looks_like_archive = || {
@@ -320,11 +346,19 @@ fn read_text(piece: &Piece) -> Option<String> {
     const MAX_TEXT_BYTES: u64 = 256 * 1024 * 1024;
     let mut bytes = Vec::new();
     match &piece.location {
-        Location::Disk(path) => folder::open(path).ok()?.take(MAX_TEXT_BYTES).read_to_end(&mut bytes).ok()?,
-        Location::Zipped(archive, index) => {
-            (**archive).clone().by_index(*index).ok()?.take(MAX_TEXT_BYTES).read_to_end(&mut bytes).ok()?
+        Location::Disk(path) => {
+            folder::open(path).ok()?.take(MAX_TEXT_BYTES).read_to_end(&mut bytes).ok()?
         }
-        Location::Stored(input) => input.clone().take(MAX_TEXT_BYTES).read_to_end(&mut bytes).ok()?,
+        Location::Zipped(archive, index) => (**archive)
+            .clone()
+            .by_index(*index)
+            .ok()?
+            .take(MAX_TEXT_BYTES)
+            .read_to_end(&mut bytes)
+            .ok()?,
+        Location::Stored(input) => {
+            input.clone().take(MAX_TEXT_BYTES).read_to_end(&mut bytes).ok()?
+        }
     };
     tracecheck::text::decode(&bytes).ok()
 }

@@ -1,4 +1,5 @@
-//! Finds reasons why the wrong version of a submission may count, or the right one with the wrong time.
+//! Finds reasons why the wrong version of a submission may count, or the right one with the wrong
+//! time.
 //!
 //! A flag never changes points. Staff decide, with `cargo grade choose`.
 
@@ -53,27 +54,33 @@ fn format_time(time: Timestamp) -> String {
     time.strftime("%Y-%m-%d %H:%M UTC").to_string()
 }
 
-/// Returns the flags for a repository's history. Those about times matter only if they span a deadline.
+/// Returns the flags for a repository's history. Those about times matter only if they span a
+/// deadline.
 pub(super) fn in_history(repository: &Repository, student_files: &StudentFiles) -> Vec<Flag> {
     let Some(newest) = repository.last_commit_time() else { return Vec::new() };
     let mut flags = Vec::new();
-    let boundaries =
-        repository.shallow.lines().take(MAX_BRANCHES).filter_map(|commit| repository.resolve(commit));
+    let boundaries = repository
+        .shallow
+        .lines()
+        .take(MAX_BRANCHES)
+        .filter_map(|commit| repository.resolve(commit));
     if let Some(start) = boundaries.map(|boundary| boundary.time).max() {
         let message = format!(
-            "The clone is shallow: its history starts on {}. Run `git fetch --unshallow` in it, and grade again.",
+            "The clone is shallow: its history starts on {}. Run `git fetch --unshallow` in it, \
+             and grade again.",
             format_time(start)
         );
         flags.push(Flag::time(message, None, start));
     }
 
     // The workspace may be in any folder of the repository.
-    let pathspecs = student_files.files().into_iter().chain([OWN_CORE]).map(|path| format!("*{path}"));
+    let pathspecs =
+        student_files.files().into_iter().chain([OWN_CORE]).map(|path| format!("*{path}"));
     let pathspecs: Vec<String> = pathspecs.collect();
     let changes = repository.changes(&repository.commit, &pathspecs);
     if changes.is_none() || !repository.is_complete() {
-        let message = "The clone is partial or damaged: the files of earlier commits cannot be read. Clone it again \
-                       without --filter, and grade again.";
+        let message = "The clone is partial or damaged: the files of earlier commits cannot be \
+                       read. Clone it again without --filter, and grade again.";
         flags.push(Flag::time(message.to_owned(), None, newest));
     }
 
@@ -82,7 +89,8 @@ pub(super) fn in_history(repository: &Repository, student_files: &StudentFiles) 
         changes.iter().filter(|change| change.authored < change.committed)
     {
         let message = format!(
-            "Commit {commit:.8} was rebased or amended on {}. Its author date, which students can set, is {}.",
+            "Commit {commit:.8} was rebased or amended on {}. Its author date, which students can \
+             set, is {}.",
             format_time(*committed),
             format_time(*authored)
         );
@@ -91,7 +99,9 @@ pub(super) fn in_history(repository: &Repository, student_files: &StudentFiles) 
 
     let tips: BTreeMap<&String, &String> =
         repository.branches.iter().map(|(name, tip)| (tip, name)).collect();
-    for (tip, branch) in tips.into_iter().filter(|(tip, _)| **tip != repository.commit).take(MAX_BRANCHES) {
+    for (tip, branch) in
+        tips.into_iter().filter(|(tip, _)| **tip != repository.commit).take(MAX_BRANCHES)
+    {
         let unmerged = repository.changes(&format!("{}..{tip}", repository.commit), &pathspecs);
         flags.extend(on_branch(branch, &unmerged.unwrap_or_default(), &changes));
     }
@@ -102,17 +112,21 @@ pub(super) fn in_history(repository: &Repository, student_files: &StudentFiles) 
 fn on_branch(branch: &str, unmerged: &[Change], graded: &[Change]) -> Option<Flag> {
     // A first commit is a starter that the student has fetched.
     let last = unmerged.iter().find(|change| !change.is_root)?;
-    let has_same_files =
-        |other: &&Change| !other.is_root && other.paths.iter().any(|path| last.paths.contains(path));
+    let has_same_files = |other: &&Change| {
+        !other.is_root && other.paths.iter().any(|path| last.paths.contains(path))
+    };
     let later_times = graded.iter().filter(has_same_files).map(|other| other.committed);
     let work = format!("commit {:.8} of {}", last.commit, format_time(last.committed));
     let branch = display_name(branch);
     Some(match later_times.filter(|time| *time > last.committed).min() {
         Some(recorded) => {
-            let message =
-                format!("The branch {branch} has earlier work, which may have been squashed later: {work}.");
+            let message = format!(
+                "The branch {branch} has earlier work, which may have been squashed later: {work}."
+            );
             Flag::time(message, Some(last.committed), recorded)
         }
-        None => Flag::version(format!("The branch {branch} has newer work that was not graded: {work}.")),
+        None => Flag::version(format!(
+            "The branch {branch} has newer work that was not graded: {work}."
+        )),
     })
 }

@@ -22,11 +22,16 @@ pub(super) enum Kind {
 
 /// Reads a submitted file or folder.
 pub(super) fn read_piece(collector: &mut Collector, path: &Path, name: &str) {
-    let display_path =
-        if name.is_empty() { path.file_name().unwrap_or_default().to_string_lossy() } else { name.into() };
+    let display_path = if name.is_empty() {
+        path.file_name().unwrap_or_default().to_string_lossy()
+    } else {
+        name.into()
+    };
     let result = match Folder::kind_of(path) {
         Ok(Kind::Folder) => Folder::open(path).map(|folder| walk(collector, &folder, name, 0)),
-        Ok(Kind::File) => open(path).and_then(Input::new).map(|input| collector.read_file(name, input, 0)),
+        Ok(Kind::File) => {
+            open(path).and_then(Input::new).map(|input| collector.read_file(name, input, 0))
+        }
         Ok(Kind::Link) => return collector.record_anomaly(Anomaly::Link, &display_path),
         Ok(Kind::Other) => return collector.record_anomaly(Anomaly::SpecialFile, &display_path),
         Err(error) => Err(error),
@@ -39,7 +44,8 @@ pub(super) fn read_piece(collector: &mut Collector, path: &Path, name: &str) {
 /// Opens a file without following symlinks.
 pub(super) fn open(path: &Path) -> io::Result<File> {
     let name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?;
-    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let parent =
+        path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     Folder::open(parent)?.file(&name.to_string_lossy())
 }
 
@@ -57,8 +63,9 @@ fn walk(collector: &mut Collector, folder: &Folder, path: &str, depth: usize) {
         let path = names::join_path(path, &name);
         match kind {
             Kind::Folder if depth >= MAX_DEPTH => {
-                collector
-                    .record_read_error(format!("Folders more than {MAX_DEPTH} levels deep were ignored."));
+                collector.record_read_error(format!(
+                    "Folders more than {MAX_DEPTH} levels deep were ignored."
+                ));
             }
             // Entries of a skipped folder do not even count towards the limit.
             Kind::Folder if !collector.should_enter(&path) => {}
@@ -94,7 +101,8 @@ mod system {
     use std::os::fd::OwnedFd;
     use std::path::Path;
 
-    /// An open folder. Entries are opened relative to it, one path component at a time, so no link is followed.
+    /// An open folder. Entries are opened relative to it, one path component at a time, so no link
+    /// is followed.
     pub(in crate::intake) struct Folder(OwnedFd);
 
     const OPEN_FLAGS: OFlags = OFlags::RDONLY.union(OFlags::DIRECTORY).union(OFlags::CLOEXEC);
@@ -124,14 +132,21 @@ mod system {
 
         /// Opens a file. Does not block if the file has been replaced with a pipe.
         pub(in crate::intake) fn file(&self, name: &str) -> io::Result<File> {
-            let flags =
-                OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
+            let flags = OFlags::RDONLY
+                | OFlags::NOFOLLOW
+                | OFlags::NONBLOCK
+                | OFlags::NOCTTY
+                | OFlags::CLOEXEC;
             let file = File::from(openat(&self.0, name, flags, Mode::empty())?);
-            if file.metadata()?.is_file() { Ok(file) } else { Err(io::Error::other("not a regular file")) }
+            if file.metadata()?.is_file() {
+                Ok(file)
+            } else {
+                Err(io::Error::other("not a regular file"))
+            }
         }
 
-        /// Returns the entries, sorted by name. Names that are not UTF-8 are skipped, because all course files have
-        /// UTF-8 names.
+        /// Returns the entries, sorted by name. Names that are not UTF-8 are skipped, because all
+        /// course files have UTF-8 names.
         pub(in crate::intake) fn entries(&self) -> io::Result<Vec<(String, Kind)>> {
             let mut entries = Vec::new();
             for entry in Dir::read_from(&self.0)? {
@@ -163,7 +178,8 @@ mod system {
     use std::io;
     use std::path::{Path, PathBuf};
 
-    /// A folder. On this platform, a symlink is followed only if it is swapped in just as the file is being opened.
+    /// A folder. On this platform, a symlink is followed only if it is swapped in just as the file
+    /// is being opened.
     pub(in crate::intake) struct Folder(PathBuf);
 
     fn kind(file_type: std::fs::FileType) -> Kind {

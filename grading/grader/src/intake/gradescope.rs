@@ -51,13 +51,15 @@ pub(super) fn read(text: &str) -> BTreeMap<String, FolderMetadata> {
                 if starts_person || metadata.submitters.is_empty() {
                     metadata.submitters.push(Identity::default());
                 }
-                if let (Some(identity), false) = (metadata.submitters.last_mut(), value.is_empty()) {
+                if let (Some(identity), false) = (metadata.submitters.last_mut(), value.is_empty())
+                {
                     // An email address is the best identifier, followed by a student number.
                     let index = if key == "email" { 0 } else { identity.identifiers.len() };
                     identity.identifiers.insert(index, value);
                 }
             }
-            // Older exports contain a serialized Ruby object here, with the time on a separate line.
+            // Older exports contain a serialized Ruby object here, with the time on a separate
+            // line.
             ("created_at", "created_at" | "utc") => {
                 metadata.submitted_at = metadata.submitted_at.or_else(|| parse_time(&value))
             }
@@ -82,7 +84,8 @@ fn unquote(value: &str) -> String {
 
 /// Parses a time such as `2026-10-01 21:59:00.123456000 Z`. The time zone defaults to UTC.
 fn parse_time(value: &str) -> Option<Timestamp> {
-    let words: Vec<&str> = value.split_whitespace().filter(|word| !word.starts_with(['&', '!'])).collect();
+    let words: Vec<&str> =
+        value.split_whitespace().filter(|word| !word.starts_with(['&', '!'])).collect();
     match dates::parse(&words.join(" "), &TimeZone::UTC).ok()? {
         ParsedDate::Local(time) | ParsedDate::Exact(time) => Some(time),
         ParsedDate::Day(_) => None,

@@ -2,7 +2,9 @@
 
 use super::archived_git::ArchivedGit;
 use super::repository::Repository;
-use super::{ExtractedFiles, Platform, Submission, SubmissionTime, TimeSource, choose, flags, unpack};
+use super::{
+    ExtractedFiles, Platform, Submission, SubmissionTime, TimeSource, choose, flags, unpack,
+};
 use labs::files::Files;
 use labs::student_files::StudentFiles;
 
@@ -14,9 +16,12 @@ pub struct History {
 }
 
 impl History {
-    /// Returns the history of a submission whose time is a commit's date. A platform's time cannot be forged, so commits
-    /// do not compete with it.
-    pub fn for_submission(submission: &Submission, student_files: &StudentFiles) -> Option<History> {
+    /// Returns the history of a submission whose time is a commit's date. A platform's time cannot
+    /// be forged, so commits do not compete with it.
+    pub fn for_submission(
+        submission: &Submission,
+        student_files: &StudentFiles,
+    ) -> Option<History> {
         submission.submitted().filter(|submitted| submitted.source == TimeSource::Commit)?;
         History::open(submission, student_files)
     }
@@ -35,7 +40,8 @@ impl History {
         self.repository.resolve(name)
     }
 
-    /// Returns the history of a repository inside a submission, if its last commit has the files that are graded.
+    /// Returns the history of a repository inside a submission, if its last commit has the files
+    /// that are graded.
     fn find_nested(submission: &Submission, student_files: &StudentFiles) -> Option<History> {
         let mut collector = unpack::collector(student_files);
         collector.git = Some(ArchivedGit::default());
@@ -46,8 +52,9 @@ impl History {
         (committed_files == super::extract(submission, student_files).files).then_some(history)
     }
 
-    /// Returns the commits of the branch itself, and then all its ancestors. Either may have the version that a student
-    /// had at some time: the second also contains merged branches, but those may be the instructor's.
+    /// Returns the commits of the branch itself, and then all its ancestors. Either may have the
+    /// version that a student had at some time: the second also contains merged branches, but those
+    /// may be the instructor's.
     pub fn lines(&self) -> [Vec<SubmissionTime>; 2] {
         [true, false].map(|first_parent| self.repository.commits(first_parent))
     }
@@ -66,7 +73,8 @@ impl Submission {
     pub fn inspect(&mut self, student_files: &StudentFiles) -> ExtractedFiles {
         let extracted = super::extract(self, student_files);
         self.flags.clone_from(&extracted.flags);
-        if let Some(history) = History::on_disk(self).or_else(|| History::for_submission(self, student_files))
+        if let Some(history) =
+            History::on_disk(self).or_else(|| History::for_submission(self, student_files))
         {
             self.flags.extend(flags::in_history(&history.repository, student_files));
         }

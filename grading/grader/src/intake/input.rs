@@ -6,12 +6,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 /// Block size for reading.
 const BLOCK_BYTES: u64 = 64 * 1024;
-/// Maximum number of bytes to read while opening a zip archive. The central directory is at the end, but in a damaged
-/// archive it has to be searched for.
+/// Maximum number of bytes to read while opening a zip archive. The central directory is at the
+/// end, but in a damaged archive it has to be searched for.
 const MAX_BYTES_TO_OPEN: u64 = 16 * 1024 * 1024;
 /// Decompressed data up to this size stays in memory.
 const MAX_BYTES_IN_MEMORY: usize = 4 * 1024 * 1024;
-/// The signature of the zip64 record, which stores the number of entries if there are more than 65,534.
+/// The signature of the zip64 record, which stores the number of entries if there are more than
+/// 65,534.
 const ZIP64_SIGNATURE: &[u8] = b"PK\x06\x07";
 
 trait Source: Read + Seek + Send {}
@@ -25,7 +26,8 @@ pub(super) struct Input {
     position: u64,
     block: Vec<u8>,
     block_offset: u64,
-    /// The remaining read budget in bytes, shared by all clones of this reader. `u64::MAX` means no limit.
+    /// The remaining read budget in bytes, shared by all clones of this reader. `u64::MAX` means no
+    /// limit.
     read_budget: Arc<AtomicU64>,
 }
 
@@ -41,10 +43,19 @@ impl Input {
         let length = file.seek(SeekFrom::End(0))?;
         let read_budget = Arc::new(AtomicU64::new(u64::MAX));
         let source = Arc::new(Mutex::new(file));
-        Ok(Input { source, start: 0, length, position: 0, block: Vec::new(), block_offset: 0, read_budget })
+        Ok(Input {
+            source,
+            start: 0,
+            length,
+            position: 0,
+            block: Vec::new(),
+            block_offset: 0,
+            read_budget,
+        })
     }
 
-    /// Copies the rest of a reader to an anonymous temporary file. Returns `None` if it exceeds `max_bytes` bytes.
+    /// Copies the rest of a reader to an anonymous temporary file. Returns `None` if it exceeds
+    /// `max_bytes` bytes.
     pub(super) fn copy_of(reader: &mut dyn Read, max_bytes: u64) -> io::Result<Option<Input>> {
         let mut copy = tempfile::spooled_tempfile(MAX_BYTES_IN_MEMORY);
         let count = io::copy(&mut reader.take(max_bytes + 1), &mut copy)?;
@@ -57,7 +68,15 @@ impl Input {
         let read_budget = Arc::new(AtomicU64::new(u64::MAX));
         let source = self.source.clone();
         let start = self.start + start;
-        Input { source, start, length, position: 0, block: Vec::new(), block_offset: 0, read_budget }
+        Input {
+            source,
+            start,
+            length,
+            position: 0,
+            block: Vec::new(),
+            block_offset: 0,
+            read_budget,
+        }
     }
 
     /// Returns the first `count` bytes, or fewer if the input is shorter.
@@ -69,13 +88,14 @@ impl Input {
 
     /// Opens a zip archive. Only a whole-class archive may have more than 65,535 entries.
     ///
-    /// Before it reads the directory, the `zip` crate reserves memory for as many entries as the archive claims to
-    /// have. A sparse file of many gigabytes, which takes no disk space, could claim billions and crash the grader. To
-    /// prevent this, the zip64 record that holds the count is masked in students' archives, which limits them to 65,535
-    /// entries.
+    /// Before it reads the directory, the `zip` crate reserves memory for as many entries as the
+    /// archive claims to have. A sparse file of many gigabytes, which takes no disk space, could
+    /// claim billions and crash the grader. To prevent this, the zip64 record that holds the count
+    /// is masked in students' archives, which limits them to 65,535 entries.
     pub(super) fn unzip(self, whole_class: bool) -> zip::result::ZipResult<zip::ZipArchive<Input>> {
         let read_budget = self.read_budget.clone();
-        read_budget.store(if whole_class { u64::MAX } else { MAX_BYTES_TO_OPEN }, Ordering::Relaxed);
+        read_budget
+            .store(if whole_class { u64::MAX } else { MAX_BYTES_TO_OPEN }, Ordering::Relaxed);
         let archive = zip::ZipArchive::new(self);
         read_budget.store(u64::MAX, Ordering::Relaxed);
         archive
@@ -111,7 +131,8 @@ impl Read for Input {
         let mut filled = 0;
         while filled < buffer.len() && self.position < self.length {
             self.fetch()?;
-            let rest = self.block.get((self.position - self.block_offset) as usize..).unwrap_or_default();
+            let rest =
+                self.block.get((self.position - self.block_offset) as usize..).unwrap_or_default();
             // The file was truncated while it was being read.
             if rest.is_empty() {
                 break;

@@ -1,13 +1,14 @@
 //! Finds submissions, and extracts the student files from them.
 //!
-//! A class is a folder or an archive with one folder, archive or git repository per student, named according to the
-//! platform's scheme. [`find`] lists the submissions and [`extract`] reads one of them. Only the files listed in
-//! `labs/student-files.toml` are extracted, from wherever they are in the submission. If a submission contains a
-//! student-designed core, the open-style file list applies.
+//! A class is a folder or an archive with one folder, archive or git repository per student, named
+//! according to the platform's scheme. [`find`] lists the submissions and [`extract`] reads one of
+//! them. Only the files listed in `labs/student-files.toml` are extracted, from wherever they are
+//! in the submission. If a submission contains a student-designed core, the open-style file list
+//! applies.
 //!
-//! Invariants: nothing in a submission is executed, not even by git. Nothing is written to disk under a name that a
-//! student chose. Links are not followed, and pipes and devices are not opened. The resources per submission are
-//! limited:
+//! Invariants: nothing in a submission is executed, not even by git. Nothing is written to disk
+//! under a name that a student chose. Links are not followed, and pipes and devices are not opened.
+//! The resources per submission are limited:
 //!
 //! | resource | maximum |
 //! |---|---|
@@ -57,21 +58,22 @@ use std::sync::Arc;
 /// A submission that has not been read yet.
 #[derive(Clone)]
 pub struct Submission {
-    /// A short ID such as `alice`. It is unique within the class, and safe to use as a file name on any system and as a
-    /// shell word.
+    /// A short ID such as `alice`. It is unique within the class, and safe to use as a file name on
+    /// any system and as a shell word.
     pub id: String,
     /// The path. Inside an archive: the path of the archive, followed by the path within it.
     pub path: PathBuf,
     /// The submitters. There are several if the platform lists the members of a group.
     pub submitters: Vec<Identity>,
-    /// The time of submission, if the platform reports it. For a repository: the time of the last commit, according to
-    /// the student's clock.
+    /// The time of submission, if the platform reports it. For a repository: the time of the last
+    /// commit, according to the student's clock.
     pub submitted_at: Option<Timestamp>,
     /// Where that time comes from.
     time_source: TimeSource,
     /// Whether the platform's file name marks it as late. Only Canvas does this.
     pub marked_late: bool,
-    /// The platform's number for the last submitted file, if any. Later submissions have higher numbers.
+    /// The platform's number for the last submitted file, if any. Later submissions have higher
+    /// numbers.
     pub number: u64,
     /// Whether the identifying number could have been forged by the student as part of a file name.
     pub may_be_forged: bool,
@@ -189,13 +191,13 @@ pub struct ExtractedFiles {
     pub files: Files,
     /// The workspace paths of the missing student files. The starter's stubs are used instead.
     pub missing: Vec<String>,
-    /// The workspace paths of other Rust files found next to the student files. Most belong to the kit and are never
-    /// used. Any others were added by the student and have no effect.
+    /// The workspace paths of other Rust files found next to the student files. Most belong to the
+    /// kit and are never used. Any others were added by the student and have no effect.
     pub ignored: Vec<String>,
     /// Notes for the student and the instructor.
     pub notes: Vec<String>,
-    /// Why the submission needs review before it can be graded: it contains no student files, or the missing ones may
-    /// have been unreadable.
+    /// Why the submission needs review before it can be graded: it contains no student files, or
+    /// the missing ones may have been unreadable.
     pub review_reason: Option<String>,
     /// The notes that staff should decide on.
     pub flags: Vec<Flag>,
@@ -214,10 +216,11 @@ impl ExtractedFiles {
 }
 
 impl Submission {
-    /// Creates a submission from a folder, an archive or a repository that is not part of a class. Its name becomes the
-    /// ID.
+    /// Creates a submission from a folder, an archive or a repository that is not part of a class.
+    /// Its name becomes the ID.
     pub fn from_path(path: &Path) -> Submission {
-        let file = path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+        let file =
+            path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
         let name = names::strip_archive_extension(&file);
         Submission {
             id: names::Ids::default().assign(&[name]),
@@ -238,8 +241,8 @@ impl Submission {
         }
     }
 
-    /// Returns the archive path at which the platform expects this student's feedback page; `None` if the platform does
-    /// not accept feedback pages.
+    /// Returns the archive path at which the platform expects this student's feedback page; `None`
+    /// if the platform does not accept feedback pages.
     pub fn feedback_path(&self) -> Option<String> {
         platforms::feedback_path(self.platform, &self.platform_name)
     }
@@ -247,7 +250,9 @@ impl Submission {
     /// Returns the path of a submission that can be a repository.
     fn folder(&self) -> Option<&Path> {
         match &self.pieces[..] {
-            [Piece { location: Location::Disk(path), .. }] if self.platform.uses_commits() => Some(path),
+            [Piece { location: Location::Disk(path), .. }] if self.platform.uses_commits() => {
+                Some(path)
+            }
             _ => None,
         }
     }
@@ -262,15 +267,16 @@ impl Submission {
         (self.submitted_at, self.time_source) = (Some(time), source);
     }
 
-    /// Reinterprets the submission time in this time zone. Blackboard and Brightspace report local times without a
-    /// zone, and those are initially interpreted in this machine's time zone.
+    /// Reinterprets the submission time in this time zone. Blackboard and Brightspace report local
+    /// times without a zone, and those are initially interpreted in this machine's time zone.
     ///
     /// Returns whether the submission has such a timestamp.
     pub fn set_zone(&mut self, zone: &TimeZone) -> bool {
         let has_local_times = matches!(self.platform, Platform::Blackboard | Platform::Brightspace);
         if let (true, Some(time)) = (has_local_times, self.submitted_at) {
             let local = time.to_zoned_datetime(TimeZone::system()).datetime();
-            self.submitted_at = local.to_zoned_datetime(zone.clone()).ok().map(|time| time.timestamp());
+            self.submitted_at =
+                local.to_zoned_datetime(zone.clone()).ok().map(|time| time.timestamp());
         }
         has_local_times && self.submitted_at.is_some()
     }
@@ -281,12 +287,20 @@ pub fn extract(submission: &Submission, student_files: &StudentFiles) -> Extract
     read(submission, student_files, false)
 }
 
-/// Extracts the student files and the [other sources](ExtractedFiles::sources), of which a starter has fifty times as many.
-pub fn extract_with_sources(submission: &Submission, student_files: &StudentFiles) -> ExtractedFiles {
+/// Extracts the student files and the [other sources](ExtractedFiles::sources), of which a starter
+/// has fifty times as many.
+pub fn extract_with_sources(
+    submission: &Submission,
+    student_files: &StudentFiles,
+) -> ExtractedFiles {
     read(submission, student_files, true)
 }
 
-fn read(submission: &Submission, student_files: &StudentFiles, with_sources: bool) -> ExtractedFiles {
+fn read(
+    submission: &Submission,
+    student_files: &StudentFiles,
+    with_sources: bool,
+) -> ExtractedFiles {
     let new_collector = || {
         let mut collector = unpack::collector(student_files);
         collector.kit_sources = with_sources.then(Files::new);
@@ -302,7 +316,8 @@ fn read(submission: &Submission, student_files: &StudentFiles, with_sources: boo
         collector
     };
 
-    // The attempt is read again by itself, so that the others neither fill its gaps nor use up its limits.
+    // The attempt is read again by itself, so that the others neither fill its gaps nor use up its
+    // limits.
     let collector = read_pieces(None);
     let (attempt, attempt_note) = collector.attempts.choose().unzip();
     let collector = if attempt.is_some() { read_pieces(attempt) } else { collector };
@@ -310,23 +325,31 @@ fn read(submission: &Submission, student_files: &StudentFiles, with_sources: boo
 
     let mut collector = new_collector();
     collector.only_attempt = attempt;
-    let mut extracted = match submission.folder().and_then(|path| repository::collect(path, collector)) {
-        None => checkout,
-        Some(Ok(committed)) => compare_with_checkout(choose::choose(committed, student_files), checkout),
-        Some(Err(error)) => {
-            checkout.flag(format!(
-                "No commit could be read because {error:#}. The files in the folder were used instead."
-            ));
-            checkout
-        }
-    };
+    let mut extracted =
+        match submission.folder().and_then(|path| repository::collect(path, collector)) {
+            None => checkout,
+            Some(Ok(committed)) => {
+                compare_with_checkout(choose::choose(committed, student_files), checkout)
+            }
+            Some(Err(error)) => {
+                checkout.flag(format!(
+                    "No commit could be read because {error:#}. The files in the folder were used \
+                     instead."
+                ));
+                checkout
+            }
+        };
     extracted.notes.extend(attempt_note.clone());
     ExtractedFiles { attempt_note, ..extracted }
 }
 
-fn compare_with_checkout(mut committed: ExtractedFiles, checkout: ExtractedFiles) -> ExtractedFiles {
+fn compare_with_checkout(
+    mut committed: ExtractedFiles,
+    checkout: ExtractedFiles,
+) -> ExtractedFiles {
     // A bare repository or a sparse checkout lacks files, which is not a change.
-    let changed = checkout.files.iter().filter(|(path, bytes)| committed.files.get(*path) != Some(bytes));
+    let changed =
+        checkout.files.iter().filter(|(path, bytes)| committed.files.get(*path) != Some(bytes));
     let paths: Vec<&str> = changed.map(|(path, _)| path.as_str()).collect();
     if !paths.is_empty() {
         committed.flag(format!(

@@ -17,8 +17,9 @@ pub(super) fn strip_archive_extension(name: &str) -> &str {
     archives::extension_len(name).map_or(name, |length| &name[..name.len() - length])
 }
 
-/// Returns the canonical lowercase name of a source file. Browsers and platforms append numbers to repeated uploads,
-/// and some platforms accept only text files: `Election (1).rs`, `election-2.rs`, `election.rs.txt`.
+/// Returns the canonical lowercase name of a source file. Browsers and platforms append numbers to
+/// repeated uploads, and some platforms accept only text files: `Election (1).rs`, `election-2.rs`,
+/// `election.rs.txt`.
 pub(super) fn canonical_name(name: &str) -> String {
     let name = name.to_lowercase();
     let name = if name.ends_with(".rs.txt") { &name[..name.len() - 4] } else { &name };
@@ -33,8 +34,8 @@ pub(super) fn canonical_name(name: &str) -> String {
     format!("{stem}.rs")
 }
 
-/// Splits a path in an archive into its components, and returns whether it points outside the archive. This is harmless
-/// here, because nothing is written to the path.
+/// Splits a path in an archive into its components, and returns whether it points outside the
+/// archive. This is harmless here, because nothing is written to the path.
 pub(super) fn split_path(path: &str) -> (Vec<String>, bool) {
     let path = path.replace('\\', "/");
     let mut is_outside = path.starts_with('/');
@@ -43,7 +44,9 @@ pub(super) fn split_path(path: &str) -> (Vec<String>, bool) {
         match part {
             "" | "." => {}
             ".." => is_outside = true,
-            drive if components.is_empty() && drive.len() == 2 && drive.ends_with(':') => is_outside = true,
+            drive if components.is_empty() && drive.len() == 2 && drive.ends_with(':') => {
+                is_outside = true
+            }
             part => components.push(part.to_owned()),
         }
     }
@@ -65,8 +68,7 @@ pub(super) fn display_name(name: &str) -> String {
     const MAX_SHOWN_CHARS: usize = 100;
     let sanitize_char = |ch: char| {
         // Bidirectional control characters can disguise one name as another.
-        let is_bidi_control =
-            matches!(ch, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        let is_bidi_control = matches!(ch, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
         if ch.is_control() || is_bidi_control || ch == '`' { '\u{fffd}' } else { ch }
     };
     let mut truncated: String = name.chars().take(MAX_SHOWN_CHARS).map(sanitize_char).collect();
@@ -80,7 +82,11 @@ pub(super) fn display_name(name: &str) -> String {
 pub(super) fn list(names: &BTreeSet<String>) -> String {
     const MAX_LISTED: usize = 3;
     let first = names.iter().take(MAX_LISTED).cloned().collect::<Vec<_>>().join(", ");
-    if names.len() > MAX_LISTED { format!("{first} and {} more", names.len() - MAX_LISTED) } else { first }
+    if names.len() > MAX_LISTED {
+        format!("{first} and {} more", names.len() - MAX_LISTED)
+    } else {
+        first
+    }
 }
 
 /// The IDs that are already in use.
@@ -90,7 +96,8 @@ pub(super) struct Ids {
 }
 
 impl Ids {
-    /// Assigns a new ID: the first of these words that is unused, or else the first word with a numeric suffix.
+    /// Assigns a new ID: the first of these words that is unused, or else the first word with a
+    /// numeric suffix.
     pub(super) fn assign(&mut self, words: &[&str]) -> String {
         let words: Vec<String> =
             words.iter().map(|word| to_id(word)).filter(|word| !word.is_empty()).collect();

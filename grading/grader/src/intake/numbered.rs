@@ -1,4 +1,5 @@
-//! Chooses among attempts that a submission contains as numbered folders or archives, such as `1`, `2` or `attempt-3.zip`.
+//! Chooses among attempts that a submission contains as numbered folders or archives, such as `1`,
+//! `2` or `attempt-3.zip`.
 
 use super::names;
 use std::collections::BTreeSet;
@@ -17,7 +18,8 @@ pub(super) struct NumberedAttempts {
 }
 
 impl NumberedAttempts {
-    /// Returns the attempt that counts, and a note that says so. Numbered folders next to the work itself are backups.
+    /// Returns the attempt that counts, and a note that says so. Numbered folders next to the work
+    /// itself are backups.
     pub(super) fn choose(&self) -> Option<(u64, String)> {
         let count = self.found.len();
         let latest = self.found.last()?.filter(|_| count > 1 && !self.found.contains(&None))?;
@@ -27,7 +29,9 @@ impl NumberedAttempts {
         };
         Some((
             number,
-            format!("The submission contains several attempts. Number {number}, {reason}, was graded."),
+            format!(
+                "The submission contains several attempts. Number {number}, {reason}, was graded."
+            ),
         ))
     }
 }
@@ -37,7 +41,8 @@ pub(super) fn attempt_of(path: &[String]) -> Option<u64> {
     // From the inside, because a submission's own archive may be named after the student's number.
     path.split_last()?.1.iter().rev().find_map(|name| {
         let name = names::strip_archive_extension(name).to_lowercase();
-        let (prefix, number) = name.split_at(name.find(|character: char| character.is_ascii_digit())?);
+        let (prefix, number) =
+            name.split_at(name.find(|character: char| character.is_ascii_digit())?);
         let is_attempt =
             number.len() <= 3 && PREFIXES.contains(&prefix.trim_end_matches([' ', '_', '-', '#']));
         number.parse().ok().filter(|_| is_attempt)

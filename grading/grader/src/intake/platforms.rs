@@ -36,14 +36,16 @@ pub(super) struct ParsedName {
 /// | Autolab | `alice@example.org_3_handin.zip`: address, version |
 /// | others | `alice`, `alice.zip`, `alice.git` |
 ///
-/// In every format the student's own file name comes last, so it could imitate another platform's format and contain
-/// another student's number. If several patterns match, the one that leaves the longest file name wins.
+/// In every format the student's own file name comes last, so it could imitate another platform's
+/// format and contain another student's number. If several patterns match, the one that leaves the
+/// longest file name wins.
 pub(super) fn parse(name: &str, is_folder: bool) -> ParsedName {
     let canvas = || canvas(name);
     let is_canvas_name = |parsed: &ParsedName| {
         // Canvas reduces a person's name to lower-case letters, digits and `_`.
         let person = &parsed.submitter.identifiers[0];
-        person.chars().all(|ch| ch.is_alphanumeric() || ch == '_') && *person == person.to_lowercase()
+        person.chars().all(|ch| ch.is_alphanumeric() || ch == '_')
+            && *person == person.to_lowercase()
     };
     let interpretations = [
         canvas().filter(is_canvas_name),
@@ -62,14 +64,16 @@ pub(super) fn parse(name: &str, is_folder: bool) -> ParsedName {
 }
 
 impl ParsedName {
-    /// Whether no platform has written the name. Autolab's names differ from plain ones only by their version.
+    /// Whether no platform has written the name. Autolab's names differ from plain ones only by
+    /// their version.
     pub(super) fn is_plain(&self) -> bool {
         self.platform == Platform::Plain && self.number == 0
     }
 }
 
 fn parsed_name(platform: Platform, key: &str, words: &[&str], file: &str) -> ParsedName {
-    let identity = Identity { identifiers: words.iter().map(|word| word.trim().to_owned()).collect() };
+    let identity =
+        Identity { identifiers: words.iter().map(|word| word.trim().to_owned()).collect() };
     ParsedName {
         platform,
         key: normalize(key),
@@ -87,8 +91,9 @@ fn local_timestamp(time: DateTime) -> Option<Timestamp> {
     Some(time.to_zoned_datetime(TimeZone::system()).ok()?.timestamp())
 }
 
-/// Autolab inserts the address before the last two words of the stored name. The address therefore follows the version
-/// if the hand-in's name has a `_`, and appears twice for files that older versions stored with the address.
+/// Autolab inserts the address before the last two words of the stored name. The address therefore
+/// follows the version if the hand-in's name has a `_`, and appears twice for files that older
+/// versions stored with the address.
 fn autolab(name: &str, is_folder: bool) -> Option<ParsedName> {
     let (before, rest) = name.split_once('@')?;
     let (domain, rest) = rest.split_once('_')?;
@@ -109,8 +114,9 @@ fn autolab(name: &str, is_folder: bool) -> Option<ParsedName> {
 fn moodle(name: &str) -> Option<ParsedName> {
     let (person, rest) = name.split_once("_assignsubmission_")?;
     // Moodle removes every `_` from names.
-    let (person, number) =
-        person.split_once('_').filter(|(person, number)| !person.is_empty() && is_number(number))?;
+    let (person, number) = person
+        .split_once('_')
+        .filter(|(person, number)| !person.is_empty() && is_number(number))?;
     let file = rest.split_once('_').map_or("", |(_, file)| file);
     Some(parsed_name(Platform::Moodle, number, &[person, number], file))
 }
@@ -120,9 +126,13 @@ fn blackboard(name: &str) -> Option<ParsedName> {
     let (_, login) = person.rsplit_once('_')?;
     let (time, file) = rest.split_at_checked("2026-10-01-23-59-00".len())?;
     let submitted_at = local_timestamp(DateTime::strptime("%Y-%m-%d-%H-%M-%S", time).ok()?);
-    // A login can also contain `_`, so the class list lookup considers the text before the last `_` as well.
+    // A login can also contain `_`, so the class list lookup considers the text before the last `_`
+    // as well.
     let file = file.trim_start_matches('_');
-    Some(ParsedName { submitted_at, ..parsed_name(Platform::Blackboard, login, &[login, person], file) })
+    Some(ParsedName {
+        submitted_at,
+        ..parsed_name(Platform::Blackboard, login, &[login, person], file)
+    })
 }
 
 fn brightspace(name: &str) -> Option<ParsedName> {
@@ -130,19 +140,26 @@ fn brightspace(name: &str) -> Option<ParsedName> {
     let numbers = parts.next()?;
     let person = parts.next()?;
     let time = parts.next()?;
-    let (number, _) =
-        numbers.split_once('-').filter(|(user, assignment)| is_number(user) && is_number(assignment))?;
-    // The time has no colon: `Oct 1, 2026 926 PM`. If the month name is in another language, the time remains unknown.
+    let (number, _) = numbers
+        .split_once('-')
+        .filter(|(user, assignment)| is_number(user) && is_number(assignment))?;
+    // The time has no colon: `Oct 1, 2026 926 PM`. If the month name is in another language, the
+    // time remains unknown.
     let parse_time = || {
         let (day, meridiem) = time.trim().rsplit_once(' ')?;
         let (day, clock) = day.rsplit_once(' ')?;
         let (hour, minute) = clock.split_at_checked(clock.len().checked_sub(2)?)?;
         local_timestamp(
-            DateTime::strptime("%b %d, %Y %I:%M %p", format!("{day} {hour}:{minute} {meridiem}")).ok()?,
+            DateTime::strptime("%b %d, %Y %I:%M %p", format!("{day} {hour}:{minute} {meridiem}"))
+                .ok()?,
         )
     };
-    let parsed =
-        parsed_name(Platform::Brightspace, number, &[person, number], parts.next().unwrap_or_default());
+    let parsed = parsed_name(
+        Platform::Brightspace,
+        number,
+        &[person, number],
+        parts.next().unwrap_or_default(),
+    );
     Some(ParsedName { submitted_at: parse_time(), ..parsed })
 }
 
@@ -154,7 +171,8 @@ fn canvas(name: &str) -> Option<ParsedName> {
         is_number(person) && is_number(file) && file.len() > 2
     });
     let index = positions.next()?;
-    // A second match means that either the file name or the person's name resembles Canvas's pattern.
+    // A second match means that either the file name or the person's name resembles Canvas's
+    // pattern.
     let may_be_forged = positions.next().is_some();
     let late = parts[index - 1] == "LATE" && index > 1;
     let person = parts[..index - usize::from(late)].join("_");
@@ -170,8 +188,8 @@ fn canvas(name: &str) -> Option<ParsedName> {
     })
 }
 
-/// See [`super::Submission::feedback_path`]. The student-chosen part of the name is removed, because it could refer to
-/// another student.
+/// See [`super::Submission::feedback_path`]. The student-chosen part of the name is removed,
+/// because it could refer to another student.
 pub(super) fn feedback_path(platform: Platform, name: &str) -> Option<String> {
     match platform {
         Platform::Canvas => {
@@ -202,8 +220,8 @@ fn canvas_anonymous(name: &str) -> Option<ParsedName> {
     })
 }
 
-/// The prefix and suffix that most submission names share: `lab2-` in `lab2-alice` and `lab2-bob`, `_lab2` in
-/// `alice_lab2` and `bob_lab2`.
+/// The prefix and suffix that most submission names share: `lab2-` in `lab2-alice` and `lab2-bob`,
+/// `_lab2` in `alice_lab2` and `bob_lab2`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Affixes {
     prefix: String,
@@ -217,7 +235,12 @@ impl Affixes {
             let shared = |piece: &&str| {
                 names.iter().filter(|name| has_affix(name, piece)).count() * 5 >= names.len() * 4
             };
-            pieces.into_iter().filter(shared).max_by_key(|piece| piece.len()).unwrap_or_default().to_owned()
+            pieces
+                .into_iter()
+                .filter(shared)
+                .max_by_key(|piece| piece.len())
+                .unwrap_or_default()
+                .to_owned()
         };
         let mut prefixes = BTreeSet::new();
         let mut suffixes = BTreeSet::new();

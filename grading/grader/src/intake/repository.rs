@@ -1,11 +1,13 @@
 //! Reads the files from a git repository's commits.
 //!
-//! Git reads the student's objects, but nothing else from the repository. It runs in a temporary repository that
-//! borrows those objects, so the student's configuration, hooks, filters and attributes have no effect, and git's
-//! ownership check does not reject a folder owned by another user. The commit is resolved from plain files.
+//! Git reads the student's objects, but nothing else from the repository. It runs in a temporary
+//! repository that borrows those objects, so the student's configuration, hooks, filters and
+//! attributes have no effect, and git's ownership check does not reject a folder owned by another
+//! user. The commit is resolved from plain files.
 //!
-//! Running git in the student's repository with its dangerous features disabled is not an option, because every version
-//! adds new ones. The existing crates that read repositories contain more code than this whole program.
+//! Running git in the student's repository with its dangerous features disabled is not an option,
+//! because every version adds new ones. The existing crates that read repositories contain more
+//! code than this whole program.
 
 use super::collect::{Anomaly, Collector, FileHandling, MAX_SOURCE_BYTES};
 use super::folder::{Folder, Kind};
@@ -82,7 +84,8 @@ impl Repository {
         let format = if commit.len() == 64 { "sha256" } else { "sha1" };
         let write = |name: &str, text: &str| std::fs::write(scratch.path().join(name), text);
         let settings = format!(
-            "[core]\nrepositoryformatversion = 1\nbare = true\n[extensions]\nobjectformat = {format}\n"
+            "[core]\nrepositoryformatversion = 1\nbare = true\n[extensions]\nobjectformat = \
+             {format}\n"
         );
         std::fs::create_dir(scratch.path().join("refs"))
             .and_then(|()| write("HEAD", "ref: refs/heads/none\n"))
@@ -97,7 +100,9 @@ impl Repository {
     /// Returns a git command that ignores all configuration except ours.
     fn git(&self, arguments: &[&str]) -> Command {
         let mut git = Command::new("git");
-        for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("GIT_")) {
+        for (name, _) in
+            std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("GIT_"))
+        {
             git.env_remove(name);
         }
         git.env("GIT_DIR", self.scratch.path()).env("GIT_OBJECT_DIRECTORY", &self.objects);
@@ -105,7 +110,9 @@ impl Repository {
             .env("GIT_CONFIG_GLOBAL", "/dev/null")
             .env("GIT_ATTR_NOSYSTEM", "1");
         // Git must not fetch missing objects from elsewhere or replace objects with others.
-        git.env("GIT_NO_LAZY_FETCH", "1").env("GIT_ALLOW_PROTOCOL", "").env("GIT_NO_REPLACE_OBJECTS", "1");
+        git.env("GIT_NO_LAZY_FETCH", "1")
+            .env("GIT_ALLOW_PROTOCOL", "")
+            .env("GIT_NO_REPLACE_OBJECTS", "1");
         // A small delta object can expand to a very large one.
         git.env("GIT_ALLOC_LIMIT", MAX_ALLOCATION);
         git.env("LC_ALL", "C").current_dir(self.scratch.path()).arg("--no-pager").args(arguments);
@@ -114,9 +121,11 @@ impl Repository {
     }
 
     fn start(&self, arguments: &[&str]) -> anyhow::Result<KillOnDrop> {
-        self.git(arguments).spawn().map(|child| KillOnDrop { child }).map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => anyhow!("git is not installed or not in the PATH"),
-            _ => anyhow!("git could not be started: {error}"),
+        self.git(arguments).spawn().map(|child| KillOnDrop { child }).map_err(|error| {
+            match error.kind() {
+                io::ErrorKind::NotFound => anyhow!("git is not installed or not in the PATH"),
+                _ => anyhow!("git could not be started: {error}"),
+            }
         })
     }
 
@@ -126,18 +135,25 @@ impl Repository {
 
     /// Finds a commit by its branch or by the start of its ID.
     pub(super) fn resolve(&self, name: &str) -> Option<SubmissionTime> {
-        let branch = self.branches.get(name).or_else(|| self.branches.get(&format!("origin/{name}")));
+        let branch =
+            self.branches.get(name).or_else(|| self.branches.get(&format!("origin/{name}")));
         let id = if name == "HEAD" { &self.commit } else { branch.map_or(name, String::as_str) };
         let is_id = id.bytes().all(|byte| byte.is_ascii_hexdigit());
         is_id.then(|| self.list_commits(&["--no-walk"], id).pop())?
     }
 
-    /// Returns the commits in a range that change one of these paths, newest first, without merges and upgrades of the
-    /// kit. Returns `None` if the history cannot be read.
+    /// Returns the commits in a range that change one of these paths, newest first, without merges
+    /// and upgrades of the kit. Returns `None` if the history cannot be read.
     pub(super) fn changes(&self, range: &str, pathspecs: &[String]) -> Option<Vec<Change>> {
         let upgrade = format!("--grep={}", labs::upgrade::COMMIT_MESSAGE);
-        let mut arguments =
-            vec!["log", "--max-count=2000", "--no-merges", "--no-renames", "--invert-grep", &upgrade];
+        let mut arguments = vec![
+            "log",
+            "--max-count=2000",
+            "--no-merges",
+            "--no-renames",
+            "--invert-grep",
+            &upgrade,
+        ];
         arguments.extend(["--format=%x00%H %at %ct %P", "--name-only", range, "--"]);
         arguments.extend(pathspecs.iter().map(String::as_str));
         let parse_change = |text: &str| {
@@ -155,7 +171,8 @@ impl Repository {
         Some(self.output(&arguments)?.split('\0').filter_map(parse_change).collect())
     }
 
-    /// Returns whether the files of all commits are present. A partial clone lacks those of earlier ones.
+    /// Returns whether the files of all commits are present. A partial clone lacks those of earlier
+    /// ones.
     pub(super) fn is_complete(&self) -> bool {
         self.output(&["rev-list", "--objects", "--quiet", &self.commit]).is_some()
     }
@@ -165,9 +182,12 @@ impl Repository {
         let mut git = self.start(arguments).ok()?;
         let stdout = git.child.stdout.take()?;
         let (sender, receiver) = std::sync::mpsc::channel();
-        std::thread::spawn(move || sender.send(io::read_to_string(stdout.take(MAX_GIT_FILE_BYTES))));
+        std::thread::spawn(move || {
+            sender.send(io::read_to_string(stdout.take(MAX_GIT_FILE_BYTES)))
+        });
         let text = receiver.recv_timeout(LOG_TIMEOUT).ok()?.ok()?;
-        ((text.len() as u64) < MAX_GIT_FILE_BYTES && git.child.wait().ok()?.success()).then_some(text)
+        ((text.len() as u64) < MAX_GIT_FILE_BYTES && git.child.wait().ok()?.success())
+            .then_some(text)
     }
 
     /// Returns the last commit and its ancestors, newest first.
@@ -179,21 +199,31 @@ impl Repository {
     }
 
     fn list_commits(&self, options: &[&str], commit: &str) -> Vec<SubmissionTime> {
-        let Ok(mut git) = self.start(&[&["rev-list", "--timestamp"], options, &[commit, "--"]].concat())
+        let Ok(mut git) =
+            self.start(&[&["rev-list", "--timestamp"], options, &[commit, "--"]].concat())
         else {
             return Vec::new();
         };
         let parse_commit = |line: String| {
             let (seconds, id) = line.split_once(' ')?;
             let time = Timestamp::from_second(seconds.parse().ok()?).ok()?;
-            Some(SubmissionTime { time, source: TimeSource::Commit, commit: Some(parse_commit_id(id).ok()?) })
+            Some(SubmissionTime {
+                time,
+                source: TimeSource::Commit,
+                commit: Some(parse_commit_id(id).ok()?),
+            })
         };
-        BufReader::new(git.output()).lines().map_while(Result::ok).filter_map(parse_commit).collect()
+        BufReader::new(git.output())
+            .lines()
+            .map_while(Result::ok)
+            .filter_map(parse_commit)
+            .collect()
     }
 
     /// Reads the files of a commit.
     pub(super) fn read(&self, commit: &str, collector: &mut Collector) -> anyhow::Result<()> {
-        // With `-t`, git also lists folders, so a commit that contains only nested folders still hits the limit.
+        // With `-t`, git also lists folders, so a commit that contains only nested folders still
+        // hits the limit.
         let mut listing = self.start(&["ls-tree", "-r", "-t", "-z", "--full-tree", commit])?;
         let mut lines = BufReader::new(listing.output());
         let mut blobs = Vec::new();
@@ -206,7 +236,9 @@ impl Repository {
             }
             has_entries = true;
             let line = String::from_utf8_lossy(&line);
-            let Some((fields, path)) = line.trim_end_matches('\0').split_once('\t') else { continue };
+            let Some((fields, path)) = line.trim_end_matches('\0').split_once('\t') else {
+                continue;
+            };
             let fields: Vec<&str> = fields.split(' ').collect();
             let [mode, kind, object] = fields[..] else { continue };
             match (mode, kind, collector.classify(path, 0)) {
@@ -234,7 +266,8 @@ impl Repository {
         let mut requests = git.child.stdin.take().context("git's standard input is unavailable")?;
         let mut responses = BufReader::new(git.output());
         for (object, path, handling) in blobs {
-            // Requesting one object at a time avoids a deadlock in which both sides wait for the other to read.
+            // Requesting one object at a time avoids a deadlock in which both sides wait for the
+            // other to read.
             writeln!(requests, "{object}").and_then(|()| requests.flush())?;
             let mut header = String::new();
             (&mut responses).take(200).read_line(&mut header)?;
@@ -242,14 +275,21 @@ impl Repository {
                 header.trim().rsplit_once(" blob ").and_then(|(_, size)| size.parse::<u64>().ok())
             else {
                 if *handling == FileHandling::Source {
-                    collector.reject(path, "is missing from this clone, which is partial or damaged. Clone it again without --filter.");
+                    collector.reject(
+                        path,
+                        "is missing from this clone, which is partial or damaged. Clone it again \
+                         without --filter.",
+                    );
                 }
                 continue;
             };
             let mut contents = (&mut responses).take(size);
             collector.read(*handling, path, &mut contents, 0);
-            if contents.limit() > 0 && (*handling == FileHandling::KitSource || size <= MAX_SOURCE_BYTES) {
-                // The collector has reached a limit. Skipping the rest of a file could take arbitrarily long.
+            if contents.limit() > 0
+                && (*handling == FileHandling::KitSource || size <= MAX_SOURCE_BYTES)
+            {
+                // The collector has reached a limit. Skipping the rest of a file could take
+                // arbitrarily long.
                 break;
             } else if contents.limit() > 0 {
                 bail!("a file with the same name as a student file is too large ({size} bytes)");
@@ -280,15 +320,16 @@ impl Drop for KillOnDrop {
     }
 }
 
-/// Fails if any objects are stored elsewhere (they could belong to another student) or are not regular files (git could
-/// block on them).
+/// Fails if any objects are stored elsewhere (they could belong to another student) or are not
+/// regular files (git could block on them).
 fn check_self_contained(objects: &Folder) -> anyhow::Result<()> {
     for (name, kind) in objects.entries()? {
         let inner = if kind == Kind::Folder { objects.folder(&name)?.entries()? } else { vec![] };
         for (name, kind) in inner.into_iter().chain([(name, kind)]) {
             if kind == Kind::Link || name.ends_with("alternates") {
                 bail!(
-                    "part of its history is stored in another folder (clone it without --reference or --shared)"
+                    "part of its history is stored in another folder (clone it without --reference \
+                     or --shared)"
                 );
             } else if kind == Kind::Other {
                 bail!("part of its history is neither a file nor a folder");

@@ -1,14 +1,16 @@
 //! Converts source files to UTF-8 with `\n` line endings, regardless of the editor that saved them.
 //!
-//! This never changes the meaning of the code, because the compiler itself reads `\r\n` as `\n`, even within strings.
+//! This never changes the meaning of the code, because the compiler itself reads `\r\n` as `\n`,
+//! even within strings.
 
 use std::io::Read;
 use tracecheck::text::Text;
 
 /// Returns the text of a file, and the number of the first line with invalid bytes.
 ///
-/// Such bytes are usually accented characters in comments, from an editor that saves Latin-1. The compiler would reject
-/// the whole file, so each invalid byte is replaced with `\u{fffd}`. Guessing the character would be unreliable.
+/// Such bytes are usually accented characters in comments, from an editor that saves Latin-1. The
+/// compiler would reject the whole file, so each invalid byte is replaced with `\u{fffd}`. Guessing
+/// the character would be unreliable.
 pub(crate) fn decode(bytes: &[u8]) -> (String, Option<usize>) {
     let mut text = Vec::with_capacity(bytes.len());
     // Reading from memory cannot fail.

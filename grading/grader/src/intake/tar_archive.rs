@@ -1,7 +1,7 @@
 //! Reads tar archives sequentially.
 //!
-//! The `tar` crate reads long file names into memory, regardless of the length that the archive claims. The records
-//! that contain names are therefore parsed here, up to a maximum length.
+//! The `tar` crate reads long file names into memory, regardless of the length that the archive
+//! claims. The records that contain names are therefore parsed here, up to a maximum length.
 
 use super::collect::{Anomaly, Collector, FileHandling};
 use super::names;
@@ -12,7 +12,12 @@ use tar::{Archive, Entry, EntryType, PaxExtensions};
 const MAX_RECORD_BYTES: u64 = 64 * 1024;
 
 /// Reads the archive at `path`. `depth` is the number of enclosing archives.
-pub(super) fn read_archive(collector: &mut Collector, path: &str, reader: &mut dyn Read, depth: usize) {
+pub(super) fn read_archive(
+    collector: &mut Collector,
+    path: &str,
+    reader: &mut dyn Read,
+    depth: usize,
+) {
     let mut metered = collector.metered_reader(reader);
     let result = for_each_entry(&mut metered, &mut |name, kind, entry| {
         let path = names::join_path(path, name);
@@ -21,7 +26,9 @@ pub(super) fn read_archive(collector: &mut Collector, path: &str, reader: &mut d
             (handling, EntryType::Regular | EntryType::Continuous) => {
                 collector.read(handling, &path, entry, depth + 1)
             }
-            (_, EntryType::Link | EntryType::Symlink) => collector.record_anomaly(Anomaly::Link, &path),
+            (_, EntryType::Link | EntryType::Symlink) => {
+                collector.record_anomaly(Anomaly::Link, &path)
+            }
             (_, EntryType::Directory) => {}
             _ => collector.record_anomaly(Anomaly::SpecialFile, &path),
         }
@@ -51,8 +58,9 @@ pub(super) fn for_each_entry(reader: &mut dyn Read, visit: &mut Visit<'_>) -> io
             }
             EntryType::XHeader => {
                 let record = read_record(&mut entry)?;
-                let path =
-                    PaxExtensions::new(&record).flatten().find(|extension| extension.key_bytes() == b"path");
+                let path = PaxExtensions::new(&record)
+                    .flatten()
+                    .find(|extension| extension.key_bytes() == b"path");
                 long_name = path.map(|path| path.value_bytes().to_owned()).or(long_name);
             }
             EntryType::XGlobalHeader | EntryType::GNULongLink => {}

@@ -36,10 +36,14 @@ fn read_file(collector: &mut Collector, path: &str, input: Input, depth: usize) 
     };
     match archives::detect_format(&prefix) {
         Some(ArchiveFormat::Zip) => zip_archive::read_archive(collector, path, input, depth),
-        Some(ArchiveFormat::Tar) => tar_archive::read_archive(collector, path, &mut { input }, depth),
+        Some(ArchiveFormat::Tar) => {
+            tar_archive::read_archive(collector, path, &mut { input }, depth)
+        }
         Some(ArchiveFormat::Gzip) => read_gzip(collector, path, input, depth),
-        Some(ArchiveFormat::Unsupported(format)) => collector
-            .reject(path, &format!("is {format}, which is not supported. Submit it again as a zip archive.")),
+        Some(ArchiveFormat::Unsupported(format)) => collector.reject(
+            path,
+            &format!("is {format}, which is not supported. Submit it again as a zip archive."),
+        ),
         None => match collector.classify(path, depth) {
             handling @ (FileHandling::Source
             | FileHandling::KitSource
@@ -64,11 +68,17 @@ fn read_gzip(collector: &mut Collector, path: &str, input: Input, depth: usize) 
     }
     match archives::detect_format(&prefix) {
         Some(ArchiveFormat::Tar) => {
-            tar_archive::read_archive(collector, path, &mut Cursor::new(prefix).chain(decoder), depth);
+            tar_archive::read_archive(
+                collector,
+                path,
+                &mut Cursor::new(prefix).chain(decoder),
+                depth,
+            );
         }
         // Some other compressed file, for example a trace.
         _ if is_single_gzip(path) => {}
-        _ => collector.reject(path, "is compressed, but not an archive. Submit it again as a zip archive."),
+        _ => collector
+            .reject(path, "is compressed, but not an archive. Submit it again as a zip archive."),
     }
 }
 

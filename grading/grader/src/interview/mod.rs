@@ -1,8 +1,10 @@
-//! `cargo grade interview`: generates a sheet of questions about each student's own code, for use in a short interview.
+//! `cargo grade interview`: generates a sheet of questions about each student's own code, for use
+//! in a short interview.
 //!
-//! The questions come from `cargo labs quiz`, run in a checkout of the submission with students' programs in the
-//! sandbox. Students can therefore practise with the same kind of question, and the examiner need not know the code.
-//! All students get the same number of questions of each kind, and no question is used twice.
+//! The questions come from `cargo labs quiz`, run in a checkout of the submission with students'
+//! programs in the sandbox. Students can therefore practise with the same kind of question, and the
+//! examiner need not know the code. All students get the same number of questions of each kind, and
+//! no question is used twice.
 
 mod sheet;
 mod stored_questions;
@@ -31,8 +33,8 @@ pub(crate) use stored_questions::cache_key;
 
 const TASKS: &str = include_str!("tasks.toml");
 const QUIZ_DIRS: [&str; 2] = ["labs/quiz/", "labs/mutants/"];
-/// The number of modified versions of a submission to build. This is enough for a few questions or one bug; building
-/// all versions takes three times as long.
+/// The number of modified versions of a submission to build. This is enough for a few questions or
+/// one bug; building all versions takes three times as long.
 pub(crate) const MAX_CHANGES: &str = "150";
 /// Maximum number of attempts to replace a question that another student already has.
 const MAX_TRIES: u64 = 3;
@@ -86,8 +88,8 @@ impl Question {
     }
 }
 
-/// Derives the seed for a student's questions or bug. It does not depend on other students, so later runs produce the
-/// same result.
+/// Derives the seed for a student's questions or bug. It does not depend on other students, so
+/// later runs produce the same result.
 pub(crate) fn student_seed(id: &str, seed: u64) -> u64 {
     xxhash_rust::xxh3::xxh3_64_with_seed(id.as_bytes(), seed)
 }
@@ -101,11 +103,13 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
     let part = arguments.part.to_lowercase();
     let rows = submitted_rows(&store, &arguments.student, &part)?;
     let tasks: Tasks = toml_edit::de::from_str(TASKS).expect("the tasks are validated by a test");
-    std::fs::create_dir_all(&arguments.out)
-        .map_err(|error| CliError::usage(format!("cannot create {}: {error}", arguments.out.display())))?;
+    std::fs::create_dir_all(&arguments.out).map_err(|error| {
+        CliError::usage(format!("cannot create {}: {error}", arguments.out.display()))
+    })?;
     let kit = Kit::discover()?;
     let is_released = kit.is_released(&part, store.released()?.as_deref());
-    // Questions also depend on the quiz itself, and on the reference solution that they compare the code with.
+    // Questions also depend on the quiz itself, and on the reference solution that they compare the
+    // code with.
     let quiz = labs::fingerprint::hash_files(&kit.starter, |path| {
         QUIZ_DIRS.iter().any(|folder| path.starts_with(folder))
     })?;
@@ -134,25 +138,32 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
             // The scripts of lab 4B attack the code of lab 4A.
             let topic = if part == "lab4b" { "lab4a" } else { &part };
             let questions = generator.questions(&folder, &[topic], count, seed, used_keys)?;
-            let is_correct =
-                row.student.parts[&part].results.iter().all(|result| result.status == Status::Passed);
+            let is_correct = row.student.parts[&part]
+                .results
+                .iter()
+                .all(|result| result.status == Status::Passed);
             if questions.as_ref().is_ok_and(|questions| questions.len() == count)
                 || !is_correct
                 || !RAFT_PARTS.contains(&topic)
             {
                 return Ok(questions);
             }
-            // A single step may depend on hash order or a clock. In the tests' own runs, the seed determines those.
-            Ok(generator.questions(&folder, &[topic, "--runs"], count, seed, used_keys)?.or(questions))
+            // A single step may depend on hash order or a clock. In the tests' own runs, the seed
+            // determines those.
+            Ok(generator
+                .questions(&folder, &[topic, "--runs"], count, seed, used_keys)?
+                .or(questions))
         })?;
         without_questions += usize::from(questions.is_err());
         let part_tasks: Vec<&Task> = tasks.task.iter().filter(|task| task.part == part).collect();
         let task = part_tasks.get(seed as usize % part_tasks.len().max(1)).copied();
-        let is_solution = kit.is_solution(&part, &store.load_files(&row.student.parts[&part].files)?);
+        let is_solution =
+            kit.is_solution(&part, &store.load_files(&row.student.parts[&part].files)?);
         let code = code_up_to(&kit, &store, row, &part)?;
         let sheet = Sheet { row, part: &part, questions, task, is_solution, is_released, code };
         let file = arguments.out.join(format!("{id}.html"));
-        std::fs::write(&file, sheet.html()).with_context(|| format!("cannot write {}", file.display()))?;
+        std::fs::write(&file, sheet.html())
+            .with_context(|| format!("cannot write {}", file.display()))?;
     }
     say!(
         "{} contains sheets for {} students, ready to print or read on screen.",
@@ -161,20 +172,30 @@ pub fn main(arguments: &InterviewArguments) -> Result<ExitCode, CliError> {
     );
     if without_questions > 0 {
         say!(
-            "{without_questions} of them have no questions. Their sheets explain why and suggest what to ask instead."
+            "{without_questions} of them have no questions. Their sheets explain why and suggest \
+             what to ask instead."
         );
     }
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the grades of the students who submitted this part, restricted to `students` if any are given.
+/// Returns the grades of the students who submitted this part, restricted to `students` if any are
+/// given.
 ///
 /// # Errors
 /// Returns an error if a student is unknown or nobody submitted the part.
-pub(crate) fn submitted_rows(store: &Store, students: &[String], part: &str) -> Result<Vec<Row>, CliError> {
+pub(crate) fn submitted_rows(
+    store: &Store,
+    students: &[String],
+    part: &str,
+) -> Result<Vec<Row>, CliError> {
     let mut rows: Vec<Row> = match students {
         [] => Gradebook::load(store)?.rows,
-        names => names.iter().map(|name| show::rows(store, name)).collect::<Result<Vec<_>, _>>()?.concat(),
+        names => names
+            .iter()
+            .map(|name| show::rows(store, name))
+            .collect::<Result<Vec<_>, _>>()?
+            .concat(),
     };
     rows.retain(|row| row.student.parts.contains_key(part));
     if rows.is_empty() {
@@ -185,11 +206,12 @@ pub(crate) fn submitted_rows(store: &Store, students: &[String], part: &str) -> 
     Ok(rows)
 }
 
-/// Returns the code that questions about this part can depend on: the student's files up to that part, and the kit's
-/// file that calls the functions of a Raft core.
+/// Returns the code that questions about this part can depend on: the student's files up to that
+/// part, and the kit's file that calls the functions of a Raft core.
 fn code_up_to(kit: &Kit, store: &Store, row: &Row, part: &str) -> Result<Files, CliError> {
     let mut code = store.load_graded_files(&row.student)?;
-    let parts = &kit.student_files.parts[..=kit.student_files.position(part).map_err(CliError::usage)?];
+    let parts =
+        &kit.student_files.parts[..=kit.student_files.position(part).map_err(CliError::usage)?];
     code.retain(|path, _| parts.iter().any(|part| part.files.contains(path)));
     if RAFT_PARTS.contains(&part) {
         code.retain(|path, _| path.starts_with(CORE_DIR));
@@ -220,12 +242,15 @@ impl QuizGenerator {
         cargo.args(["build", "--quiet", "--bin", "quiz", "--bin", "hunt"]).current_dir(&kit.root);
         cargo.args(programs.ends_with("release").then_some("--release"));
         if !cargo.status().map_err(targets::cargo_spawn_error)?.success() {
-            return Err(CliError::failed("cannot build the quiz program. Fix the error above first"));
+            return Err(CliError::failed(
+                "cannot build the quiz program. Fix the error above first",
+            ));
         }
         Ok(QuizGenerator { kit, programs_dir: programs })
     }
 
-    /// Creates a checkout of the submission. It replaces the previous one, so that common crates are built only once.
+    /// Creates a checkout of the submission. It replaces the previous one, so that common crates
+    /// are built only once.
     ///
     /// # Errors
     /// Returns an error if the checkout cannot be written.
@@ -247,11 +272,17 @@ impl QuizGenerator {
         Ok(folder)
     }
 
-    /// Runs `quiz` or `hunt` on the code in this folder. Programs built from that code run in the sandbox.
+    /// Runs `quiz` or `hunt` on the code in this folder. Programs built from that code run in the
+    /// sandbox.
     ///
     /// # Errors
     /// Returns an error if the program cannot be started.
-    pub(crate) fn run(&self, program: &str, arguments: &[&str], folder: &Path) -> Result<Output, CliError> {
+    pub(crate) fn run(
+        &self,
+        program: &str,
+        arguments: &[&str],
+        folder: &Path,
+    ) -> Result<Output, CliError> {
         let path = self.programs_dir.join(program).with_extension(std::env::consts::EXE_EXTENSION);
         let mut command = Command::new(&path);
         command.args(arguments).current_dir(folder).stdin(Stdio::null());
@@ -261,8 +292,8 @@ impl QuizGenerator {
             .map_err(|error| CliError::failed(format!("cannot start {}: {error}", path.display())))
     }
 
-    /// Returns questions about the submission in this folder, avoiding those in `used_keys`, or an explanation if
-    /// there are none. `topic` is the part, followed by any options for the quiz.
+    /// Returns questions about the submission in this folder, avoiding those in `used_keys`, or an
+    /// explanation if there are none. `topic` is the part, followed by any options for the quiz.
     fn questions(
         &self,
         folder: &Path,
@@ -281,8 +312,10 @@ impl QuizGenerator {
                     break;
                 }
                 // Try another question of the same kind.
-                let replacements = self.quiz(folder, topic, number + 1, 1, seed.wrapping_add(attempt))?;
-                *question = replacements.unwrap_or_default().pop().unwrap_or_else(|| question.clone());
+                let replacements =
+                    self.quiz(folder, topic, number + 1, 1, seed.wrapping_add(attempt))?;
+                *question =
+                    replacements.unwrap_or_default().pop().unwrap_or_else(|| question.clone());
             }
             used_keys.insert(question.key());
         }
@@ -298,7 +331,8 @@ impl QuizGenerator {
         count: usize,
         seed: u64,
     ) -> Result<anyhow::Result<Vec<Question>>, CliError> {
-        let [first, count, seed] = [first as u64, count as u64, seed].map(|number| number.to_string());
+        let [first, count, seed] =
+            [first as u64, count as u64, seed].map(|number| number.to_string());
         let numeric_options =
             ["--first", &first, "--count", &count, "--seed", &seed, "--changes", MAX_CHANGES];
         let reference = self.kit.root.to_string_lossy();

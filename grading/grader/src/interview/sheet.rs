@@ -18,8 +18,9 @@ details { margin-top: 8px; }
 
 /// Escapes text, and formats what is between backticks as code.
 fn render_inline_code(text: &str) -> Html {
-    let format =
-        |(index, piece)| if index % 2 == 1 { html!("<code>{}</code>", piece) } else { Html::from(piece) };
+    let format = |(index, piece)| {
+        if index % 2 == 1 { html!("<code>{}</code>", piece) } else { Html::from(piece) }
+    };
     text.split('`').enumerate().map(format).collect()
 }
 
@@ -41,25 +42,26 @@ impl Sheet<'_> {
         let member = &self.row.member;
         let title = format!("{}: questions about {}", member.name_or_id(), self.part);
         let mut body = html!(
-            "{}\n<h1>{}</h1>\n<p>Allow five to ten minutes. Show the student the questions and what \
-             precedes them, but not the answers. What counts is whether they can explain their code, not \
-             whether they guess right, so let them look at it. It is listed at the end.</p>\n",
+            "{}\n<h1>{}</h1>\n<p>Allow five to ten minutes. Show the student the questions and \
+             what precedes them, but not the answers. What counts is whether they can explain \
+             their code, not whether they guess right, so let them look at it. It is listed at the \
+             end.</p>\n",
             Html::from_static(STYLE),
             &title
         );
         body += caveats(&self.row.caveats);
         if self.is_solution && !self.is_released {
             body += html!(
-                "<p><strong>This part is identical to the reference solution, which the course has not \
-                 released.</strong> Ask the student how they arrived at it. If you did hand it out, run \
-                 <code>cargo grade release {}</code>.</p>\n",
+                "<p><strong>This part is identical to the reference solution, which the course has \
+                 not released.</strong> Ask the student how they arrived at it. If you did hand it \
+                 out, run <code>cargo grade release {}</code>.</p>\n",
                 self.part
             );
         } else if self.is_solution {
             body += html!(
-                "<p><strong>This part is the released solution.</strong> Tell the student first that you \
-                 know this, and that the questions are about that code, which they are expected to \
-                 understand.</p>\n",
+                "<p><strong>This part is the released solution.</strong> Tell the student first \
+                 that you know this, and that the questions are about that code, which they are \
+                 expected to understand.</p>\n",
             );
         }
         match &self.questions {
@@ -70,15 +72,16 @@ impl Sheet<'_> {
             }
             Err(error) => {
                 body += html!(
-                    "<p>There are no questions: {}. Ask what the student tried, and what the last failing \
-                     test reports.</p>\n",
+                    "<p>There are no questions: {}. Ask what the student tried, and what the last \
+                     failing test reports.</p>\n",
                     format!("{error:#}")
                 );
             }
         }
         if let Some(Task { task, location, risks, .. }) = self.task {
             body += html!(
-                "<section>\n<h2>A change</h2>\n<p>{} Where would you change your code, and what could break?</p>\n\
+                "<section>\n<h2>A change</h2>\n<p>{} Where would you change your code, and what \
+                 could break?</p>\n\
                  <details><summary>A good answer</summary>\n<p>{}</p>\n<p>{}</p>\n</details>\n\
                  <div class=\"room\"></div>\n</section>\n",
                 task,
@@ -96,17 +99,22 @@ impl Sheet<'_> {
         page(&title, body)
     }
 
-    /// Returns the code with line numbers, because the student's own copy may have changed since. Only the files that the
-    /// questions name are printed on paper.
+    /// Returns the code with line numbers, because the student's own copy may have changed since.
+    /// Only the files that the questions name are printed on paper.
     fn listings(&self) -> Html {
         let Ok(questions) = &self.questions else { return Html::default() };
-        let choices = questions.iter().flat_map(|question| &question.choices).map(|choice| &choice.text);
+        let choices =
+            questions.iter().flat_map(|question| &question.choices).map(|choice| &choice.text);
         let locations = questions.iter().flat_map(|question| &question.lines).chain(choices);
-        let names: Vec<&str> = locations.filter_map(|location| Some(location.rsplit_once(':')?.0)).collect();
+        let names: Vec<&str> =
+            locations.filter_map(|location| Some(location.rsplit_once(':')?.0)).collect();
         let mut html = Html::default();
         for (path, bytes) in &self.code {
-            let class =
-                if names.contains(&path.rsplit('/').next().unwrap_or(path)) { "code" } else { "screen" };
+            let class = if names.contains(&path.rsplit('/').next().unwrap_or(path)) {
+                "code"
+            } else {
+                "screen"
+            };
             html += html!("<div class=\"{}\"><h2>{}</h2>\n<pre>\n", class, path);
             for (number, line) in (1..).zip(String::from_utf8_lossy(bytes).lines()) {
                 html += html!("{:>4}  {}\n", number, line);
@@ -141,8 +149,10 @@ fn question_section(number: usize, question: &Question) -> Html {
     for choice in choices {
         html += html!("<li>{}</li>\n", render_inline_code(&choice.text));
     }
-    html +=
-        html!("</ol>\n<details><summary>Answer</summary>\n<p>Choice {} is correct.</p>\n", correct_index + 1);
+    html += html!(
+        "</ol>\n<details><summary>Answer</summary>\n<p>Choice {} is correct.</p>\n",
+        correct_index + 1
+    );
     html += render_diagram(after);
     for (number, choice) in (1..).zip(choices).filter(|(number, _)| *number != correct_index + 1) {
         html += html!("<p>{} {}</p>\n", number, render_inline_code(&choice.reason));
@@ -153,7 +163,8 @@ fn question_section(number: usize, question: &Question) -> Html {
     }
     if !test.is_empty() {
         html += html!(
-            " To see the run, use <code>cargo labs replay {} {}</code> in a checkout of the submission.",
+            " To see the run, use <code>cargo labs replay {} {}</code> in a checkout of the \
+             submission.",
             test,
             seed
         );

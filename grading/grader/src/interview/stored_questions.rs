@@ -14,8 +14,11 @@ const FOLDER: &str = "questions";
 
 /// Returns the cache key for a student's questions: the part, the submission, the kit and the seed.
 pub(crate) fn cache_key(row: &Row, part: &str, kit: &str, seed: u64) -> String {
-    let parts =
-        row.student.parts.iter().map(|(part, result)| (part.clone(), result.files.clone().into_bytes()));
+    let parts = row
+        .student
+        .parts
+        .iter()
+        .map(|(part, result)| (part.clone(), result.files.clone().into_bytes()));
     format!("{part} {} {kit} {seed}", hash(&parts.collect::<Files>()))
 }
 
@@ -43,7 +46,8 @@ impl QuestionCache<'_> {
             (key, questions)
         };
         let entries: Vec<_> = rows.iter().map(load_entry).collect();
-        let used_keys = entries.iter().filter_map(|(_, cached)| cached.as_ref()).flatten().map(Question::key);
+        let used_keys =
+            entries.iter().filter_map(|(_, cached)| cached.as_ref()).flatten().map(Question::key);
         QuestionCache { store, out, used_keys: used_keys.collect(), entries }
     }
 
@@ -52,8 +56,8 @@ impl QuestionCache<'_> {
         self.entries.iter().filter(|(_, cached)| cached.is_some()).count()
     }
 
-    /// Returns the questions for the student in this row. If there are none yet, calls `generate`, which returns either new
-    /// questions or an explanation of why there are none.
+    /// Returns the questions for the student in this row. If there are none yet, calls `generate`,
+    /// which returns either new questions or an explanation of why there are none.
     ///
     /// # Errors
     /// Returns an error if the questions cannot be created or written.
@@ -61,7 +65,9 @@ impl QuestionCache<'_> {
         &mut self,
         row: usize,
         id: &str,
-        generate: impl FnOnce(&mut BTreeSet<QuestionKey>) -> Result<anyhow::Result<Vec<Question>>, CliError>,
+        generate: impl FnOnce(
+            &mut BTreeSet<QuestionKey>,
+        ) -> Result<anyhow::Result<Vec<Question>>, CliError>,
     ) -> Result<anyhow::Result<Vec<Question>>, CliError> {
         let (key, cached) = &mut self.entries[row];
         if let Some(cached) = cached.take() {
@@ -86,11 +92,21 @@ fn load(out: &Path, id: &str, key: &str) -> Option<Vec<Question>> {
 ///
 /// # Errors
 /// Returns an error if they cannot be written.
-fn save(store: &Store, out: &Path, id: &str, key: &str, questions: &[Question]) -> Result<(), CliError> {
+fn save(
+    store: &Store,
+    out: &Path,
+    id: &str,
+    key: &str,
+    questions: &[Question],
+) -> Result<(), CliError> {
     let questions = serde_json::to_string(questions).map_err(CliError::failed)?;
     let folder = out.join(FOLDER);
-    std::fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
-    store.write(&cache_path(out, id), format!("{}\n{questions}", checksum(key, &questions)).as_bytes())
+    std::fs::create_dir_all(&folder)
+        .with_context(|| format!("cannot create {}", folder.display()))?;
+    store.write(
+        &cache_path(out, id),
+        format!("{}\n{questions}", checksum(key, &questions)).as_bytes(),
+    )
 }
 
 /// Returns the checksum that is stored on the first line of a file.
@@ -123,7 +139,10 @@ mod tests {
             .expect("the questions can be stored");
         let loaded = load(out, "alice", "lab2b 1").expect("the questions were stored");
         assert_eq!(loaded[0].text, "What next?");
-        assert!(load(out, "alice", "lab2b 2").is_none(), "questions for a different submission were loaded");
+        assert!(
+            load(out, "alice", "lab2b 2").is_none(),
+            "questions for a different submission were loaded"
+        );
         assert!(load(out, "bob", "lab2b 1").is_none());
 
         let text = std::fs::read_to_string(cache_path(out, "alice")).expect("the file exists");
@@ -133,13 +152,16 @@ mod tests {
         }
     }
 
-    /// Generates questions for a class, stopping at the first student for whom generation fails. Returns all questions
-    /// and the students who got new ones.
+    /// Generates questions for a class, stopping at the first student for whom generation fails.
+    /// Returns all questions and the students who got new ones.
     fn ask(out: &Path, stopped_at: &str) -> (Vec<String>, Vec<&'static str>) {
         let store = Store { path: out.to_owned() };
         let ids = ["alice", "bob", "carol"];
         let member_with = |id: &&str| Member { id: (*id).to_owned(), ..Member::default() };
-        let rows = ids.iter().map(|id| Row { member: member_with(id), ..Row::default() }).collect::<Vec<_>>();
+        let rows = ids
+            .iter()
+            .map(|id| Row { member: member_with(id), ..Row::default() })
+            .collect::<Vec<_>>();
         let mut cache = QuestionCache::load(&store, out, &rows, |row| row.member.id.clone());
         let mut texts = Vec::new();
         let mut new = Vec::new();
@@ -149,7 +171,8 @@ mod tests {
                     return Err(CliError::failed("the command was interrupted"));
                 }
                 new.push(id);
-                // All students have the same code here, so their questions differ only because used ones are skipped.
+                // All students have the same code here, so their questions differ only because used
+                // ones are skipped.
                 let mut questions = (0..).map(|number| question(format!("Question {number}")));
                 let question = questions
                     .find(|candidate| used_keys.insert(candidate.key()))

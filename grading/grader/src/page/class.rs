@@ -1,5 +1,5 @@
-//! The class overview page: the distribution of points, the results of each test, and the most common failures. It
-//! contains no names.
+//! The class overview page: the distribution of points, the results of each test, and the most
+//! common failures. It contains no names.
 
 use super::{caveats, page};
 use crate::grades::gradebook::Gradebook;
@@ -15,16 +15,20 @@ const MAX_CAUSES: usize = 12;
 /// Returns the page.
 pub fn class(gradebook: &Gradebook) -> String {
     // A group's submission is counted only once.
-    let mut students: Vec<&Student> =
-        gradebook.rows.iter().map(|row| &row.student).filter(|student| !student.parts.is_empty()).collect();
+    let mut students: Vec<&Student> = gradebook
+        .rows
+        .iter()
+        .map(|row| &row.student)
+        .filter(|student| !student.parts.is_empty())
+        .collect();
     students.sort_by_key(|student| &student.id);
     students.dedup_by_key(|student| &student.id);
     let students = &students[..];
     let mut body = html!("<h1>Class overview: {} submissions</h1>\n", students.len());
     body += caveats(&gradebook.caveats);
     body += html!(
-        "<p class=\"soft\">This page contains no names. Its points are those of the tests, before late penalties and \
-         adjustments.</p>\n"
+        "<p class=\"soft\">This page contains no names. Its points are those of the tests, before \
+         late penalties and adjustments.</p>\n"
     );
     for lab in labs(students.iter().copied()) {
         body += histogram(students, lab);
@@ -36,12 +40,15 @@ pub fn class(gradebook: &Gradebook) -> String {
 
 /// Returns a histogram of the points for a lab.
 fn histogram(students: &[&Student], lab: &str) -> Html {
-    let scores = students.iter().map(|student| student.points(lab)).filter(|points| points.max > 0.0);
+    let scores =
+        students.iter().map(|student| student.points(lab)).filter(|points| points.max > 0.0);
     // Ungraded points must not count as zero.
     let (points, ungraded): (Vec<_>, Vec<_>) = scores.partition(|points| points.ungraded == 0.0);
     let ungraded_note = match ungraded.len() {
         0 => Html::default(),
-        count => html!("<p class=\"soft\">{} not fully graded yet, and not included here.</p>\n", count),
+        count => {
+            html!("<p class=\"soft\">{} not fully graded yet, and not included here.</p>\n", count)
+        }
     };
     if points.is_empty() {
         return html!("<h2>{}</h2>\n{}\n", lab, ungraded_note);
@@ -103,7 +110,8 @@ fn common_failures(students: &[&Student]) -> Html {
         )
     };
     html!(
-        "<h2>Most common failures</h2>\n<table>\n<tr><th class=\"number\">students</th><th>example</th></tr>\n{}</table>\n",
+        "<h2>Most common failures</h2>\n<table>\n<tr><th \
+         class=\"number\">students</th><th>example</th></tr>\n{}</table>\n",
         causes.into_iter().take(MAX_CAUSES).map(render_row).collect::<Html>()
     )
 }
@@ -116,7 +124,7 @@ fn pass_counts(students: &[&Student]) -> Html {
     }
     let mut html = html!(
         "<h2>All tests</h2>\n<table>\n<tr><th>test</th><th class=\"number\">passed</th><th \
-        class=\"number\">failed</th><th class=\"number\">not graded</th><th></th></tr>\n",
+         class=\"number\">failed</th><th class=\"number\">not graded</th><th></th></tr>\n",
     );
     for (test, counts) in tests {
         let total = counts.iter().sum::<usize>().max(1) as f64;
@@ -127,7 +135,8 @@ fn pass_counts(students: &[&Student]) -> Html {
         });
         let cells = counts.iter().map(|count| html!("<td class=\"number\">{}</td>", count));
         html += html!(
-            "<tr><td><code>{}</code></td>{}<td><div class=\"bar\" aria-hidden=\"true\">{}</div></td></tr>\n",
+            "<tr><td><code>{}</code></td>{}<td><div class=\"bar\" \
+             aria-hidden=\"true\">{}</div></td></tr>\n",
             test,
             cells.collect::<Html>(),
             bar.collect::<Html>()

@@ -1,6 +1,7 @@
 //! HTML pages: one for each student, one for staff, and an anonymous overview of the class.
 //!
-//! Each page is a single file. All text written by students is escaped, and no script but ours can run.
+//! Each page is a single file. All text written by students is escaped, and no script but ours can
+//! run.
 
 mod class;
 mod staff;
@@ -41,8 +42,10 @@ fn page_with_script(title: &str, mut body: Html, script: Option<&'static str>) -
     }
     let page = html!(
         "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
-         <meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; style-src 'unsafe-inline'; img-src data:{}\">\n\
-         <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n<link rel=\"icon\" href=\"data:,\">\n\
+         <meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; style-src \
+         'unsafe-inline'; img-src data:{}\">\n\
+         <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n<link \
+         rel=\"icon\" href=\"data:,\">\n\
          <title>{}</title>\n<style>\n{}</style>\n</head>\n<body>\n{}</body>\n</html>\n",
         policy,
         title,

@@ -13,9 +13,13 @@ pub fn staff(gradebook: &Gradebook, links: &[String]) -> String {
     let labs = labs(rows.iter().map(|row| &row.student));
     let has_budget = rows.iter().any(|row| row.late_days.is_some());
 
-    let title = |class: &str, text: &str| html!("<th class=\"{}\"><button>{}</button></th>", class, text);
-    let numeric_titles =
-        labs.iter().copied().chain(["total", "days late"]).chain(has_budget.then_some("late days left"));
+    let title =
+        |class: &str, text: &str| html!("<th class=\"{}\"><button>{}</button></th>", class, text);
+    let numeric_titles = labs
+        .iter()
+        .copied()
+        .chain(["total", "days late"])
+        .chain(has_budget.then_some("late days left"));
     let mut titles: Html = ["student", "section"].into_iter().map(|text| title("", text)).collect();
     titles += numeric_titles.map(|text| title("number", text)).collect();
     titles += title("", "needs a decision");
@@ -25,15 +29,18 @@ pub fn staff(gradebook: &Gradebook, links: &[String]) -> String {
     for (row, link) in rows.iter().zip(links) {
         let member = &row.member;
         let points = labs.iter().chain(&[""]).map(|lab| row.points(lab));
-        let points = points
-            .map(|points| if points == Default::default() { String::new() } else { points.format_short() });
-        let days_left = row.late_days.as_ref().map_or_else(String::new, |days| days.remaining.to_string());
+        let points = points.map(|points| {
+            if points == Default::default() { String::new() } else { points.format_short() }
+        });
+        let days_left =
+            row.late_days.as_ref().map_or_else(String::new, |days| days.remaining.to_string());
         let days_late = late_days::total(member, &gradebook.rubric).to_string();
         let numbers = points.chain([days_late]).chain(has_budget.then_some(days_left));
         let decisions = decisions(row, gradebook);
         open_count += usize::from(!decisions.is_empty());
         lines += html!(
-            "<tr><td><a href=\"{}\">{}</a> <span class=\"soft\">{}</span></td><td>{}</td>{}<td>{}</td></tr>\n",
+            "<tr><td><a href=\"{}\">{}</a> <span \
+             class=\"soft\">{}</span></td><td>{}</td>{}<td>{}</td></tr>\n",
             link,
             member.name_or_id(),
             if member.name_or_id() == member.id { "" } else { &member.id },
@@ -44,10 +51,11 @@ pub fn staff(gradebook: &Gradebook, links: &[String]) -> String {
     }
 
     let body = html!(
-        "<h1>Grades for staff</h1>\n{}<p>Decisions needed: {} of {} students. Use <code>cargo grade settle</code> for \
-         ungraded tests, and <code>cargo grade choose</code> for commits and times.</p>\n<p class=\"soft\">Do not share \
-         this page. Points include hidden tests, late penalties and adjustments; ? marks ungraded tests. Click a title \
-         to sort.</p>\n<table class=\"staff\">\n<thead><tr>{}</tr></thead>\n<tbody>\n{}</tbody>\n</table>\n",
+        "<h1>Grades for staff</h1>\n{}<p>Decisions needed: {} of {} students. Use <code>cargo \
+         grade settle</code> for ungraded tests, and <code>cargo grade choose</code> for commits \
+         and times.</p>\n<p class=\"soft\">Do not share this page. Points include hidden tests, \
+         late penalties and adjustments; ? marks ungraded tests. Click a title to sort.</p>\n\
+         <table class=\"staff\">\n<thead><tr>{}</tr></thead>\n<tbody>\n{}</tbody>\n</table>\n",
         caveats(&gradebook.caveats),
         open_count,
         rows.len(),
@@ -59,15 +67,25 @@ pub fn staff(gradebook: &Gradebook, links: &[String]) -> String {
 
 fn decisions(row: &Row, gradebook: &Gradebook) -> BTreeSet<String> {
     let member = &row.member;
-    let ungraded =
-        row.student.results().filter(|result| result.status == Status::NotGraded && result.worth > 0.0);
-    let mut decisions: BTreeSet<String> = ungraded.filter_map(|result| result.reason.clone()).collect();
+    let ungraded = row
+        .student
+        .results()
+        .filter(|result| result.status == Status::NotGraded && result.worth > 0.0);
+    let mut decisions: BTreeSet<String> =
+        ungraded.filter_map(|result| result.reason.clone()).collect();
     decisions.extend([row.flag_messages(), row.range_warnings()].concat());
-    decisions.extend(row.caveats.iter().filter(|caveat| !gradebook.caveats.contains(caveat)).cloned());
+    decisions
+        .extend(row.caveats.iter().filter(|caveat| !gradebook.caveats.contains(caveat)).cloned());
     for (applies, message) in [
         (member.submission.is_none(), "Nothing was submitted."),
-        (member.late.values().any(Option::is_none), "Late by an unknown time, so nothing is deducted."),
-        (member.timing.values().any(|timing| timing.submitted.is_none()), "No submission time is known."),
+        (
+            member.late.values().any(Option::is_none),
+            "Late by an unknown time, so nothing is deducted.",
+        ),
+        (
+            member.timing.values().any(|timing| timing.submitted.is_none()),
+            "No submission time is known.",
+        ),
     ] {
         decisions.extend(applies.then(|| message.to_owned()));
     }

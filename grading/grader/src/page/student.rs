@@ -1,4 +1,5 @@
-//! A student's page: their points and, for each test that did not pass, the report that their own kit would print.
+//! A student's page: their points and, for each test that did not pass, the report that their own
+//! kit would print.
 
 use super::{caveats, page};
 use crate::grades::gradebook::Row;
@@ -21,7 +22,8 @@ pub fn student(row: &Row, has_hidden_tests: bool) -> String {
     notes.retain(|note| !row.caveats.contains(note));
     if has_hidden_tests {
         notes.push(
-            "Some tests are hidden. This page shows neither their results nor their points.".to_owned(),
+            "Some tests are hidden. This page shows neither their results nor their points."
+                .to_owned(),
         );
     }
     for note in notes {
@@ -31,7 +33,11 @@ pub fn student(row: &Row, has_hidden_tests: bool) -> String {
     let shared = shared_problems(student);
     for (index, result) in shared.iter().enumerate() {
         let count = student.results().filter(|other| is_same_problem(result, other)).count();
-        body += html!("<h2 id=\"problem-{0}\">Problem {0}, which affects {1} tests</h2>\n", index + 1, count);
+        body += html!(
+            "<h2 id=\"problem-{0}\">Problem {0}, which affects {1} tests</h2>\n",
+            index + 1,
+            count
+        );
         body += match &result.report {
             Some(report) => html!("<pre>{}</pre>\n", report),
             None => html!("<p>{}</p>\n", result.reason.as_deref().unwrap_or_default()),
@@ -40,9 +46,15 @@ pub fn student(row: &Row, has_hidden_tests: bool) -> String {
 
     let first_problem = student.first_problem().map(|result| &result.test);
     for (name, part) in &student.parts {
-        body += html!("<h2>{}: {}</h2>\n<table class=\"tests\">\n", name, row.points(name).format_long());
-        body +=
-            html!("<tr><th>test</th><th class=\"state\">result</th><th class=\"number\">points</th></tr>\n");
+        body += html!(
+            "<h2>{}: {}</h2>\n<table class=\"tests\">\n",
+            name,
+            row.points(name).format_long()
+        );
+        body += html!(
+            "<tr><th>test</th><th class=\"state\">result</th><th \
+             class=\"number\">points</th></tr>\n"
+        );
         for result in &part.results {
             let problem = shared.iter().position(|other| is_same_problem(result, other));
             body += test_row(result, problem);
@@ -52,8 +64,8 @@ pub fn student(row: &Row, has_hidden_tests: bool) -> String {
         }
         let seeds = part.conditions.seeds;
         body += html!(
-            "</table>\n<p class=\"soft\">Each test ran with seeds {} to {}, stopping at the first failure. Kit {}, \
-             sandbox {}.</p>\n",
+            "</table>\n<p class=\"soft\">Each test ran with seeds {} to {}, stopping at the first \
+             failure. Kit {}, sandbox {}.</p>\n",
             seeds.first,
             seeds.first + seeds.count - 1,
             &part.conditions.kit,
@@ -91,7 +103,8 @@ fn test_row(result: &TestResult, shared_problem: Option<usize>) -> Html {
         Status::NotGraded => format!("? of {}", format_points(result.worth)),
     };
     html!(
-        "<tr><td><code>{}</code>{}</td><td class=\"state {}\">{}</td><td class=\"number\">{}</td></tr>\n",
+        "<tr><td><code>{}</code>{}</td><td class=\"state {}\">{}</td><td \
+         class=\"number\">{}</td></tr>\n",
         &result.test,
         shared_problem
             .map(|index| html!(" <a href=\"#problem-{0}\">problem {0}</a>", index + 1))
@@ -102,7 +115,8 @@ fn test_row(result: &TestResult, shared_problem: Option<usize>) -> Html {
     )
 }
 
-/// Returns a row that explains a result. It spans all columns, because a report's table of events needs the width.
+/// Returns a row that explains a result. It spans all columns, because a report's table of events
+/// needs the width.
 fn explanation(result: &TestResult, is_expanded: bool) -> Html {
     let mut cell = Html::default();
     if result.status == Status::Passed && !result.on_reference {
@@ -110,7 +124,8 @@ fn explanation(result: &TestResult, is_expanded: bool) -> Html {
     }
     if result.on_reference {
         cell += html!(
-            "<p>This test passed with the reference Raft instead of your own, and counts as passed.</p>"
+            "<p>This test passed with the reference Raft instead of your own, and counts as \
+             passed.</p>"
         );
     }
     if let Some(reason) = &result.reason {

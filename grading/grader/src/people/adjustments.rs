@@ -1,7 +1,8 @@
 //! `adjustments.toml`: manual grade adjustments, stored with the grades. Regrading preserves them.
 //!
-//! New entries are appended, and the rest of the file is never touched. This lets people edit the file by hand, and
-//! lets two commands add adjustments concurrently. Rewriting the whole file could lose an update.
+//! New entries are appended, and the rest of the file is never touched. This lets people edit the
+//! file by hand, and lets two commands add adjustments concurrently. Rewriting the whole file could
+//! lose an update.
 
 use crate::naming;
 use anyhow::{Context, anyhow, bail};
@@ -37,7 +38,11 @@ pub struct Adjustment {
     #[serde(rename = "why")]
     pub reason: String,
     /// The date; `None` for undated manual entries.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "deserialize_date")]
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "deserialize_date"
+    )]
     pub date: Option<String>,
 }
 
@@ -93,7 +98,9 @@ fn deserialize_number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64,
     parse_points(&deserialize_text(deserializer)?).map_err(D::Error::custom)
 }
 
-fn deserialize_date<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+fn deserialize_date<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<String>, D::Error> {
     deserialize_text(deserializer).map(Some)
 }
 
@@ -125,14 +132,19 @@ impl Adjustments {
     /// # Errors
     /// Returns an error with the file name and line number if the file cannot be read or parsed.
     pub fn load(grades: &Path) -> anyhow::Result<Adjustments> {
-        let Some(path) = naming::find_file(grades, FILE)? else { return Ok(Adjustments::default()) };
+        let Some(path) = naming::find_file(grades, FILE)? else {
+            return Ok(Adjustments::default());
+        };
         let (text, _) = super::read(&path)?;
         // Text copied from a web page or chat may contain non-breaking spaces, which TOML rejects.
         let text = text.replace('\u{a0}', " ");
         toml_edit::de::from_str(&text).map_err(|error| {
             let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
             let line = 1 + before.matches('\n').count();
-            anyhow!("{FILE}, line {line}: {}", error.message().lines().collect::<Vec<_>>().join(", "))
+            anyhow!(
+                "{FILE}, line {line}: {}",
+                error.message().lines().collect::<Vec<_>>().join(", ")
+            )
         })
     }
 
@@ -141,15 +153,16 @@ impl Adjustments {
         self.entries.iter().filter(move |adjustment| adjustment.id.eq_ignore_ascii_case(id))
     }
 
-    /// Appends an adjustment to the file in the grades folder, unless an identical one exists. The date defaults to
-    /// today.
+    /// Appends an adjustment to the file in the grades folder, unless an identical one exists. The
+    /// date defaults to today.
     ///
     /// # Errors
     /// Returns an error if the file cannot be parsed or written.
     pub fn append(grades: &Path, new: Adjustment) -> anyhow::Result<AppendOutcome> {
         let existing = Adjustments::load(grades)?;
         let is_same = |adjustment: &&Adjustment| {
-            Adjustment { date: None, ..(*adjustment).clone() } == Adjustment { date: None, ..new.clone() }
+            Adjustment { date: None, ..(*adjustment).clone() }
+                == Adjustment { date: None, ..new.clone() }
         };
         if let Some(adjustment) = existing.entries.iter().find(is_same) {
             return Ok(AppendOutcome::Duplicate(adjustment.clone()));
@@ -162,15 +175,18 @@ impl Adjustments {
         }
         let today = || jiff::ZonedDateTime::now().date().to_string();
         let new = Adjustment { date: Some(new.date.unwrap_or_else(today)), ..new };
-        let entry = toml_edit::ser::to_string(&new).with_context(|| format!("cannot write {FILE}"))?;
+        let entry =
+            toml_edit::ser::to_string(&new).with_context(|| format!("cannot write {FILE}"))?;
         let prefix = match old.last() {
             None => FILE_HEADER,
             Some(b'\n') => "",
             Some(_) => "\n",
         };
         let text = format!("{prefix}\n[[adjustment]]\n{entry}");
-        let mut file = OpenOptions::new().create(true).append(true).open(&path).map_err(io_error)?;
-        // A single write keeps concurrent entries from interleaving. If the disk is full, the partial entry is removed.
+        let mut file =
+            OpenOptions::new().create(true).append(true).open(&path).map_err(io_error)?;
+        // A single write keeps concurrent entries from interleaving. If the disk is full, the
+        // partial entry is removed.
         if let Err(error) = file.write_all(text.as_bytes()).and_then(|()| file.sync_all()) {
             let _ = file.set_len(old.len() as u64);
             return Err(io_error(error));
@@ -186,5 +202,7 @@ impl Adjustments {
 pub fn parse_points(text: &str) -> anyhow::Result<f64> {
     let number = text.trim().replace('−', "-").replace(',', ".").parse::<f64>();
     let points = number.ok().filter(|points| points.is_finite() && points.abs() < 100_000.0);
-    points.with_context(|| format!("invalid points `{text}`; expected a number, for example +5 or -2.5"))
+    points.with_context(|| {
+        format!("invalid points `{text}`; expected a number, for example +5 or -2.5")
+    })
 }

@@ -3,13 +3,15 @@
 use anyhow::{Context, bail};
 use unicode_normalization::UnicodeNormalization;
 
-/// Strips invisible content from a cell: unusual spaces, control characters, and the markers in `="00123"` and
-/// `'00123`, which keep numbers as text.
+/// Strips invisible content from a cell: unusual spaces, control characters, and the markers in
+/// `="00123"` and `'00123`, which keep numbers as text.
 pub(super) fn clean(cell: &str) -> String {
     let is_visible = |ch: &char| {
         // Zero-width joiners are legitimate in emojis and, in some languages, in names.
-        let invisible =
-            matches!(ch, '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{feff}');
+        let invisible = matches!(
+            ch,
+            '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{feff}'
+        );
         ch.is_whitespace() || !(ch.is_control() || invisible)
     };
     let cell: String = cell.nfc().filter(is_visible).collect();
@@ -20,12 +22,12 @@ pub(super) fn clean(cell: &str) -> String {
     quoted.or(without_apostrophe).map(str::to_owned).unwrap_or(cell)
 }
 
-/// Parses an ID or login. Returns an empty string for the placeholders that spreadsheets and platforms use for missing
-/// values.
+/// Parses an ID or login. Returns an empty string for the placeholders that spreadsheets and
+/// platforms use for missing values.
 ///
 /// # Errors
-/// Returns an error if a spreadsheet has rounded a long number and lost digits. The message is meant to follow a prefix
-/// such as `line 7: `.
+/// Returns an error if a spreadsheet has rounded a long number and lost digits. The message is
+/// meant to follow a prefix such as `line 7: `.
 pub(super) fn parse_id(cell: &str) -> anyhow::Result<String> {
     const MISSING_VALUES: [&str; 5] = ["n/a", "N/A", "NaN", "-", "--"];
     if MISSING_VALUES.contains(&cell) || cell.starts_with('#') {
@@ -54,9 +56,12 @@ pub(super) fn parse_id(cell: &str) -> anyhow::Result<String> {
         let (integer, rest) = number.split_once(['.', ',']).unwrap_or((number, ""));
         // If the number of digits matches the exponent, no precision was lost.
         return match exponent.parse::<usize>() {
-            Ok(exponent) if exponent == rest.len() && integer.len() == 1 => Ok(format!("{integer}{rest}")),
+            Ok(exponent) if exponent == rest.len() && integer.len() == 1 => {
+                Ok(format!("{integer}{rest}"))
+            }
             _ => bail!(
-                "a spreadsheet has rounded the number {cell}. Format the column as text, and enter the number again"
+                "a spreadsheet has rounded the number {cell}. Format the column as text, and enter \
+                 the number again"
             ),
         };
     }
@@ -67,7 +72,8 @@ pub(super) fn parse_id(cell: &str) -> anyhow::Result<String> {
 fn strip_thousands_separators(cell: &str) -> Option<String> {
     let separator = cell.chars().find(|ch| !ch.is_ascii_digit())?;
     let groups: Vec<&str> = cell.split(separator).collect();
-    let is_full_group = |group: &&str| group.len() == 3 && group.bytes().all(|byte| byte.is_ascii_digit());
+    let is_full_group =
+        |group: &&str| group.len() == 3 && group.bytes().all(|byte| byte.is_ascii_digit());
     let (first, others) = groups.split_first()?;
     let has_valid_start = (1..=3).contains(&first.len()) && !first.starts_with('0');
     (" ,.'’".contains(separator) && has_valid_start && others.iter().all(is_full_group))
@@ -77,15 +83,20 @@ fn strip_thousands_separators(cell: &str) -> Option<String> {
 /// Parses a number of days.
 ///
 /// # Errors
-/// Returns an error if the cell does not contain a number of days. The message is meant to follow a prefix such as
-/// `line 7: `.
+/// Returns an error if the cell does not contain a number of days. The message is meant to follow a
+/// prefix such as `line 7: `.
 pub(super) fn parse_days(cell: &str) -> anyhow::Result<f64> {
     let lower = deunicode::deunicode(cell).to_lowercase();
-    let number =
-        ["days", "day", "d"].iter().find_map(|unit| lower.strip_suffix(unit)).unwrap_or(&lower).trim();
+    let number = ["days", "day", "d"]
+        .iter()
+        .find_map(|unit| lower.strip_suffix(unit))
+        .unwrap_or(&lower)
+        .trim();
     if ["", "-", "--", "n/a", "na", "nan", "none"].contains(&number) {
         return Ok(0.0);
     }
     let days = number.replace(',', ".").parse().ok().filter(|days| (0.0..=366.0).contains(days));
-    days.with_context(|| format!("invalid number of extra days `{cell}`; expected a number, for example 2"))
+    days.with_context(|| {
+        format!("invalid number of extra days `{cell}`; expected a number, for example 2")
+    })
 }

@@ -20,8 +20,8 @@ pub struct Person {
     pub email: String,
     /// The person's section; empty if none.
     pub section: String,
-    /// The team that the person submits with. Empty if there is none, or if it is unclear which of several groups is
-    /// the team.
+    /// The team that the person submits with. Empty if there is none, or if it is unclear which of
+    /// several groups is the team.
     pub group: String,
     /// The person's extension for every lab, in days.
     pub extra_days: f64,
@@ -69,7 +69,8 @@ impl ClassList {
     /// Reads the file, with the teams, the time zone and the late days of this rubric.
     ///
     /// # Errors
-    /// Returns an error if the file cannot be read or parsed. The message names the file and line, and says what to do.
+    /// Returns an error if the file cannot be read or parsed. The message names the file and line,
+    /// and says what to do.
     pub fn load(path: &Path, rubric: &Rubric) -> anyhow::Result<ClassList> {
         let (text, name) = super::read(path)?;
         let result = ClassList::parse_with_lines(&text, Some(rubric));
@@ -87,20 +88,24 @@ impl ClassList {
         ClassList::parse_with_lines(text, Some(&Rubric::default())).map(|(roster, _)| roster)
     }
 
-    /// Like [`ClassList::parse`], but also returns each person's line number. Without a rubric, deadlines are not read.
+    /// Like [`ClassList::parse`], but also returns each person's line number. Without a rubric,
+    /// deadlines are not read.
     pub(crate) fn parse_with_lines(
         text: &str,
         rubric: Option<&Rubric>,
     ) -> anyhow::Result<(ClassList, Vec<u64>)> {
         let table = Table::read(text)?;
         let teams = rubric.and_then(|rubric| rubric.teams.as_deref());
-        let deadlines = rubric.map(|rubric| DeadlineColumns::find(&table.titles, &table.rows, rubric));
+        let deadlines =
+            rubric.map(|rubric| DeadlineColumns::find(&table.titles, &table.rows, rubric));
         let deadlines = deadlines.transpose().with_context(|| format!(", line {}", table.line))?;
         let semicolons = table.delimiter == b';';
         let teams_known = teams.is_some();
         let mut roster = ClassList { semicolons, teams_known, ..ClassList::default() };
         let mut lines: Vec<u64> = Vec::new();
-        roster.notes.extend(table.columns.notes.iter().map(|note| format!(", line {}: {note}", table.line)));
+        roster.notes.extend(
+            table.columns.notes.iter().map(|note| format!(", line {}: {note}", table.line)),
+        );
         roster.deadline_notes.extend(deadlines.iter().flat_map(|columns| &columns.notes).cloned());
         let mut staff_count = 0;
         let mut roles = BTreeSet::new();
@@ -121,11 +126,16 @@ impl ClassList {
                 .iter()
                 .try_for_each(|columns| columns.apply(row, &mut person))
                 .map_err(with_line_number)?;
-            match roster.people.iter().position(|other| other.id.to_lowercase() == person.id.to_lowercase()) {
+            match roster
+                .people
+                .iter()
+                .position(|other| other.id.to_lowercase() == person.id.to_lowercase())
+            {
                 Some(index) if roster.people[index] == person => {}
                 Some(index) => {
                     bail!(
-                        ", line {line}: {} also appears on line {} with different data. Delete one of the lines",
+                        ", line {line}: {} also appears on line {} with different data. Delete one \
+                         of the lines",
                         person.id,
                         lines[index]
                     );
@@ -137,14 +147,17 @@ impl ClassList {
             }
         }
         if staff_count > 0 {
-            let people =
-                if staff_count == 1 { "1 person".to_owned() } else { format!("{staff_count} people") };
+            let people = if staff_count == 1 {
+                "1 person".to_owned()
+            } else {
+                format!("{staff_count} people")
+            };
             roster.notes.push(format!(": skipped {people} with a staff role"));
         }
         roster.notes.extend(roles.iter().map(|role| {
             format!(
-                ": unknown role `{role}`; people with this role count as students. If they are staff, \
-                delete their lines"
+                ": unknown role `{role}`; people with this role count as students. If they are \
+                 staff, delete their lines"
             )
         }));
         let team_notes = teams::assign(&mut roster.people, table.columns.has_group_lists(), teams);
@@ -178,13 +191,17 @@ impl Table {
         let text = &text.replace("\r\n", "\n").replace('\r', "\n");
         // Excel reads and writes a `sep=;` line that specifies the delimiter.
         let first_line = text.lines().next().unwrap_or_default().trim();
-        let declared_delimiter = first_line.strip_prefix("sep=").and_then(|rest| rest.bytes().next());
+        let declared_delimiter =
+            first_line.strip_prefix("sep=").and_then(|rest| rest.bytes().next());
         let mut best: Option<Table> = None;
         let mut first_error = None;
-        for delimiter in declared_delimiter.map_or(DELIMITERS.to_vec(), |delimiter| vec![delimiter]) {
+        for delimiter in declared_delimiter.map_or(DELIMITERS.to_vec(), |delimiter| vec![delimiter])
+        {
             match Table::split(text, delimiter) {
                 Ok(Some(table))
-                    if best.as_ref().is_none_or(|best| table.columns.count() > best.columns.count()) =>
+                    if best
+                        .as_ref()
+                        .is_none_or(|best| table.columns.count() > best.columns.count()) =>
                 {
                     best = Some(table);
                 }
@@ -193,14 +210,15 @@ impl Table {
             }
         }
         match (best, first_error) {
-            // Ignore an error from one delimiter if another delimiter produces a table with several known columns.
+            // Ignore an error from one delimiter if another delimiter produces a table with several
+            // known columns.
             (Some(table), None) => Ok(table),
             (Some(table), Some(_)) if table.columns.count() > 1 => Ok(table),
             (_, Some(reason)) => Err(reason),
             (None, None) => {
                 bail!(
-                    " has no column names. Start it with a line such as `id,name,email,section,group,extra \
-                 days`"
+                    " has no column names. Start it with a line such as \
+                     `id,name,email,section,group,extra days`"
                 )
             }
         }
@@ -212,15 +230,19 @@ impl Table {
             .flexible(true)
             .has_headers(false)
             .from_reader(text.as_bytes());
-        let mut rows =
-            reader.records().collect::<Result<Vec<_>, _>>().map_err(|error| anyhow!(": {error}"))?;
-        // A quoted cell may contain line breaks. If it also contains delimiters after a line break, the closing quote
-        // is missing.
-        let has_unclosed_quote =
-            |cell: &str| cell.split_once('\n').is_some_and(|(_, rest)| rest.contains(char::from(delimiter)));
+        let mut rows = reader
+            .records()
+            .collect::<Result<Vec<_>, _>>()
+            .map_err(|error| anyhow!(": {error}"))?;
+        // A quoted cell may contain line breaks. If it also contains delimiters after a line break,
+        // the closing quote is missing.
+        let has_unclosed_quote = |cell: &str| {
+            cell.split_once('\n').is_some_and(|(_, rest)| rest.contains(char::from(delimiter)))
+        };
         let count_known_columns = |row: &StringRecord| {
-            columns::read(row)
-                .map_or(usize::MAX, |columns| if columns.identifies_people() { columns.count() } else { 0 })
+            columns::read(row).map_or(usize::MAX, |columns| {
+                if columns.identifies_people() { columns.count() } else { 0 }
+            })
         };
         // The header is the first row with two known column names, or else the first row with one.
         let top = &rows[..rows.len().min(MAX_ROWS_ABOVE_TITLES)];
@@ -234,13 +256,20 @@ impl Table {
         let titles = rows.drain(..=index).next_back().unwrap_or_default();
         if let Some(row) = rows.iter().find(|row| row.iter().any(has_unclosed_quote)) {
             let line = row.position().map_or(0, csv::Position::line);
-            bail!(", line {line}: missing closing quote. Delete the opening quote or add the closing one");
+            bail!(
+                ", line {line}: missing closing quote. Delete the opening quote or add the closing \
+                 one"
+            );
         }
         Ok(Some(Table { delimiter, columns, line, titles, rows }))
     }
 }
 
-fn parse_person(columns: &Columns, row: &StringRecord, is_last: bool) -> anyhow::Result<Option<Person>> {
+fn parse_person(
+    columns: &Columns,
+    row: &StringRecord,
+    is_last: bool,
+) -> anyhow::Result<Option<Person>> {
     let cell = |field| columns.first_cell(field, row);
     let mut names = Vec::new();
     let mut literal_ids = Vec::new();
@@ -259,8 +288,10 @@ fn parse_person(columns: &Columns, row: &StringRecord, is_last: bool) -> anyhow:
         _ => name,
     };
     let login = email.split('@').next().unwrap_or_default().to_owned();
-    let id =
-        names.first().cloned().or_else(|| [login, name.clone()].into_iter().find(|word| !word.is_empty()));
+    let id = names
+        .first()
+        .cloned()
+        .or_else(|| [login, name.clone()].into_iter().find(|word| !word.is_empty()));
     let Some(id) = id.filter(|id| !fuzzy_key(id).is_empty()) else { return Ok(None) };
     let label = if name.is_empty() { &id } else { &name };
     let is_summary = email.is_empty()

@@ -22,8 +22,8 @@ pub(super) enum Field {
     ExtraDays,
 }
 
-/// Column names without spaces and punctuation, least ambiguous first. They include the headers used by Canvas, Moodle,
-/// Gradescope, Brightspace, GitHub Classroom and Classroom 50.
+/// Column names without spaces and punctuation, least ambiguous first. They include the headers
+/// used by Canvas, Moodle, Gradescope, Brightspace, GitHub Classroom and Classroom 50.
 const SPELLINGS: [(Field, &[&str]); 10] = [
     (
         Field::Id,
@@ -65,16 +65,22 @@ const SPELLINGS: [(Field, &[&str]); 10] = [
     (Field::First, &["firstname", "givenname", "forename", "first", "vorname"]),
     (Field::Last, &["lastname", "surname", "familyname", "last", "nachname"]),
     (Field::Section, &["section", "sections", "tutorial", "recitation"]),
-    (Field::Group, &["group", "groupname", "team", "teamname", "gruppe", "groups", "gruppen", "teams"]),
+    (
+        Field::Group,
+        &["group", "groupname", "team", "teamname", "gruppe", "groups", "gruppen", "teams"],
+    ),
     (Field::Role, &["role", "roles", "courserole", "rolle", "rollen"]),
-    (Field::ExtraDays, &["extradays", "extraday", "extensiondays", "extension", "extra", "extratime"]),
+    (
+        Field::ExtraDays,
+        &["extradays", "extraday", "extensiondays", "extension", "extra", "extratime"],
+    ),
 ];
 
 /// The columns of a table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Columns {
-    /// The recognized columns: the kind of data, the rank of the name, and the index. The least ambiguous names come
-    /// first.
+    /// The recognized columns: the kind of data, the rank of the name, and the index. The least
+    /// ambiguous names come first.
     recognized: Vec<(Field, usize, usize)>,
     /// The number of further columns that are recognized elsewhere.
     other_count: usize,
@@ -98,7 +104,9 @@ impl Columns {
     /// Returns whether the group column's header implies several groups per cell.
     pub(super) fn has_group_lists(&self) -> bool {
         const FIRST_PLURAL_RANK: usize = 5;
-        self.recognized.iter().any(|(field, rank, _)| *field == Field::Group && *rank >= FIRST_PLURAL_RANK)
+        self.recognized
+            .iter()
+            .any(|(field, rank, _)| *field == Field::Group && *rank >= FIRST_PLURAL_RANK)
     }
 
     /// Returns the non-empty cells of a row with this kind of data.
@@ -108,7 +116,9 @@ impl Columns {
         row: &'a StringRecord,
     ) -> impl Iterator<Item = String> + 'a {
         let columns = self.recognized.iter().filter(move |(kind, ..)| *kind == field);
-        columns.filter_map(|(_, _, column)| row.get(*column).map(clean)).filter(|cell| !cell.is_empty())
+        columns
+            .filter_map(|(_, _, column)| row.get(*column).map(clean))
+            .filter(|cell| !cell.is_empty())
     }
 
     /// Returns the first non-empty cell with this kind of data, or an empty string.
@@ -138,14 +148,15 @@ pub(super) fn read(row: &StringRecord) -> anyhow::Result<Columns> {
     }
     columns.recognized.sort_by_key(|(_, rank, column)| (*rank, *column));
     for (index, (field, rank, column)) in columns.recognized.iter().enumerate() {
-        // A person can have several IDs and logins, any of which may identify a submission. All other columns must be
-        // unique.
+        // A person can have several IDs and logins, any of which may identify a submission. All
+        // other columns must be unique.
         let is_repeatable = matches!(field, Field::Id | Field::Login);
         let other = columns.recognized[..index]
             .iter()
             .find(|(kind, other, _)| kind == field && (!is_repeatable || other == rank));
         if let Some((_, _, other)) = other {
-            let [first, second] = [other, column].map(|column| clean(row.get(*column).unwrap_or_default()));
+            let [first, second] =
+                [other, column].map(|column| clean(row.get(*column).unwrap_or_default()));
             let problem = if first == second {
                 format!("there are two columns named `{first}`")
             } else {
@@ -155,14 +166,16 @@ pub(super) fn read(row: &StringRecord) -> anyhow::Result<Columns> {
         }
     }
     for cell in unknown_titles {
-        let missing =
-            SPELLINGS.iter().filter(|(field, _)| columns.recognized.iter().all(|(kind, ..)| kind != field));
+        let missing = SPELLINGS
+            .iter()
+            .filter(|(field, _)| columns.recognized.iter().all(|(kind, ..)| kind != field));
         let names: Vec<String> = missing.map(|(_, words)| words[0].to_owned()).collect();
         if let Some(suggestion) = suggest::nearest(&fuzzy_key(cell), &names).first() {
             let suggestion = if suggestion == "extradays" { "extra days" } else { suggestion };
-            columns
-                .notes
-                .push(format!("ignoring the unknown column `{}`; did you mean `{suggestion}`?", clean(cell)));
+            columns.notes.push(format!(
+                "ignoring the unknown column `{}`; did you mean `{suggestion}`?",
+                clean(cell)
+            ));
         }
     }
     Ok(columns)

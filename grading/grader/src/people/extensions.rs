@@ -1,4 +1,5 @@
-//! The columns of a class list that concern deadlines: extensions, and a student's own budget of late days.
+//! The columns of a class list that concern deadlines: extensions, and a student's own budget of
+//! late days.
 //!
 //! Invariant: a column that looks like one of these is either read or named as unused.
 
@@ -81,7 +82,10 @@ const KEYWORD_PREFIXES: [&str; 12] = [
 ];
 /// The words that a title may consist of, with the words by which its meaning is recognized.
 const VOCABULARY: [(&str, &[&str]); 8] = [
-    ("extension", &["extensions", "extension", "extended", "extend", "fristverlangerung", "verlangerung"]),
+    (
+        "extension",
+        &["extensions", "extension", "extended", "extend", "fristverlangerung", "verlangerung"],
+    ),
     ("extra", &["extra", "additional", "bonus"]),
     ("date", &["deadline", "due", "until", "date", "frist"]),
     ("day", &["days", "day", "tage"]),
@@ -109,12 +113,19 @@ const VOCABULARY: [(&str, &[&str]); 8] = [
 
 /// Splits a title without spaces and punctuation into the lab that it names and the rest.
 fn split_scope(key: &str) -> (String, Vec<String>) {
-    let Some((before, rest)) = key.split_once("lab") else { return (String::new(), vec![key.to_owned()]) };
-    let (number, after) = rest.split_at(rest.find(|ch: char| !ch.is_ascii_digit()).unwrap_or(rest.len()));
+    let Some((before, rest)) = key.split_once("lab") else {
+        return (String::new(), vec![key.to_owned()]);
+    };
+    let (number, after) =
+        rest.split_at(rest.find(|ch: char| !ch.is_ascii_digit()).unwrap_or(rest.len()));
     // The letter after the number names a part, unless it begins the next word.
-    let suffix_len =
-        usize::from(words(after).is_none() && after.starts_with(|ch: char| ch.is_ascii_lowercase()));
-    (format!("lab{number}{}", &after[..suffix_len]), vec![before.to_owned(), after[suffix_len..].to_owned()])
+    let suffix_len = usize::from(
+        words(after).is_none() && after.starts_with(|ch: char| ch.is_ascii_lowercase()),
+    );
+    (
+        format!("lab{number}{}", &after[..suffix_len]),
+        vec![before.to_owned(), after[suffix_len..].to_owned()],
+    )
 }
 
 /// Returns the kinds of the words that a text consists of.
@@ -133,11 +144,13 @@ fn words(text: &str) -> Option<Vec<&'static str>> {
 /// Returns the lab that a title names, and what the column holds.
 fn interpret(title: &str, has_budget: bool) -> Option<(String, Meaning)> {
     const MAX_TITLE_BYTES: usize = 80;
-    let (scope, texts) = split_scope(&Some(fuzzy_key(title)).filter(|key| key.len() <= MAX_TITLE_BYTES)?);
+    let (scope, texts) =
+        split_scope(&Some(fuzzy_key(title)).filter(|key| key.len() <= MAX_TITLE_BYTES)?);
     let kinds = texts.iter().map(|text| words(text)).collect::<Option<Vec<_>>>()?.concat();
     let has_kind = |kind| kinds.contains(&kind);
-    let is_budget =
-        scope.is_empty() && has_kind("day") && (has_kind("budget") || (has_kind("late") && has_budget));
+    let is_budget = scope.is_empty()
+        && has_kind("day")
+        && (has_kind("budget") || (has_kind("late") && has_budget));
     let meaning = match () {
         () if scope == "lab" => return None,
         () if is_budget && !has_kind("extension") && has_kind("extra") => Meaning::ExtraBudget,
@@ -146,7 +159,10 @@ fn interpret(title: &str, has_budget: bool) -> Option<(String, Meaning)> {
         () if has_kind("extension") && has_kind("day") => Meaning::Days,
         () if has_kind("date") && !has_kind("late") => Meaning::Date,
         // Without a budget in the rubric, `late days` are days that are not late.
-        () if has_kind("extension") || has_kind("extra") || (has_kind("late") && has_kind("day")) => {
+        () if has_kind("extension")
+            || has_kind("extra")
+            || (has_kind("late") && has_kind("day")) =>
+        {
             Meaning::Days
         }
         () => return None,
@@ -161,12 +177,14 @@ pub(super) fn is_about_deadlines(title: &str) -> bool {
 fn looks_relevant(title: &str) -> bool {
     let title = deunicode::deunicode(title).to_lowercase();
     let mut words = title.split(|ch: char| !ch.is_ascii_alphabetic());
-    words
-        .any(|word| KEYWORD_PREFIXES.iter().any(|hint| word.starts_with(hint)) && !word.starts_with("latest"))
+    words.any(|word| {
+        KEYWORD_PREFIXES.iter().any(|hint| word.starts_with(hint)) && !word.starts_with("latest")
+    })
 }
 
 impl DeadlineColumns {
-    /// Finds the columns. Their cells must be readable: a dropped extension would cost a student points.
+    /// Finds the columns. Their cells must be readable: a dropped extension would cost a student
+    /// points.
     pub(super) fn find(
         titles: &StringRecord,
         rows: &[StringRecord],
@@ -174,33 +192,41 @@ impl DeadlineColumns {
     ) -> anyhow::Result<DeadlineColumns> {
         let zone = rubric.time_zone();
         let course_budget = rubric.late_days.unwrap_or(0);
-        let mut columns =
-            DeadlineColumns { columns: Vec::new(), zone, order: None, course_budget, notes: Vec::new() };
+        let mut columns = DeadlineColumns {
+            columns: Vec::new(),
+            zone,
+            order: None,
+            course_budget,
+            notes: Vec::new(),
+        };
         for (index, title) in titles.iter().map(clean).enumerate() {
-            let column = interpret(&title, rubric.late_days.is_some()).map(|(scope, meaning)| Column {
-                index,
-                title: title.clone(),
-                scope,
-                meaning,
-            });
+            let column = interpret(&title, rubric.late_days.is_some())
+                .map(|(scope, meaning)| Column { index, title: title.clone(), scope, meaning });
             match column {
                 Some(column) => {
-                    let is_same = |other: &&Column| other.scope == column.scope && other.meaning == column.meaning;
-                    if let Some(Column { title: other, .. }) = columns.columns.iter().find(is_same) {
-                        bail!("the columns `{other}` and `{title}` have the same meaning. Rename or delete one");
+                    let is_same = |other: &&Column| {
+                        other.scope == column.scope && other.meaning == column.meaning
+                    };
+                    if let Some(Column { title: other, .. }) = columns.columns.iter().find(is_same)
+                    {
+                        bail!(
+                            "the columns `{other}` and `{title}` have the same meaning. Rename or \
+                             delete one"
+                        );
                     }
                     columns.notes.push(column.describe(rubric));
                     columns.columns.push(column);
                 }
                 None if looks_relevant(&title) => columns.notes.push(format!(
-                    "the column `{title}` is not used. For extensions, name it `extra days`, `lab2 extension (hours)` or \
-                     `lab2 deadline`, and enter numbers or dates"
+                    "the column `{title}` is not used. For extensions, name it `extra days`, `lab2 \
+                     extension (hours)` or `lab2 deadline`, and enter numbers or dates"
                 )),
                 None => {}
             }
         }
-        let cells =
-            rows.iter().flat_map(|row| columns.columns.iter().filter_map(|column| row.get(column.index)));
+        let cells = rows
+            .iter()
+            .flat_map(|row| columns.columns.iter().filter_map(|column| row.get(column.index)));
         columns.order = dates::Order::shown_by(cells);
         Ok(columns)
     }
@@ -209,7 +235,10 @@ impl DeadlineColumns {
     pub(super) fn apply(&self, row: &StringRecord, person: &mut Person) -> anyhow::Result<()> {
         for column in &self.columns {
             if let Err(error) = self.read(column, row, person) {
-                bail!("{error:#}. If the column `{}` is not about deadlines, rename it", column.title);
+                bail!(
+                    "{error:#}. If the column `{}` is not about deadlines, rename it",
+                    column.title
+                );
             }
         }
         Ok(())
@@ -222,8 +251,9 @@ impl DeadlineColumns {
         }
         if let Meaning::Budget | Meaning::ExtraBudget = column.meaning {
             let days = parse_days(&cell).ok().filter(|days| days.fract() == 0.0);
-            let days = days
-                .with_context(|| format!("invalid number of late days `{cell}`; expected a whole number"))?;
+            let days = days.with_context(|| {
+                format!("invalid number of late days `{cell}`; expected a whole number")
+            })?;
             let base = if column.meaning == Meaning::Budget {
                 0
             } else {
@@ -233,7 +263,9 @@ impl DeadlineColumns {
             return Ok(());
         }
         match self.length(column.meaning, &cell)? {
-            Length::Days(days) if column.scope.is_empty() => person.extra_days = person.extra_days.max(days),
+            Length::Days(days) if column.scope.is_empty() => {
+                person.extra_days = person.extra_days.max(days)
+            }
             length => person.extensions.push(Extension { scope: column.scope.clone(), length }),
         }
         Ok(())
@@ -242,7 +274,8 @@ impl DeadlineColumns {
     /// Reads a cell. Its own unit takes precedence over the column's.
     fn length(&self, meaning: Meaning, cell: &str) -> anyhow::Result<Length> {
         let lower = deunicode::deunicode(cell).to_lowercase();
-        let hours_text = ["hours", "hour", "hrs", "h"].iter().find_map(|unit| lower.strip_suffix(unit));
+        let hours_text =
+            ["hours", "hour", "hrs", "h"].iter().find_map(|unit| lower.strip_suffix(unit));
         let is_number = !lower.ends_with(char::is_alphabetic);
         let hours = hours_text.or((meaning == Meaning::Hours && is_number).then_some(&lower));
         let hours = hours.and_then(|number| number.trim().replace(',', ".").parse().ok());
@@ -256,14 +289,19 @@ impl DeadlineColumns {
             (_, Err(_)) if meaning == Meaning::Hours => {
                 bail!("invalid number of hours `{cell}`; expected a number such as 36")
             }
-            (Err(error), Err(_)) if meaning == Meaning::Days && !cell.contains(['/', ':']) => Err(error),
-            (_, Err(cause)) => bail!("invalid date `{cell}`: {cause}. Write it as 2026-10-06 23:59"),
+            (Err(error), Err(_)) if meaning == Meaning::Days && !cell.contains(['/', ':']) => {
+                Err(error)
+            }
+            (_, Err(cause)) => {
+                bail!("invalid date `{cell}`: {cause}. Write it as 2026-10-06 23:59")
+            }
         }
     }
 }
 
 fn is_empty(cell: &str) -> bool {
-    ["", "-", "--", "n/a", "na", "nan", "none"].contains(&deunicode::deunicode(cell).to_lowercase().as_str())
+    ["", "-", "--", "n/a", "na", "nan", "none"]
+        .contains(&deunicode::deunicode(cell).to_lowercase().as_str())
 }
 
 impl Column {
@@ -277,7 +315,8 @@ impl Column {
             Meaning::Budget => "each student's own number of late days for the term".to_owned(),
             Meaning::ExtraBudget => "late days in addition to the course's".to_owned(),
         };
-        let has_deadline = scope.is_empty() || rubric.deadlines.keys().any(|part| covers(scope, part));
+        let has_deadline =
+            scope.is_empty() || rubric.deadlines.keys().any(|part| covers(scope, part));
         let unused_note =
             if has_deadline { "" } else { ", but is not used: the rubric has no deadline for it" };
         format!("the column `{title}` is read as {description}{unused_note}")
@@ -289,7 +328,8 @@ fn covers(scope: &str, part: &str) -> bool {
 }
 
 impl Person {
-    /// Returns when a part is due for this person, without the grace period. Of several extensions, the longest counts.
+    /// Returns when a part is due for this person, without the grace period. Of several extensions,
+    /// the longest counts.
     pub fn deadline(&self, part: &str, deadline: Timestamp, zone: &TimeZone) -> Timestamp {
         let end = |length| match length {
             Length::Days(days) => add_days(zone, deadline, days),

@@ -1,5 +1,5 @@
-//! Reproduces how each platform encodes person and group names in file names, based on its source code and
-//! documentation.
+//! Reproduces how each platform encodes person and group names in file names, based on its source
+//! code and documentation.
 
 use crate::intake::Platform;
 use crate::naming::normalize;
@@ -9,9 +9,11 @@ use unicode_normalization::char::is_combining_mark;
 /// Returns a name as a platform writes it in file names, normalized for comparison.
 pub(crate) fn file_name_form(platform: Platform, name: &str) -> String {
     let sanitized: String = match platform {
-        // `sanitize_file_name` in Canvas's `content_zipper.rb` removes everything except Ruby's `[[:word:]]`.
+        // `sanitize_file_name` in Canvas's `content_zipper.rb` removes everything except Ruby's
+        // `[[:word:]]`.
         Platform::Canvas => {
-            let is_word_char = |ch: &char| ch.is_alphanumeric() || is_combining_mark(*ch) || *ch == '_';
+            let is_word_char =
+                |ch: &char| ch.is_alphanumeric() || is_combining_mark(*ch) || *ch == '_';
             name.nfc().filter(is_word_char).collect()
         }
         // `download_submissions`, and `clean_param` with PARAM_FILE.

@@ -48,23 +48,27 @@ impl fmt::Display for Lateness {
         let Some(delay) = self.delay else {
             return write!(f, "late; the platform does not report by how much");
         };
-        let pluralize =
-            |number: i64, unit: &str| format!("{number} {unit}{}", if number == 1 { "" } else { "s" });
+        let pluralize = |number: i64, unit: &str| {
+            format!("{number} {unit}{}", if number == 1 { "" } else { "s" })
+        };
         let minutes = delay.as_secs() / 60;
         match (minutes / 1440, minutes / 60 % 24, minutes % 60) {
             (0, 0, 0) => write!(f, "less than a minute late"),
             (0, 0, minutes) => write!(f, "{} late", pluralize(minutes, "minute")),
             (0, hours, _) => write!(f, "{} late", pluralize(hours, "hour")),
             (days, 0, _) => write!(f, "{} late", pluralize(days, "day")),
-            (days, hours, _) => write!(f, "{} and {} late", pluralize(days, "day"), pluralize(hours, "hour")),
+            (days, hours, _) => {
+                write!(f, "{} and {} late", pluralize(days, "day"), pluralize(hours, "hour"))
+            }
         }
     }
 }
 
-/// The penalty for each day or partial day after the deadline: `10% a day` or `10% a day, at least 50%`.
+/// The penalty for each day or partial day after the deadline: `10% a day` or
+/// `10% a day, at least 50%`.
 ///
-/// This is Canvas's late policy: the percentage refers to the possible points, and the penalty never reduces a grade
-/// below the minimum percentage.
+/// This is Canvas's late policy: the percentage refers to the possible points, and the penalty
+/// never reduces a grade below the minimum percentage.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct LateRule {
@@ -92,7 +96,8 @@ impl FromStr for LateRule {
         };
         let parse = || {
             let lower = text.to_lowercase();
-            let (percent_per_day, min_percent) = lower.split_once(',').unwrap_or((&lower, "at least 0%"));
+            let (percent_per_day, min_percent) =
+                lower.split_once(',').unwrap_or((&lower, "at least 0%"));
             let percent_per_day = ["a day", "per day", "/day", "/ day"]
                 .iter()
                 .find_map(|unit| percent_per_day.trim().strip_suffix(unit))?;

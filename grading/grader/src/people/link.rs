@@ -22,17 +22,19 @@ pub struct MatchedClass {
 pub struct MatchedStudent {
     /// The student.
     pub person: Person,
-    /// The ID of the submission that counts for this student, either their own or their group's; `None` if there is
-    /// none.
+    /// The ID of the submission that counts for this student, either their own or their group's;
+    /// `None` if there is none.
     pub submission: Option<String>,
 }
 
-/// Finds each student's submission. Without a class list, the class consists of everyone who submitted.
+/// Finds each student's submission. Without a class list, the class consists of everyone who
+/// submitted.
 pub fn link(roster: Option<&ClassList>, submissions: &[Submission]) -> MatchedClass {
     let Some(roster) = roster else { return link_without_list(submissions) };
     let index = Index::new(&roster.people);
     let mut matches = MatchedClass::default();
-    // The flag is true if the student submitted it personally, and false if another group member did.
+    // The flag is true if the student submitted it personally, and false if another group member
+    // did.
     let mut by_person: BTreeMap<usize, Vec<(&Submission, bool)>> = BTreeMap::new();
     let submitters = owners(&index, roster, submissions, &mut matches.notes);
     let groups: Vec<String> = roster.people.iter().map(|person| normalize(&person.group)).collect();
@@ -54,11 +56,13 @@ pub fn link(roster: Option<&ClassList>, submissions: &[Submission]) -> MatchedCl
     let mut reported = BTreeSet::new();
     for (index, person) in roster.people.iter().enumerate() {
         let mut candidates = by_person.remove(&index).unwrap_or_default();
-        candidates
-            .sort_by_key(|(submission, _)| (submission.submitted_at, submission.number, &submission.id));
+        candidates.sort_by_key(|(submission, _)| {
+            (submission.submitted_at, submission.number, &submission.id)
+        });
         let mut last = candidates.pop();
         if let (Some((newest, _)), false) = (last, candidates.is_empty()) {
-            let others: Vec<&str> = candidates.iter().map(|(submission, _)| submission.id.as_str()).collect();
+            let others: Vec<&str> =
+                candidates.iter().map(|(submission, _)| submission.id.as_str()).collect();
             let is_earlier = |(submission, _): &(&Submission, bool)| match (
                 submission.submitted_at,
                 newest.submitted_at,
@@ -70,16 +74,20 @@ pub fn link(roster: Option<&ClassList>, submissions: &[Submission]) -> MatchedCl
             let reason = if candidates.iter().all(is_earlier) {
                 format!("{id} was submitted last, so it counts")
             } else {
-                let own_submission =
-                    last.into_iter().chain(candidates.iter().rev().copied()).find(|(_, is_own)| *is_own);
+                let own_submission = last
+                    .into_iter()
+                    .chain(candidates.iter().rev().copied())
+                    .find(|(_, is_own)| *is_own);
                 last = own_submission.or(last);
                 format!(
-                    "it is unclear which was submitted last. Students who submitted are graded on their own \
-                     submission, and the rest on {id}"
+                    "it is unclear which was submitted last. Students who submitted are graded on \
+                     their own submission, and the rest on {id}"
                 )
             };
-            let message =
-                format!("{} and {id} belong to the same student or group: {reason}.", others.join(", "));
+            let message = format!(
+                "{} and {id} belong to the same student or group: {reason}.",
+                others.join(", ")
+            );
             // One note is enough for a whole group.
             if reported.insert(message.clone()) {
                 matches.notes.push(message);
@@ -106,31 +114,38 @@ pub fn link(roster: Option<&ClassList>, submissions: &[Submission]) -> MatchedCl
     matches
 }
 
-/// Returns the groups that may not be teams: a platform's placeholder for "no group", or a lab section. Their members
-/// do not share submissions until the instructor has specified which groups are teams.
+/// Returns the groups that may not be teams: a platform's placeholder for "no group", or a lab
+/// section. Their members do not share submissions until the instructor has specified which groups
+/// are teams.
 fn find_uncertain_teams(
     groups: &[String],
     owners: &[BTreeSet<usize>],
     roster: &ClassList,
     notes: &mut Vec<String>,
 ) -> BTreeSet<String> {
-    /// The instructor must check groups that are larger than this or have too many separate submissions.
+    /// The instructor must check groups that are larger than this or have too many separate
+    /// submissions.
     const MAX_TEAM_MEMBERS: usize = 10;
     const MAX_SEPARATE_SUBMISSIONS: usize = 2;
     let mut uncertain_teams = BTreeSet::new();
-    let distinct_groups: BTreeSet<&String> = groups.iter().filter(|group| !group.is_empty()).collect();
+    let distinct_groups: BTreeSet<&String> =
+        groups.iter().filter(|group| !group.is_empty()).collect();
     for group in distinct_groups.into_iter().filter(|_| !roster.teams_known) {
-        let members: Vec<usize> = (0..groups.len()).filter(|index| groups[*index] == *group).collect();
-        let separate_count =
-            members.iter().filter(|index| owners.iter().any(|owners| owners.iter().eq([*index]))).count();
+        let members: Vec<usize> =
+            (0..groups.len()).filter(|index| groups[*index] == *group).collect();
+        let separate_count = members
+            .iter()
+            .filter(|index| owners.iter().any(|owners| owners.iter().eq([*index])))
+            .count();
         if separate_count > MAX_SEPARATE_SUBMISSIONS
             || (separate_count > 0 && members.len() > MAX_TEAM_MEMBERS)
         {
             let name = &roster.people[members[0]].group;
             notes.push(format!(
-                "It is unclear whether `{name}` is a team: {separate_count} of its {} members submitted separately. For now, \
-                 each of them is graded on their own submission. If it is a team, add `teams = \"{name}\"` to \
-                 rubric.toml; if not, clear these cells in the class list.",
+                "It is unclear whether `{name}` is a team: {separate_count} of its {} members \
+                 submitted separately. For now, each of them is graded on their own submission. If \
+                 it is a team, add `teams = \"{name}\"` to rubric.toml; if not, clear these cells \
+                 in the class list.",
                 members.len()
             ));
             uncertain_teams.insert(group.clone());
@@ -147,8 +162,10 @@ fn owners(
     notes: &mut Vec<String>,
 ) -> Vec<BTreeSet<usize>> {
     let full_name_of = |submission: &Submission| {
-        let has_prefix =
-            matches!(submission.platform, Platform::Plain | Platform::GitHub | Platform::Blackboard);
+        let has_prefix = matches!(
+            submission.platform,
+            Platform::Plain | Platform::GitHub | Platform::Blackboard
+        );
         submission
             .submitters
             .first()
@@ -159,7 +176,8 @@ fn owners(
     let names: Vec<String> = submissions.iter().filter_map(full_name_of).collect();
     let prefix = index.common_prefix(names.iter());
     let match_after_prefix = |submission: &Submission| {
-        let login = normalize(&full_name_of(submission)?).strip_prefix(prefix.as_ref()?)?.to_owned();
+        let login =
+            normalize(&full_name_of(submission)?).strip_prefix(prefix.as_ref()?)?.to_owned();
         index.by_id(&login).filter(|people| people.len() == 1).cloned()
     };
     let mut all_owners = Vec::new();
@@ -167,22 +185,27 @@ fn owners(
         let mut owners = BTreeSet::new();
         for identity in &submission.submitters {
             let people = index.find(submission.platform, identity).and_then(|people| {
-                // A number in a student-chosen file name is trusted only if the preceding name belongs to the same
-                // person.
-                let name = Identity { identifiers: identity.identifiers.iter().take(1).cloned().collect() };
+                // A number in a student-chosen file name is trusted only if the preceding name
+                // belongs to the same person.
+                let name = Identity {
+                    identifiers: identity.identifiers.iter().take(1).cloned().collect(),
+                };
                 let is_known = !submission.may_be_forged
                     || index.find(submission.platform, &name).as_ref() == Ok(&people);
                 if is_known { Ok(people) } else { Err(people) }
             });
-            let people = people.or_else(|candidates| match_after_prefix(submission).ok_or(candidates));
+            let people =
+                people.or_else(|candidates| match_after_prefix(submission).ok_or(candidates));
             match people {
                 Ok(people) => owners.extend(people),
                 Err(candidates) => {
-                    let names: Vec<String> =
-                        candidates.iter().map(|index| roster.people[*index].display_name()).collect();
+                    let names: Vec<String> = candidates
+                        .iter()
+                        .map(|index| roster.people[*index].display_name())
+                        .collect();
                     notes.push(format!(
-                        "{} may belong to {}, so it does not count yet. To assign it, enter `{}` in the \
-                         student's `login` column.",
+                        "{} may belong to {}, so it does not count yet. To assign it, enter `{}` \
+                         in the student's `login` column.",
                         submission.id,
                         names.join(" or "),
                         identity.identifiers.first().unwrap_or(&submission.id)
@@ -196,8 +219,8 @@ fn owners(
     all_owners
 }
 
-/// Unassigns submissions whose owner is ambiguous because two people share a name. Platforms tell such people apart by
-/// number, but the class list may contain only one of them.
+/// Unassigns submissions whose owner is ambiguous because two people share a name. Platforms tell
+/// such people apart by number, but the class list may contain only one of them.
 fn unassign_namesakes(
     index: &Index,
     roster: &ClassList,
@@ -205,28 +228,30 @@ fn unassign_namesakes(
     owners: &mut [BTreeSet<usize>],
     notes: &mut Vec<String>,
 ) {
-    let number = |index: &usize| match (submissions[*index].platform, &submissions[*index].submitters[..]) {
-        (Platform::Canvas | Platform::Moodle | Platform::Brightspace, [identity]) => {
-            identity.identifiers.get(1)
-        }
-        _ => None,
-    };
+    let number =
+        |index: &usize| match (submissions[*index].platform, &submissions[*index].submitters[..]) {
+            (Platform::Canvas | Platform::Moodle | Platform::Brightspace, [identity]) => {
+                identity.identifiers.get(1)
+            }
+            _ => None,
+        };
     for (person, entry) in roster.people.iter().enumerate() {
         let claims: Vec<usize> = (0..owners.len())
             .filter(|index| owners[*index].iter().eq([&person]) && number(index).is_some())
             .collect();
         let is_confirmed =
             |position: &usize| number(position).and_then(|number| index.by_id(number)).is_some();
-        let (confirmed, others): (Vec<usize>, Vec<usize>) = claims.into_iter().partition(is_confirmed);
+        let (confirmed, others): (Vec<usize>, Vec<usize>) =
+            claims.into_iter().partition(is_confirmed);
         if others.is_empty() || confirmed.len() + others.len() < 2 {
             continue;
         }
         let ids: Vec<&str> = others.iter().map(|index| submissions[*index].id.as_str()).collect();
         let example = number(&others[0]).map_or("", String::as_str);
         notes.push(format!(
-            "{} may belong to {} or to another person with the same name, so it does not count yet. To \
-             assign it, enter the platform's number, for example `{example}`, in the student's `login` \
-             column.",
+            "{} may belong to {} or to another person with the same name, so it does not count \
+             yet. To assign it, enter the platform's number, for example `{example}`, in the \
+             student's `login` column.",
             ids.join(" and "),
             entry.display_name()
         ));
@@ -245,8 +270,12 @@ fn link_without_list(submissions: &[Submission]) -> MatchedClass {
             let email = word(|word| word.contains('@'));
             let name = word(|word| word.contains(' '));
             // The submission's ID is derived from the first member of a group.
-            let alternative_id =
-                email.split('@').next().filter(|login| !login.is_empty()).unwrap_or(&name).to_owned();
+            let alternative_id = email
+                .split('@')
+                .next()
+                .filter(|login| !login.is_empty())
+                .unwrap_or(&name)
+                .to_owned();
             let is_free = !alternative_id.is_empty()
                 && submissions.iter().all(|submission| submission.id != alternative_id);
             let id = match number {
@@ -254,7 +283,8 @@ fn link_without_list(submissions: &[Submission]) -> MatchedClass {
                 _ if is_free => alternative_id,
                 _ => format!("{}-{}", submission.id, number + 1),
             };
-            // Canvas uses the same number in its gradebook. Moodle's number is only valid for this assignment.
+            // Canvas uses the same number in its gradebook. Moodle's number is only valid for this
+            // assignment.
             let numbers = identity.identifiers.iter().skip(1);
             let is_known = submission.platform == Platform::Canvas && !submission.may_be_forged;
             let numbers = numbers.filter(|_| is_known);

@@ -1,11 +1,12 @@
 //! Reads the instructor's configuration for students and points.
 //!
-//! There are five sources, all optional: `class.csv` lists the class ([`ClassList`]), and [`link`] finds each student's
-//! submission; `rubric.toml` changes points, seeds, limits and deadlines ([`Rubric`]); `adjustments.toml` contains
-//! manual adjustments ([`Adjustments`]); `times.csv` says when students handed in ([`Times`]).
+//! There are five sources, all optional: `class.csv` lists the class ([`ClassList`]), and [`link`]
+//! finds each student's submission; `rubric.toml` changes points, seeds, limits and deadlines
+//! ([`Rubric`]); `adjustments.toml` contains manual adjustments ([`Adjustments`]); `times.csv` says
+//! when students handed in ([`Times`]).
 //!
-//! Invariant: invalid input is reported, never guessed at. Each error gives the line number and says what to write
-//! instead.
+//! Invariant: invalid input is reported, never guessed at. Each error gives the line number and
+//! says what to write instead.
 
 mod adjustments;
 mod cells;

@@ -3,7 +3,8 @@
 use crate::naming::fuzzy_key;
 
 /// Role names that platforms use for students.
-const STUDENT_ROLES: [&str; 6] = ["student", "students", "learner", "learners", "participant", "member"];
+const STUDENT_ROLES: [&str; 6] =
+    ["student", "students", "learner", "learners", "participant", "member"];
 /// Role names that platforms use for staff.
 const STAFF_ROLES: [&str; 33] = [
     "instructor",
@@ -45,7 +46,8 @@ const STAFF_ROLES: [&str; 33] = [
 pub(super) fn is_student(role: &str) -> Option<bool> {
     let roles: Vec<String> =
         role.split([',', ';', '/', '|']).map(fuzzy_key).filter(|role| !role.is_empty()).collect();
-    let has_any_role = |known_roles: &[&str]| roles.iter().any(|role| known_roles.contains(&role.as_str()));
+    let has_any_role =
+        |known_roles: &[&str]| roles.iter().any(|role| known_roles.contains(&role.as_str()));
     match () {
         () if roles.is_empty() || has_any_role(&STUDENT_ROLES) => Some(true),
         () if has_any_role(&STAFF_ROLES) => Some(false),

@@ -30,20 +30,26 @@ use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Tests may have been renamed since a rubric was stored.
-fn current_points<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, f64>, D::Error> {
+fn current_points<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<BTreeMap<String, f64>, D::Error> {
     let points = BTreeMap::<String, f64>::deserialize(deserializer)?;
     Ok(points.iter().map(|(name, points)| (current_name(name).to_owned(), *points)).collect())
 }
 
 fn current_names<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeSet<String>, D::Error> {
-    Ok(Vec::<String>::deserialize(deserializer)?.iter().map(|name| current_name(name).to_owned()).collect())
+    Ok(Vec::<String>::deserialize(deserializer)?
+        .iter()
+        .map(|name| current_name(name).to_owned())
+        .collect())
 }
 
 /// A course's grading rules. Unspecified settings keep their defaults.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Rubric {
-    /// The points for each test, by name. Points set for whole parts have already been distributed over their tests.
+    /// The points for each test, by name. Points set for whole parts have already been distributed
+    /// over their tests.
     #[serde(deserialize_with = "current_points")]
     pub points: BTreeMap<String, f64>,
     /// The number of runs per test.
@@ -57,7 +63,8 @@ pub struct Rubric {
     pub minutes: Option<u64>,
     /// The memory limit in megabytes.
     pub megabytes: Option<u64>,
-    /// The cap on a part's score, as a fraction of its points, if its tests show that acknowledged data can be lost.
+    /// The cap on a part's score, as a fraction of its points, if its tests show that acknowledged
+    /// data can be lost.
     pub data_loss: Option<f64>,
     /// The deadlines, by part.
     pub deadlines: BTreeMap<String, Timestamp>,
@@ -74,8 +81,8 @@ pub struct Rubric {
     pub teams: Option<String>,
     /// The course's time zone, for example `Europe/Berlin`; `None` for this machine's time zone.
     pub zone: Option<String>,
-    /// Whether the course's spreadsheets use semicolon delimiters and decimal commas. This is inferred from the class
-    /// list.
+    /// Whether the course's spreadsheets use semicolon delimiters and decimal commas. This is
+    /// inferred from the class list.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub semicolons: bool,
     /// Notes about ambiguous settings.
@@ -84,10 +91,13 @@ pub struct Rubric {
 }
 
 impl Rubric {
-    /// Returns the course's time zone, which defines its day boundaries and is used to interpret the platforms' local
-    /// times.
+    /// Returns the course's time zone, which defines its day boundaries and is used to interpret
+    /// the platforms' local times.
     pub fn time_zone(&self) -> TimeZone {
-        self.zone.as_ref().and_then(|name| TimeZone::get(name).ok()).unwrap_or_else(TimeZone::system)
+        self.zone
+            .as_ref()
+            .and_then(|name| TimeZone::get(name).ok())
+            .unwrap_or_else(TimeZone::system)
     }
 
     /// Returns a test's point value.
@@ -96,13 +106,14 @@ impl Rubric {
     }
 }
 
-/// Distributes a part's points among the tests that have no explicit value, in proportion to their default points. Each
-/// share is a multiple of 0.01, and the shares add up exactly.
+/// Distributes a part's points among the tests that have no explicit value, in proportion to their
+/// default points. Each share is a multiple of 0.01, and the shares add up exactly.
 pub(super) fn distribute_points(points: f64, tests: &[&Listed]) -> Vec<(String, f64)> {
     let total: u32 = tests.iter().map(|test| test.points).sum();
     let hundredths = (points * 100.0).round();
     let mut cumulative_points = 0;
-    let hundredths_for = |count: u32| (hundredths * f64::from(count) / f64::from(total.max(1))).round();
+    let hundredths_for =
+        |count: u32| (hundredths * f64::from(count) / f64::from(total.max(1))).round();
     let share_of = |test: &&Listed| {
         let from = hundredths_for(cumulative_points);
         cumulative_points += test.points;

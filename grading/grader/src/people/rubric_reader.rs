@@ -41,11 +41,12 @@ impl Rubric {
     /// Reads the file. `known_tests` are the course's tests, in course order.
     ///
     /// # Errors
-    /// Returns an error if the file cannot be read or parsed. The message names the file and line, and says what to
-    /// write instead.
+    /// Returns an error if the file cannot be read or parsed. The message names the file and line,
+    /// and says what to write instead.
     pub fn load(path: &Path, known_tests: &[Listed]) -> anyhow::Result<Rubric> {
         let (text, name) = super::read(path)?;
-        let mut rubric = Rubric::parse(&text, known_tests).map_err(|error| anyhow!("{name}, {error:#}"))?;
+        let mut rubric =
+            Rubric::parse(&text, known_tests).map_err(|error| anyhow!("{name}, {error:#}"))?;
         rubric.notes.iter_mut().for_each(|note| *note = format!("{name}, {note}"));
         Ok(rubric)
     }
@@ -78,7 +79,8 @@ fn read(text: &str, tests: &[Listed]) -> anyhow::Result<Rubric> {
         rubric.zone = Some(parse_zone(item).map_err(with_line_number)?);
     }
     for (key, item) in document.as_table() {
-        read_setting(&mut rubric, key, item, document.as_table(), &names).map_err(with_line_number)?;
+        read_setting(&mut rubric, key, item, document.as_table(), &names)
+            .map_err(with_line_number)?;
     }
     Ok(rubric)
 }
@@ -98,7 +100,8 @@ fn read_setting(
             let text = item.as_str().ok_or_else(|| {
                 invalid_value(item, "expected a string, for example `late = \"10% a day\"`")
             })?;
-            rubric.late = Some(text.parse().map_err(|error| invalid_value(item, &format!("{error:#}")))?);
+            rubric.late =
+                Some(text.parse().map_err(|error| invalid_value(item, &format!("{error:#}")))?);
         }
         "late-days" => rubric.late_days = Some(parse_count(item, "late-days", 4)?),
         "teams" => {
@@ -135,7 +138,8 @@ fn read_deadlines(rubric: &mut Rubric, item: &Item, names: &Names<'_>) -> ParseR
     let mut entries: Vec<_> = table.iter().collect();
     entries.sort_by_key(|(name, _)| names.is_part(name));
     for (name, item) in entries {
-        let parts: Vec<&String> = names.parts.iter().filter(|part| matches_part_or_lab(part, name)).collect();
+        let parts: Vec<&String> =
+            names.parts.iter().filter(|part| matches_part_or_lab(part, name)).collect();
         if parts.is_empty() {
             return Err(unknown_name("part", name, &names.parts, item.span()));
         }
@@ -168,15 +172,18 @@ fn read_limits(rubric: &mut Rubric, item: &Item) -> ParseResult<()> {
     Ok(())
 }
 
-/// Reads the `[points]` table. Tests take precedence over parts, and parts over labs, regardless of their order.
+/// Reads the `[points]` table. Tests take precedence over parts, and parts over labs, regardless of
+/// their order.
 fn read_points(rubric: &mut Rubric, item: &Item, names: &Names<'_>) -> ParseResult<()> {
     let expected = "expected a table: write `[points]` above lines such as `lab2b = 40`";
     let table = item.as_table_like().ok_or_else(|| invalid_value(item, expected))?;
     let mut parts = Vec::new();
     for (name, item) in table.iter() {
         let parse_string = || item.as_str()?.trim().parse().ok();
-        let number =
-            item.as_float().or_else(|| item.as_integer().map(|number| number as f64)).or_else(parse_string);
+        let number = item
+            .as_float()
+            .or_else(|| item.as_integer().map(|number| number as f64))
+            .or_else(parse_string);
         let points = number.filter(|points| (0.0..=100_000.0).contains(points));
         let points = points.ok_or_else(|| {
             invalid_value(item, &format!("expected a number of points, for example `{name} = 10`"))
@@ -197,7 +204,8 @@ fn read_points(rubric: &mut Rubric, item: &Item, names: &Names<'_>) -> ParseResu
         let assigned = (assigned * 100.0).round() / 100.0;
         if assigned > points || (others.is_empty() && assigned < points) {
             let message = format!(
-                "{part} is worth {points} points, but its tests add up to {assigned}. Change one of them"
+                "{part} is worth {points} points, but its tests add up to {assigned}. Change one \
+                 of them"
             );
             return Err(SettingError(span, message));
         }
@@ -227,10 +235,13 @@ impl<'a> Names<'a> {
         let matches: Vec<&Listed> = self
             .tests
             .iter()
-            .filter(|test| matches_part_or_lab(&test.part, name) || test.name == scenario::current_name(name))
+            .filter(|test| {
+                matches_part_or_lab(&test.part, name) || test.name == scenario::current_name(name)
+            })
             .collect();
         if matches.is_empty() {
-            let names = self.parts.iter().cloned().chain(self.tests.iter().map(|test| test.name.clone()));
+            let names =
+                self.parts.iter().cloned().chain(self.tests.iter().map(|test| test.name.clone()));
             return Err(unknown_name("part or test", name, &names.collect::<Vec<_>>(), span));
         }
         Ok(matches)
@@ -246,7 +257,12 @@ fn invalid_value(item: &Item, reason: &str) -> SettingError {
     SettingError(item.span(), reason.to_owned())
 }
 
-fn unknown_name(kind: &str, name: &str, known_names: &[String], span: Option<Range<usize>>) -> SettingError {
+fn unknown_name(
+    kind: &str,
+    name: &str,
+    known_names: &[String],
+    span: Option<Range<usize>>,
+) -> SettingError {
     const MAX_LISTED: usize = 11;
     let suggestions = suggest::nearest(name, known_names);
     let hint = match (suggestions.is_empty(), known_names.len() > MAX_LISTED) {
@@ -264,15 +280,18 @@ fn parse_count(item: &Item, setting: &str, example: u64) -> ParseResult<u64> {
         .or_else(parse_string)
         .and_then(|number| u64::try_from(number).ok())
         .filter(|number| *number > 0);
-    let expected = format!("expected a whole number of at least 1, for example `{setting} = {example}`");
+    let expected =
+        format!("expected a whole number of at least 1, for example `{setting} = {example}`");
     number.ok_or_else(|| invalid_value(item, &expected))
 }
 
 /// Parses a percentage, for example `50%`.
 fn parse_percentage(item: &Item) -> ParseResult<f64> {
-    let percent = item.as_str().and_then(|text| text.trim().strip_suffix('%')?.trim().parse::<f64>().ok());
+    let percent =
+        item.as_str().and_then(|text| text.trim().strip_suffix('%')?.trim().parse::<f64>().ok());
     let percent = percent.filter(|percent| (0.0..=100.0).contains(percent));
-    let expected = "expected a percentage from 0% to 100%, for example `data-loss = \"50%\"`, or `\"100%\"` for no limit";
+    let expected = "expected a percentage from 0% to 100%, for example `data-loss = \"50%\"`, or \
+                    `\"100%\"` for no limit";
     percent.map(|percent| percent / 100.0).ok_or_else(|| invalid_value(item, expected))
 }
 
@@ -285,21 +304,24 @@ fn parse_zone(item: &Item) -> ParseResult<String> {
     Ok(zone.iana_name().unwrap_or(name).to_owned())
 }
 
-/// Parses a deadline in its own time zone, falling back to the course's. If neither is set, the result is
-/// machine-dependent and a note is added.
+/// Parses a deadline in its own time zone, falling back to the course's. If neither is set, the
+/// result is machine-dependent and a note is added.
 fn parse_deadline(item: &Item, rubric: &mut Rubric) -> ParseResult<Timestamp> {
     let zone = rubric.time_zone();
-    let text = item.as_str().map(str::to_owned).or_else(|| item.as_datetime().map(ToString::to_string));
+    let text =
+        item.as_str().map(str::to_owned).or_else(|| item.as_datetime().map(ToString::to_string));
     let expected = "expected the date and time of a deadline, for example `2026-10-01T23:59:00`";
-    let text = text.filter(|text| text.contains(':')).ok_or_else(|| invalid_value(item, expected))?;
+    let text =
+        text.filter(|text| text.contains(':')).ok_or_else(|| invalid_value(item, expected))?;
     match dates::parse(&text, &zone) {
         Ok(ParsedDate::Exact(time)) => Ok(time),
         Ok(ParsedDate::Local(time)) => {
             if rubric.zone.is_none() && rubric.notes.is_empty() {
                 let name = zone.iana_name().unwrap_or("Europe/Berlin");
                 rubric.notes.push(format!(
-                    "a deadline has no time zone, so this machine interprets it as {time}. Other machines may \
-                     interpret it differently, so add `zone = \"{name}\"` at the top of the file"
+                    "a deadline has no time zone, so this machine interprets it as {time}. Other \
+                     machines may interpret it differently, so add `zone = \"{name}\"` at the top \
+                     of the file"
                 ));
             }
             Ok(time)
@@ -312,8 +334,10 @@ fn parse_deadline(item: &Item, rubric: &mut Rubric) -> ParseResult<Timestamp> {
 
 fn parse_grace(item: &Item) -> ParseResult<SignedDuration> {
     let grace = item.as_str().and_then(|text| text.trim().to_lowercase().parse().ok());
-    let grace =
-        grace.filter(|grace| (SignedDuration::ZERO..=SignedDuration::from_hours(24 * 7)).contains(grace));
-    grace
-        .ok_or_else(|| invalid_value(item, "expected minutes or hours, for example `grace = \"15 minutes\"`"))
+    let grace = grace.filter(|grace| {
+        (SignedDuration::ZERO..=SignedDuration::from_hours(24 * 7)).contains(grace)
+    });
+    grace.ok_or_else(|| {
+        invalid_value(item, "expected minutes or hours, for example `grace = \"15 minutes\"`")
+    })
 }

@@ -1,4 +1,5 @@
-//! The helper program that runs each of a student's Raft cores in a separate process during grading.
+//! The helper program that runs each of a student's Raft cores in a separate process during
+//! grading.
 
 use crate::runner::workshop::Workshop;
 use crate::sandbox::{Job, Purpose};
@@ -31,9 +32,14 @@ impl CoresProcess {
             limits: workshop.run_limits(),
             purpose: Purpose::Run,
         });
-        command.args(["--raftlab", "cores"]).arg(&socket).stdout(Stdio::null()).stderr(Stdio::null());
-        let process =
-            command.spawn().with_context(|| format!("cannot start {}", program.path().display()))?;
+        command
+            .args(["--raftlab", "cores"])
+            .arg(&socket)
+            .stdout(Stdio::null())
+            .stderr(Stdio::null());
+        let process = command
+            .spawn()
+            .with_context(|| format!("cannot start {}", program.path().display()))?;
         Ok(CoresProcess { process, socket })
     }
 

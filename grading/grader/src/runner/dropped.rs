@@ -1,7 +1,8 @@
 //! Names the work in a submission that is not graded: edits to the kit's files, and added files.
 //!
-//! A file from an older starter is not an edit. The submission's `labs/kit.toml` identifies such files; without it, the
-//! course's git history does. A student can change that record, but it only affects these notes.
+//! A file from an older starter is not an edit. The submission's `labs/kit.toml` identifies such
+//! files; without it, the course's git history does. A student can change that record, but it only
+//! affects these notes.
 
 use crate::intake::{ExtractedFiles, source_text};
 use crate::runner::kit::Kit;
@@ -21,12 +22,15 @@ pub(super) fn notes(extracted: &ExtractedFiles, kit: &Kit) -> Vec<String> {
 
     let edited = list(edited.map(|(path, _)| path)).map(|paths| {
         format!(
-            "Changes to these files were dropped, because they belong to the kit: {paths}. Only the lab files are \
-             graded, so your code must work without these changes."
+            "Changes to these files were dropped, because they belong to the kit: {paths}. Only \
+             the lab files are graded, so your code must work without these changes."
         )
     });
     let added = list(added).map(|paths| {
-        format!("Ignored files: {paths}. Only the lab files are graded, so move this code into one of them.")
+        format!(
+            "Ignored files: {paths}. Only the lab files are graded, so move this code into one of \
+             them."
+        )
     });
     edited.into_iter().chain(added).collect()
 }
@@ -47,10 +51,19 @@ impl Origin<'_> {
         self.record.as_ref()?.files.get(path)
     }
 
-    /// Returns every change to a file in the course's history, as patches with the IDs of its versions.
+    /// Returns every change to a file in the course's history, as patches with the IDs of its
+    /// versions.
     fn history(&self, path: &str) -> String {
-        let options =
-            ["log", "--patch", "--full-index", "--no-color", "--no-ext-diff", "--format=", "--", path];
+        let options = [
+            "log",
+            "--patch",
+            "--full-index",
+            "--no-color",
+            "--no-ext-diff",
+            "--format=",
+            "--",
+            path,
+        ];
         Git::at(&self.kit.root).run(&options).unwrap_or_default()
     }
 
@@ -65,7 +78,8 @@ impl Origin<'_> {
         let current = self.kit.starter.get(path);
         let recorded = self.recorded_hash(path);
         let is_original = |bytes: &[u8]| {
-            current.is_some_and(|current| current == bytes) || recorded == Some(&kit_record::hash(bytes))
+            current.is_some_and(|current| current == bytes)
+                || recorded == Some(&kit_record::hash(bytes))
         };
         if is_original(bytes) || self.kit.student_files.files().contains(path) {
             return false;
@@ -86,7 +100,8 @@ impl Origin<'_> {
             return !id.is_ok_and(|id| history.contains(&id));
         }
 
-        // A starter's version of this file is not in the history: it lacks lines, and has more comments and attributes.
+        // A starter's version of this file is not in the history: it lacks lines, and has more
+        // comments and attributes.
         let current = String::from_utf8_lossy(current.map_or(&[], Vec::as_slice));
         let known: BTreeSet<&str> =
             history.lines().filter_map(|line| line.get(1..)).chain(current.lines()).collect();

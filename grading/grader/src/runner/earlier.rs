@@ -1,7 +1,7 @@
 //! Decides which earlier versions of a late submission are graded too.
 //!
-//! For each part, those are the last version before its deadline, and the last one of each late day. A version is skipped
-//! if it could not count even with full points.
+//! For each part, those are the last version before its deadline, and the last one of each late
+//! day. A version is skipped if it could not count even with full points.
 
 use crate::grades::attempts::Attempt;
 use crate::grades::member::Member;
@@ -24,9 +24,16 @@ struct Deadlines<'a> {
 }
 
 impl<'a> Deadlines<'a> {
-    /// Returns the deadlines that these members have for a part of a submission; `None` if there are none.
-    fn new(rubric: &'a Rubric, members: &[Member], submission: &str, part: &str) -> Option<Deadlines<'a>> {
-        let owners = members.iter().filter(|member| member.submission.as_deref() == Some(submission));
+    /// Returns the deadlines that these members have for a part of a submission; `None` if there
+    /// are none.
+    fn new(
+        rubric: &'a Rubric,
+        members: &[Member],
+        submission: &str,
+        part: &str,
+    ) -> Option<Deadlines<'a>> {
+        let owners =
+            members.iter().filter(|member| member.submission.as_deref() == Some(submission));
         let timings = owners.clone().filter_map(|member| member.timing.get(part));
         let due: BTreeSet<_> =
             timings.flat_map(|timing| [timing.deadline + rubric.grace, timing.due]).collect();
@@ -34,15 +41,17 @@ impl<'a> Deadlines<'a> {
         (!due.is_empty()).then_some(Deadlines { rubric, due, budget })
     }
 
-    /// Selects from the versions in each line of development, oldest first. `newest` is when the submission was handed in.
+    /// Selects from the versions in each line of development, oldest first. `newest` is when the
+    /// submission was handed in.
     fn candidates(&self, lines: &[Vec<SubmissionTime>], newest: Timestamp) -> Vec<SubmissionTime> {
         let zone = self.rubric.time_zone();
         let last_day =
             if self.rubric.late.is_some() { MAX_LATE_DAYS } else { self.budget.min(MAX_LATE_DAYS) };
         let mut candidates = Vec::new();
         for due in &self.due {
-            for end in
-                (0..=last_day).map(|days| add_days(&zone, *due, days as f64)).take_while(|end| *end < newest)
+            for end in (0..=last_day)
+                .map(|days| add_days(&zone, *due, days as f64))
+                .take_while(|end| *end < newest)
             {
                 // Of commits from the same second, git lists the newest first.
                 let last_version_in = |line: &Vec<SubmissionTime>| {
@@ -55,25 +64,29 @@ impl<'a> Deadlines<'a> {
                 candidates.extend(lines.iter().filter_map(last_version_in));
             }
         }
-        candidates.sort_by(|left, right| (left.time, &left.commit).cmp(&(right.time, &right.commit)));
+        candidates
+            .sort_by(|left, right| (left.time, &left.commit).cmp(&(right.time, &right.commit)));
         candidates.dedup();
         candidates
     }
 
-    /// Whether a version from this time can matter, given the results of an even earlier one and of the newest one.
+    /// Whether a version from this time can matter, given the results of an even earlier one and of
+    /// the newest one.
     fn may_improve(
         &self,
         time: Timestamp,
         (earlier_time, earlier): (Timestamp, &PartResult),
         newest: &PartResult,
     ) -> bool {
-        let mut student = Student { id: String::new(), parts: [(String::new(), earlier.clone())].into() };
+        let mut student =
+            Student { id: String::new(), parts: [(String::new(), earlier.clone())].into() };
         student.apply_rubric(self.rubric);
         let Points { points, max, .. } = student.points("");
         let statuses_of =
             |result: &PartResult| result.results.iter().map(|test| test.status).collect::<Vec<_>>();
-        // If all work since the deadline has changed nothing, assume that part of it has not either. That is only assumed
-        // for the course's deadline, so that an extension never removes a candidate.
+        // If all work since the deadline has changed nothing, assume that part of it has not
+        // either. That is only assumed for the course's deadline, so that an extension never
+        // removes a candidate.
         let is_unchanged = points > 0.0
             && self.due.first().is_some_and(|due| earlier_time <= *due)
             && statuses_of(earlier) == statuses_of(newest)
@@ -91,8 +104,9 @@ impl<'a> Deadlines<'a> {
     }
 }
 
-/// Grades the versions that may count instead of the newest one, and returns them, oldest first. `lines` are the
-/// submission's lines of development. `grade` returns a version's results in these parts, or `None` if it has no files.
+/// Grades the versions that may count instead of the newest one, and returns them, oldest first.
+/// `lines` are the submission's lines of development. `grade` returns a version's results in these
+/// parts, or `None` if it has no files.
 ///
 /// # Errors
 /// Returns the first error of `grade`.
@@ -104,7 +118,8 @@ pub fn grade_versions<E>(
     mut grade: impl FnMut(&SubmissionTime, &[String]) -> Result<Option<Student>, E>,
 ) -> Result<Vec<Attempt>, E> {
     let Student { id, parts: results } = &newest.results;
-    let deadlines = |part: &String| Some((part.clone(), Deadlines::new(rubric, members, id, part)?));
+    let deadlines =
+        |part: &String| Some((part.clone(), Deadlines::new(rubric, members, id, part)?));
     let deadlines: BTreeMap<String, Deadlines<'_>> = results.keys().filter_map(deadlines).collect();
     let mut versions: BTreeMap<_, (SubmissionTime, Vec<String>)> = BTreeMap::new();
     for (part, deadlines) in &deadlines {
@@ -116,8 +131,9 @@ pub fn grade_versions<E>(
     let mut attempts: Vec<Attempt> = Vec::new();
     for (version, mut parts) in versions.into_values() {
         parts.retain(|part| {
-            let mut earlier_results =
-                attempts.iter().filter_map(|old| Some((old.submitted.time, old.results.parts.get(part)?)));
+            let mut earlier_results = attempts
+                .iter()
+                .filter_map(|old| Some((old.submitted.time, old.results.parts.get(part)?)));
             earlier_results.all(|earlier_results| {
                 deadlines[part].may_improve(version.time, earlier_results, &results[part])
             })
@@ -131,10 +147,15 @@ pub fn grade_versions<E>(
     Ok(attempts)
 }
 
-/// Whether an attempt from an earlier run is still an earlier version of this submission, with a time as reliable as its
-/// own. `has_same_files` is whether the two are identical.
-pub(super) fn still_applies(stored: &Attempt, newest: &SubmissionTime, has_same_files: bool) -> bool {
-    let is_overruled = stored.submitted.source == TimeSource::Commit && newest.source != TimeSource::Commit;
+/// Whether an attempt from an earlier run is still an earlier version of this submission, with a
+/// time as reliable as its own. `has_same_files` is whether the two are identical.
+pub(super) fn still_applies(
+    stored: &Attempt,
+    newest: &SubmissionTime,
+    has_same_files: bool,
+) -> bool {
+    let is_overruled =
+        stored.submitted.source == TimeSource::Commit && newest.source != TimeSource::Commit;
     let is_corrected = newest.source == TimeSource::List && has_same_files;
     stored.submitted.time < newest.time && !is_overruled && !is_corrected
 }

@@ -1,5 +1,5 @@
-//! The kit used to grade submissions. It consists of the starter, into which a student's files are copied, and the
-//! reference solution, which must pass first.
+//! The kit used to grade submissions. It consists of the starter, into which a student's files are
+//! copied, and the reference solution, which must pass first.
 
 use crate::grades::record::lab as lab_of;
 use labs::error::CliError;
@@ -17,8 +17,8 @@ const RAFT_DIR: &str = "raft/src/";
 /// Parts that are graded only on request, so that the earlier labs still add up to 300 points.
 pub const OPTIONAL_PARTS: [&str; 6] = ["lab4a", "lab4b", "lab5", "lab6a", "lab6b", "lab6c"];
 
-/// The folder that holds the pregenerated starter in a bundle (`cargo grade bundle`). A bundle has no solution to
-/// generate a starter from.
+/// The folder that holds the pregenerated starter in a bundle (`cargo grade bundle`). A bundle has
+/// no solution to generate a starter from.
 pub const BUNDLED_STARTER_DIR: &str = "starter";
 
 /// The program that is built from a submission to grade labs 2 and 4.
@@ -27,8 +27,10 @@ pub const CORES_PATH: &str = "raft/explore/examples/cores.rs";
 /// The grader's own code that decides results: how submissions are built, run and confined.
 const RUNNER_PATHS: [&str; 3] =
     ["labs/starter/src/open.rs", "grading/grader/src/runner/", "grading/grader/src/sandbox/"];
-/// The same in the starter: which file is blamed or held for review, and how the test programs' output is read.
-const TOOL_PATHS: [&str; 3] = ["labs/src/signatures.rs", "labs/src/forbidden/", "labs/src/targets/"];
+/// The same in the starter: which file is blamed or held for review, and how the test programs'
+/// output is read.
+const TOOL_PATHS: [&str; 3] =
+    ["labs/src/signatures.rs", "labs/src/forbidden/", "labs/src/targets/"];
 
 /// A course's kit.
 #[derive(Clone, Debug)]
@@ -79,8 +81,8 @@ impl Kit {
         Ok(Kit { root: root.to_owned(), starter, cores, student_files, reference, version })
     }
 
-    /// Returns the kit to use for these files: this kit, or its open-style version if the submission has a
-    /// student-designed core. The reference solution never replaces such a core.
+    /// Returns the kit to use for these files: this kit, or its open-style version if the
+    /// submission has a student-designed core. The reference solution never replaces such a core.
     ///
     /// # Errors
     /// Returns an error if the starter lacks a file that the open style replaces.
@@ -99,22 +101,27 @@ impl Kit {
 
     /// Returns the starter's version of the files that students write.
     pub(crate) fn stubs(&self) -> Files {
-        let stubs =
-            self.student_files.files().into_iter().filter_map(|path| self.starter.get_key_value(path));
+        let stubs = self
+            .student_files
+            .files()
+            .into_iter()
+            .filter_map(|path| self.starter.get_key_value(path));
         stubs.map(|(path, bytes)| (path.clone(), bytes.clone())).collect()
     }
 
-    /// Returns the files needed by this part's tests: the part's own files and those of the earlier parts it depends
-    /// on. The optional labs do not depend on each other.
+    /// Returns the files needed by this part's tests: the part's own files and those of the earlier
+    /// parts it depends on. The optional labs do not depend on each other.
     pub fn required_files(&self, lab: &str) -> Vec<&str> {
         let count = self.student_files.position(lab).map_or(0, |position| position + 1);
         let parts = &self.student_files.parts[..count];
         let is_raft = |file: &&str| file.starts_with(RAFT_DIR);
         let part_files = parts.last().into_iter().flat_map(files_of_part);
         let needs_only_raft = part_files.clone().all(|file| is_raft(&file));
-        let is_prerequisite =
-            |part: &&Part| !OPTIONAL_PARTS.contains(&part.lab.as_str()) || lab_of(&part.lab) == lab_of(lab);
-        let mut required: Vec<&str> = parts.iter().filter(is_prerequisite).flat_map(files_of_part).collect();
+        let is_prerequisite = |part: &&Part| {
+            !OPTIONAL_PARTS.contains(&part.lab.as_str()) || lab_of(&part.lab) == lab_of(lab)
+        };
+        let mut required: Vec<&str> =
+            parts.iter().filter(is_prerequisite).flat_map(files_of_part).collect();
         required.retain(|file| {
             (!needs_only_raft || is_raft(file)) && project_of_file(file) == self.project_of(lab)
         });
@@ -123,8 +130,9 @@ impl Kit {
         required
     }
 
-    /// Returns those of a submission's files that can change this part's results: all in the crates of its
-    /// [required files](Self::required_files). A function may call a helper in a later part's file.
+    /// Returns those of a submission's files that can change this part's results: all in the crates
+    /// of its [required files](Self::required_files). A function may call a helper in a later
+    /// part's file.
     pub fn inputs_of(&self, lab: &str, files: &Files) -> Files {
         let crate_of = |path: &str| path.split_once("/src/").map(|(folder, _)| folder.to_owned());
         let crates: Vec<_> = self.required_files(lab).into_iter().map(crate_of).collect();
@@ -141,21 +149,28 @@ impl Kit {
     pub fn is_solution(&self, lab: &str, files: &Files) -> bool {
         let strip_whitespace = |text: &str| text.split_whitespace().collect::<String>();
         let mut comparisons = Vec::new();
-        for (path, solution) in self.reference.iter().filter(|(path, _)| self.student_files.owns(lab, path)) {
+        for (path, solution) in
+            self.reference.iter().filter(|(path, _)| self.student_files.owns(lab, path))
+        {
             let solution = String::from_utf8_lossy(solution);
-            let submitted =
-                strip_whitespace(&String::from_utf8_lossy(files.get(path).map_or(&[], Vec::as_slice)));
+            let submitted = strip_whitespace(&String::from_utf8_lossy(
+                files.get(path).map_or(&[], Vec::as_slice),
+            ));
             let regions = mutants::regions::find(&solution).unwrap_or_default();
-            let bodies =
-                regions.iter().filter(|region| region.lab == lab).map(|region| region.body(&solution));
+            let bodies = regions
+                .iter()
+                .filter(|region| region.lab == lab)
+                .map(|region| region.body(&solution));
             comparisons.extend(bodies.map(|body| submitted.contains(&strip_whitespace(body))));
         }
         !comparisons.is_empty() && !comparisons.contains(&false)
     }
 
-    /// Returns the package in `labs/projects` that this part belongs to, if any. It depends on no other part's files.
+    /// Returns the package in `labs/projects` that this part belongs to, if any. It depends on no
+    /// other part's files.
     pub fn project_of(&self, lab: &str) -> Option<&str> {
-        files_of_part(self.student_files.parts.iter().find(|part| part.lab == lab)?).find_map(project_of_file)
+        files_of_part(self.student_files.parts.iter().find(|part| part.lab == lab)?)
+            .find_map(project_of_file)
     }
 
     /// Returns the packages in `labs/projects` that have parts.
@@ -192,7 +207,8 @@ impl Kit {
     }
 }
 
-/// Returns the hash of everything in the kit that can change a result. It is the same in a course and in its bundles.
+/// Returns the hash of everything in the kit that can change a result. It is the same in a course
+/// and in its bundles.
 fn version(root: &Path, starter: &Files, cores: &Files) -> anyhow::Result<String> {
     let is_in = |prefixes: [&'static str; 3]| {
         move |path: &str| prefixes.iter().any(|prefix| path.starts_with(prefix))

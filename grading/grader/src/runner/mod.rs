@@ -1,7 +1,8 @@
 //! Builds submissions and runs their tests.
 //!
-//! `kit` contains what submissions are graded against, and `prepared` its one-time build artifacts. A `workshop` is a
-//! folder in which submissions are built one after another. `submission` grades one submission, and `session` many.
+//! `kit` contains what submissions are graded against, and `prepared` its one-time build artifacts.
+//! A `workshop` is a folder in which submissions are built one after another. `submission` grades
+//! one submission, and `session` many.
 
 pub mod cores;
 mod dropped;

@@ -1,5 +1,5 @@
-//! Pins a class to the tests and point values that were in effect when each part was first graded. A newer kit may test
-//! more than the students' starter promised.
+//! Pins a class to the tests and point values that were in effect when each part was first graded.
+//! A newer kit may test more than the students' starter promised.
 
 use crate::grades::record::Student;
 use scenario::line::Listed;
@@ -17,8 +17,8 @@ impl<'a> OriginalTests<'a> {
             let tests: BTreeMap<&str, f64> =
                 result.results.iter().map(|result| (result.test.as_str(), result.worth)).collect();
             let original = original_tests.0.entry(part).or_insert_with(|| tests.clone());
-            // Earlier kits could grade students in the same class with different sets of tests. Tests are only ever
-            // added or renamed, so the shortest list is the original one.
+            // Earlier kits could grade students in the same class with different sets of tests.
+            // Tests are only ever added or renamed, so the shortest list is the original one.
             if tests.len() < original.len() {
                 *original = tests;
             }
@@ -26,8 +26,8 @@ impl<'a> OriginalTests<'a> {
         original_tests
     }
 
-    /// Removes the tests that were added later and restores the original points of the others. Returns the names of the
-    /// removed tests.
+    /// Removes the tests that were added later and restores the original points of the others.
+    /// Returns the names of the removed tests.
     pub fn restore(&self, tests: &mut Vec<Listed>) -> Vec<String> {
         let mut added_tests = Vec::new();
         tests.retain_mut(|test| {

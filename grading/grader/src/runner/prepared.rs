@@ -1,5 +1,5 @@
-//! Artifacts that are built once per kit version and used for every submission: the lab 2 judge, which contains no
-//! student code, and the list of tests.
+//! Artifacts that are built once per kit version and used for every submission: the lab 2 judge,
+//! which contains no student code, and the list of tests.
 
 use crate::grades::record::{GradingConditions, Test};
 use crate::grades::store::hash;
@@ -18,7 +18,8 @@ const KITS_DIR: &str = "target/grade/kits";
 const JUDGE_FILE: &str = "judge";
 const TESTS_FILE: &str = "tests.json";
 
-/// The conditions under which a part was graded: its name, its grading conditions, and the resource limits.
+/// The conditions under which a part was graded: its name, its grading conditions, and the resource
+/// limits.
 pub type PartConditions = (String, GradingConditions, CourseLimits);
 
 /// A record of the reference solution's successful runs.
@@ -43,7 +44,8 @@ pub struct KitArtifacts {
 }
 
 impl KitArtifacts {
-    /// Returns the path to the lab 2 judge. The file exists once this kit has been used for grading.
+    /// Returns the path to the lab 2 judge. The file exists once this kit has been used for
+    /// grading.
     pub fn judge_path(kit: &Kit) -> PathBuf {
         kit.root.join(KITS_DIR).join(&kit.version).join(JUDGE_FILE)
     }
@@ -56,13 +58,15 @@ impl KitArtifacts {
         let folder = kit.root.join(KITS_DIR).join(&kit.version);
         let passed = folder.join(format!("{}-passed.json", hash(&kit.reference)));
         let judge = Binary::at(folder.join(JUDGE_FILE), folder.clone());
-        let tests =
-            std::fs::read(folder.join(TESTS_FILE)).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
+        let tests = std::fs::read(folder.join(TESTS_FILE))
+            .ok()
+            .and_then(|bytes| serde_json::from_slice(&bytes).ok());
         if let Some(listed_tests) = tests.filter(|_| judge.path().is_file()) {
             return Ok(KitArtifacts { record_path: passed, judge, listed_tests });
         }
-        let write_error =
-            |error: std::io::Error| CliError::failed(format!("cannot write {}: {error}", folder.display()));
+        let write_error = |error: std::io::Error| {
+            CliError::failed(format!("cannot write {}: {error}", folder.display()))
+        };
         std::fs::create_dir_all(&folder).map_err(write_error)?;
         let mut listed_tests = Vec::new();
         // Building the service tests here saves time for the first submission.
@@ -79,14 +83,16 @@ impl KitArtifacts {
                 }
             }
         }
-        listed_tests
-            .sort_by_key(|test: &Listed| kit.student_files.position(&test.part).unwrap_or(usize::MAX));
+        listed_tests.sort_by_key(|test: &Listed| {
+            kit.student_files.position(&test.part).unwrap_or(usize::MAX)
+        });
         let text = serde_json::to_vec(&listed_tests).map_err(CliError::failed)?;
         std::fs::write(folder.join(TESTS_FILE), text).map_err(write_error)?;
         Ok(KitArtifacts { record_path: passed, judge, listed_tests })
     }
 
-    /// Reads the tests from the tables in the handouts, in course order. This works before anything is built.
+    /// Reads the tests from the tables in the handouts, in course order. This works before anything
+    /// is built.
     pub fn tests_in_handouts(kit: &Kit) -> Vec<Listed> {
         let parse_row = |line: &str| {
             let mut cells = line.strip_prefix("| `lab")?.split(" | ");
@@ -126,7 +132,8 @@ impl KitArtifacts {
         self.listed_tests.iter().map(test).collect()
     }
 
-    /// Returns the reference's running times if it has passed all tests under these conditions on this machine.
+    /// Returns the reference's running times if it has passed all tests under these conditions on
+    /// this machine.
     pub fn reference_times(&self, conditions: &[PartConditions]) -> Option<ReferenceTimes> {
         let ReferenceRecord { conditions: recorded, times } = self.load_record();
         conditions.iter().all(|part_conditions| recorded.contains(part_conditions)).then_some(times)

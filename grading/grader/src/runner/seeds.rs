@@ -1,8 +1,8 @@
 //! Selects the seeds: public ones while students are working, secret ones for the final grades.
 //!
-//! Secret seeds are generated once per grades folder, for every part of the course. All submissions, later runs and
-//! regrades use the same ones, and the seeds of one part reveal nothing about those of the next. `cargo grade publish`
-//! publishes them part by part.
+//! Secret seeds are generated once per grades folder, for every part of the course. All
+//! submissions, later runs and regrades use the same ones, and the seeds of one part reveal nothing
+//! about those of the next. `cargo grade publish` publishes them part by part.
 
 use crate::grades::record::Seeds;
 use crate::grades::record::is_selected;
@@ -16,8 +16,8 @@ use std::path::Path;
 
 /// The file that stores the secret seeds.
 pub const FILE: &str = "secret-seeds.json";
-/// The upper limit for seeds, chosen so that programs that parse JSON numbers as floating point can represent every
-/// seed exactly.
+/// The upper limit for seeds, chosen so that programs that parse JSON numbers as floating point can
+/// represent every seed exactly.
 const MAX_SEED: u64 = 1 << 52;
 
 /// The seeds of each part.
@@ -64,12 +64,15 @@ impl SeedsByPart {
         Ok(SeedsByPart(secrets.into_iter().map(to_seeds).collect()))
     }
 
-    /// Reuses the seeds of earlier runs. If a final run covered only some of the students, its seeds apply to all.
+    /// Reuses the seeds of earlier runs. If a final run covered only some of the students, its
+    /// seeds apply to all.
     pub fn reuse(seeds: impl IntoIterator<Item = (String, Seeds)>) -> SeedsByPart {
         let mut by_part = BTreeMap::new();
         for (part, new) in seeds {
             let existing: &mut Seeds = by_part.entry(part).or_insert(new);
-            if (new.secret, new.count, new.first) > (existing.secret, existing.count, existing.first) {
+            if (new.secret, new.count, new.first)
+                > (existing.secret, existing.count, existing.first)
+            {
                 *existing = new;
             }
         }
@@ -82,16 +85,18 @@ impl SeedsByPart {
     }
 }
 
-/// Copies the seeds in `shared_path` to this grades folder. Published seeds stay published. Returns whether the folder
-/// already contained different seeds.
+/// Copies the seeds in `shared_path` to this grades folder. Published seeds stay published. Returns
+/// whether the folder already contained different seeds.
 ///
 /// # Errors
 /// Returns an error if one of the files cannot be read or written.
 pub fn import(store: &Store, shared_path: &Path) -> Result<bool, CliError> {
-    let read_error =
-        |reason: String| CliError::usage(format!("cannot read {}: {reason}", shared_path.display()));
+    let read_error = |reason: String| {
+        CliError::usage(format!("cannot read {}: {reason}", shared_path.display()))
+    };
     let bytes = std::fs::read(shared_path).map_err(|error| read_error(error.to_string()))?;
-    let mut seeds: Secrets = serde_json::from_slice(&bytes).map_err(|error| read_error(error.to_string()))?;
+    let mut seeds: Secrets =
+        serde_json::from_slice(&bytes).map_err(|error| read_error(error.to_string()))?;
     for (part, local) in read(store)? {
         let other = seeds.insert(part, local);
         if other.is_some_and(|other| (other.first, other.count) != (local.first, local.count)) {
@@ -106,8 +111,8 @@ fn read(store: &Store) -> Result<Secrets, CliError> {
     match std::fs::read(&path) {
         Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| {
             CliError::usage(format!(
-                "{} is corrupt, so the seeds for the final run cannot be read ({error}). Restore it from a backup, or \
-                 delete it and regrade the whole class",
+                "{} is corrupt, so the seeds for the final run cannot be read ({error}). Restore \
+                 it from a backup, or delete it and regrade the whole class",
                 path.display()
             ))
         }),
@@ -121,11 +126,15 @@ fn read(store: &Store) -> Result<Secrets, CliError> {
 /// # Errors
 /// Returns an error if the seeds file cannot be read.
 pub fn published(store: &Store) -> Result<Vec<String>, CliError> {
-    Ok(read(store)?.into_iter().filter(|(_, secret)| secret.published).map(|(part, _)| part).collect())
+    Ok(read(store)?
+        .into_iter()
+        .filter(|(_, secret)| secret.published)
+        .map(|(part, _)| part)
+        .collect())
 }
 
-/// Marks the seeds of the parts selected by `prefixes` as published, and returns those parts. Unused seeds stay secret
-/// for a later final run.
+/// Marks the seeds of the parts selected by `prefixes` as published, and returns those parts.
+/// Unused seeds stay secret for a later final run.
 ///
 /// # Errors
 /// Returns an error if the seeds file cannot be read or written.
@@ -134,7 +143,8 @@ pub fn publish(store: &Store, prefixes: &[String]) -> Result<Vec<String>, CliErr
     let students = store.students()?;
     let was_run = |part: &str, first: u64| {
         let mut results = students.iter().filter_map(|student| student.parts.get(part));
-        results.any(|result| result.conditions.seeds.secret && result.conditions.seeds.first == first)
+        results
+            .any(|result| result.conditions.seeds.secret && result.conditions.seeds.first == first)
     };
     let mut parts = Vec::new();
     for (part, secret) in &mut secrets {

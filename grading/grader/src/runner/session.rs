@@ -52,15 +52,16 @@ impl Options {
             [] => !OPTIONAL_PARTS.contains(&part_name.as_str()),
             parts => parts.iter().any(|part| part_name.starts_with(part.as_str())),
         };
-        let is_unknown = |prefix: &&String| !known_parts.iter().any(|part| part.starts_with(*prefix));
+        let is_unknown =
+            |prefix: &&String| !known_parts.iter().any(|part| part.starts_with(*prefix));
         if let Some(unknown) = self.parts.iter().find(is_unknown) {
             return Err(CliError::usage(suggest::unknown_prefix(unknown, &known_parts)));
         }
         kit.released_raft(self.solved.as_deref())?;
         let sandbox = self.sandbox.map_or_else(Sandbox::best, Sandbox::at).map_err(|error| {
             CliError::usage(format!(
-                "cannot run students' programs in a sandbox on this machine: {error:#}. Run `cargo grade \
-                 doctor` for details, or grade without a sandbox with `--sandbox none`"
+                "cannot run students' programs in a sandbox on this machine: {error:#}. Run `cargo \
+                 grade doctor` for details, or grade without a sandbox with `--sandbox none`"
             ))
         })?;
         Ok((known_parts.iter().filter(is_selected).cloned().collect(), sandbox))
@@ -69,7 +70,8 @@ impl Options {
 
 /// A submission to grade.
 pub enum Work {
-    /// A new submission. A part's results are reused if its conditions and the files that it depends on are unchanged.
+    /// A new submission. A part's results are reused if its conditions and the files that it
+    /// depends on are unchanged.
     New(Submission),
     /// A stored submission, and the parts to regrade. Earlier results are never reused.
     Stored(SubmittedFiles, Vec<String>),
@@ -106,7 +108,8 @@ struct Session<'a> {
     conditions: BTreeMap<String, GradingConditions>,
     rubric: Rubric,
     members: Vec<Member>,
-    /// Held while a student's file is updated. Parts that were submitted at different times are graded concurrently.
+    /// Held while a student's file is updated. Parts that were submitted at different times are
+    /// graded concurrently.
     save_lock: Mutex<()>,
     bar: ProgressBar,
 }
@@ -119,17 +122,27 @@ impl PreparedKit {
     pub fn new(kit: Kit, options: Options) -> Result<PreparedKit, CliError> {
         let (parts, sandbox) = options.check(&kit)?;
         let style = ProgressStyle::with_template("{bar:30} {pos}/{len} tests  {msg}");
-        let bar = ProgressBar::new(0).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
+        let bar =
+            ProgressBar::new(0).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
         bar.set_message("building the kit (this takes minutes the first time)");
         bar.enable_steady_tick(Duration::from_millis(500));
         let workshop = Workshop::acquire(&kit.root, &sandbox)?;
         let artifacts = KitArtifacts::load_or_build(&kit, &workshop)?;
-        Ok(PreparedKit { kit, artifacts, parts, limits: CourseLimits::default(), options, workshop, bar })
+        Ok(PreparedKit {
+            kit,
+            artifacts,
+            parts,
+            limits: CourseLimits::default(),
+            options,
+            workshop,
+            bar,
+        })
     }
 
     /// Restricts the run to the tests that these students were originally graded on.
     pub fn restrict_tests(&mut self, graded: &[Student]) {
-        let mut added_tests = OriginalTests::from_results(graded).restore(&mut self.artifacts.listed_tests);
+        let mut added_tests =
+            OriginalTests::from_results(graded).restore(&mut self.artifacts.listed_tests);
         added_tests.retain(|name| self.parts.iter().any(|part| name.starts_with(part)));
         if !added_tests.is_empty() {
             note!(
@@ -142,10 +155,15 @@ impl PreparedKit {
     /// Returns the conditions under which a part is graded.
     pub fn conditions(&self, part: &str, seeds: &SeedsByPart) -> GradingConditions {
         let solved = self.options.solved.clone().filter(|_| !self.kit.needs_only_raft(part));
-        let released =
-            self.kit.inputs_of(part, &self.kit.released_raft(solved.as_deref()).unwrap_or_default());
-        let setup =
-            format!("{} {} {}", self.workshop.toolchain.description, self.limits.memory, hash(&released));
+        let released = self
+            .kit
+            .inputs_of(part, &self.kit.released_raft(solved.as_deref()).unwrap_or_default());
+        let setup = format!(
+            "{} {} {}",
+            self.workshop.toolchain.description,
+            self.limits.memory,
+            hash(&released)
+        );
         GradingConditions {
             kit: self.kit.version.clone(),
             sandbox: self.workshop.sandbox.level().to_string(),
@@ -167,7 +185,8 @@ impl PreparedKit {
         let mut tests = artifacts.tests();
         tests.retain(|test| parts.contains(&test.part));
         let sandbox = workshop.sandbox.clone();
-        let grader = Grader { kit, artifacts, seeds, solved: options.solved, times: ReferenceTimes::new() };
+        let grader =
+            Grader { kit, artifacts, seeds, solved: options.solved, times: ReferenceTimes::new() };
         let mut session = Session {
             grader,
             sandbox,
@@ -182,19 +201,25 @@ impl PreparedKit {
             bar,
         };
         session.grader.times = session.grade_reference(&workshop)?;
-        session.grade_all(workshop, work, options.jobs.map_or_else(default_jobs, NonZeroUsize::get))?;
+        session.grade_all(
+            workshop,
+            work,
+            options.jobs.map_or_else(default_jobs, NonZeroUsize::get),
+        )?;
         session.bar.finish_and_clear();
         Ok(())
     }
 }
 
 impl Session<'_> {
-    /// Fails unless the reference passes every test on this machine, so that students do not lose points for problems
-    /// with the kit or the machine. Returns each test's running time.
+    /// Fails unless the reference passes every test on this machine, so that students do not lose
+    /// points for problems with the kit or the machine. Returns each test's running time.
     fn grade_reference(&self, workshop: &Workshop) -> Result<ReferenceTimes, CliError> {
-        // The course's time limit does not apply to the reference, which is the baseline for students' time limits.
+        // The course's time limit does not apply to the reference, which is the baseline for
+        // students' time limits.
         let limits = CourseLimits { total_time: None, ..workshop.limits };
-        let conditions = |test: &Test| (test.part.clone(), self.conditions[&test.part].clone(), limits);
+        let conditions =
+            |test: &Test| (test.part.clone(), self.conditions[&test.part].clone(), limits);
         let mut conditions: Vec<PartConditions> = self.tests.iter().map(conditions).collect();
         conditions.dedup();
         if let Some(times) = self.grader.artifacts.reference_times(&conditions) {
@@ -213,7 +238,8 @@ impl Session<'_> {
         let results = self.grader.grade(workshop, &tests, &submission, on_progress)?;
         let Some(failure) = results.iter().find(|result| result.status != Status::Passed) else {
             let ms_per_run = |test: &Test, result: &TestResult| {
-                result.duration.as_secs_f64() * 1_000.0 / self.grader.seeds.for_part(&test.part).count as f64
+                result.duration.as_secs_f64() * 1_000.0
+                    / self.grader.seeds.for_part(&test.part).count as f64
             };
             let times = tests
                 .iter()
@@ -224,15 +250,20 @@ impl Session<'_> {
             return Ok(times);
         };
         Err(CliError::failed(format!(
-            "no submission was graded, because the reference solution fails {} on this machine: {}. The kit \
-             or the machine is at fault, not the students",
+            "no submission was graded, because the reference solution fails {} on this machine: \
+             {}. The kit or the machine is at fault, not the students",
             failure.test,
             failure.reason.as_deref().unwrap_or("unknown reason").trim_end_matches('.')
         )))
     }
 
     /// Grades all submissions in parallel.
-    fn grade_all(&self, first_workshop: Workshop, queue: &[Work], jobs: usize) -> Result<(), CliError> {
+    fn grade_all(
+        &self,
+        first_workshop: Workshop,
+        queue: &[Work],
+        jobs: usize,
+    ) -> Result<(), CliError> {
         self.bar.set_position(0);
         self.bar.set_length((queue.len() * self.tests.len()) as u64);
         let mut workshops = vec![first_workshop];
@@ -245,15 +276,19 @@ impl Session<'_> {
         let remaining = Mutex::new(queue.iter());
         let run_worker = |workshop: Workshop| -> Result<(), CliError> {
             loop {
-                let next = remaining.lock().expect("no thread panics while it holds the lock").next();
+                let next =
+                    remaining.lock().expect("no thread panics while it holds the lock").next();
                 let Some(next) = next else { return Ok(()) };
                 self.grade_one(&workshop, next)?;
             }
         };
         std::thread::scope(|scope| {
-            let threads: Vec<_> =
-                workshops.into_iter().map(|workshop| scope.spawn(|| run_worker(workshop))).collect();
-            let results = threads.into_iter().map(|thread| thread.join().expect("grading does not panic"));
+            let threads: Vec<_> = workshops
+                .into_iter()
+                .map(|workshop| scope.spawn(|| run_worker(workshop)))
+                .collect();
+            let results =
+                threads.into_iter().map(|thread| thread.join().expect("grading does not panic"));
             results.collect::<Result<Vec<()>, CliError>>()
         })?;
         Ok(())
@@ -275,7 +310,8 @@ impl Session<'_> {
                     self.save(&self.grade_parts(workshop, chosen, &[part], &cached)?, true)?;
                 }
                 let newest = self.grade_parts(workshop, submitted_files, &parts, &cached)?;
-                // First, because the time of the previous newest version would be lost if the run were interrupted.
+                // First, because the time of the previous newest version would be lost if the run
+                // were interrupted.
                 self.grade_attempts(workshop, submission, &newest)?;
                 self.save(&newest, true)
             }
@@ -301,12 +337,14 @@ impl Session<'_> {
         {
             if self.still_holds(part, result, &submission) {
                 let notes = submission.notes.clone();
-                student
-                    .parts
-                    .insert(part.clone(), PartResult { files: files.clone(), notes, ..result.clone() });
+                student.parts.insert(
+                    part.clone(),
+                    PartResult { files: files.clone(), notes, ..result.clone() },
+                );
             }
         }
-        let is_needed = |test: &&Test| parts.contains(&test.part) && !student.parts.contains_key(&test.part);
+        let is_needed =
+            |test: &&Test| parts.contains(&test.part) && !student.parts.contains_key(&test.part);
         let tests: Vec<&Test> = self.tests.iter().filter(is_needed).collect();
         self.bar.inc((self.tests.len() - tests.len()) as u64);
         if tests.is_empty() {
@@ -318,13 +356,15 @@ impl Session<'_> {
         let results = self.grader.grade(workshop, &tests, &submission, |_| self.bar.inc(1))?;
         for tests in tests.chunk_by(|previous, next| previous.part == next.part) {
             let part = tests[0].part.clone();
-            let is_in_part = |result: &&TestResult| tests.iter().any(|test| test.name == result.test);
+            let is_in_part =
+                |result: &&TestResult| tests.iter().any(|test| test.name == result.test);
             let results = results.iter().filter(is_in_part).cloned().collect();
             let conditions = self.conditions[&part].clone();
             let notes = submission.notes.clone();
-            student
-                .parts
-                .insert(part, PartResult { conditions, files: files.clone(), notes, results, ceiling: None });
+            student.parts.insert(
+                part,
+                PartResult { conditions, files: files.clone(), notes, results, ceiling: None },
+            );
         }
         Ok(student)
     }
@@ -333,7 +373,8 @@ impl Session<'_> {
     fn still_holds(&self, part: &str, result: &PartResult, submission: &SubmittedFiles) -> bool {
         let kit = &self.grader.kit;
         // A compile error has no seed. Its cause can be in any file.
-        let has_run = result.results.iter().all(|test| test.status == Status::Passed || test.seed.is_some());
+        let has_run =
+            result.results.iter().all(|test| test.status == Status::Passed || test.seed.is_some());
         let has_same_inputs = |old| {
             old == submission.files
                 || (has_run && kit.inputs_of(part, &old) == kit.inputs_of(part, &submission.files))
@@ -345,7 +386,8 @@ impl Session<'_> {
             && self.store.load_files(&result.files).is_ok_and(has_same_inputs)
     }
 
-    /// Stores results for every attempt with the same files and, if they are the newest, in the student's file.
+    /// Stores results for every attempt with the same files and, if they are the newest, in the
+    /// student's file.
     fn save(&self, new: &Student, is_newest: bool) -> Result<(), CliError> {
         let _save_guard = self.save_lock.lock().expect("no thread panics while it holds the lock");
         let mut attempts = self.store.attempts(&new.id)?;
@@ -364,7 +406,8 @@ impl Session<'_> {
         self.store.save(&student)
     }
 
-    /// Grades the [earlier](super::earlier) versions that may count, and replaces the attempts at the parts of this run.
+    /// Grades the [earlier](super::earlier) versions that may count, and replaces the attempts at
+    /// the parts of this run.
     fn grade_attempts(
         &self,
         workshop: &Workshop,
@@ -384,12 +427,15 @@ impl Session<'_> {
         if let Some(submitted) = submission.submitted().filter(|_| has_deadline) {
             let files = newest.parts.values().next().map(|result| &result.files);
             stored.retain(|old| {
-                let has_same_files = old.results.parts.values().any(|result| Some(&result.files) == files);
+                let has_same_files =
+                    old.results.parts.values().any(|result| Some(&result.files) == files);
                 earlier::still_applies(old, &submitted, has_same_files)
             });
             let history = History::for_submission(submission, &kit.student_files);
             let mut lines = history.as_ref().map(History::lines).unwrap_or_default();
-            lines.iter_mut().for_each(|line| line.extend(stored.iter().map(|old| old.submitted.clone())));
+            lines
+                .iter_mut()
+                .for_each(|line| line.extend(stored.iter().map(|old| old.submitted.clone())));
             let mut cached: Vec<Student> =
                 stored.iter().map(|old| old.results.clone()).chain([newest.clone()]).collect();
             let newest = Attempt { submitted, results: newest.clone() };
@@ -409,7 +455,13 @@ impl Session<'_> {
                 cached.push(results.clone());
                 Ok::<_, CliError>(Some(results))
             };
-            attempts.extend(earlier::grade_versions(&self.rubric, &self.members, &newest, &lines, grade)?);
+            attempts.extend(earlier::grade_versions(
+                &self.rubric,
+                &self.members,
+                &newest,
+                &lines,
+                grade,
+            )?);
             // A later run may find a newer version, and this one no longer in the download.
             attempts.push(newest);
         }

@@ -1,8 +1,9 @@
 //! Grades one submission: builds its files and runs the tests of every part.
 //!
-//! Labs 2 and 4 are judged by a program that contains no student code. It communicates with the student's cores, each of which
-//! runs in its own process. The other labs are judged inside the program that contains the student's service, so code
-//! that could interfere with the judge is rejected before the build.
+//! Labs 2 and 4 are judged by a program that contains no student code. It communicates with the
+//! student's cores, each of which runs in its own process. The other labs are judged inside the
+//! program that contains the student's service, so code that could interfere with the judge is
+//! rejected before the build.
 
 use crate::grades::choices::ChosenVersion;
 use crate::grades::record::{PartResult, Seeds, Status, Test, TestResult};
@@ -38,21 +39,35 @@ pub struct SubmittedFiles {
 impl SubmittedFiles {
     /// Extracts the student files from a submission.
     pub fn extract(submission: &Submission, kit: &Kit) -> SubmittedFiles {
-        SubmittedFiles::new(&submission.id, intake::extract_with_sources(submission, &kit.student_files), kit)
+        SubmittedFiles::new(
+            &submission.id,
+            intake::extract_with_sources(submission, &kit.student_files),
+            kit,
+        )
     }
 
     /// Returns the files that a result was graded from.
     ///
     /// # Errors
     /// Returns an error if they cannot be read.
-    pub fn from_stored(store: &Store, id: &str, result: &PartResult) -> Result<SubmittedFiles, CliError> {
+    pub fn from_stored(
+        store: &Store,
+        id: &str,
+        result: &PartResult,
+    ) -> Result<SubmittedFiles, CliError> {
         let files = store.load_files(&result.files)?;
         let notes = result.notes.clone();
-        // If a submission was held because a file could not be read, its notes contain the reason. The stored copy still
-        // lacks that file.
+        // If a submission was held because a file could not be read, its notes contain the reason.
+        // The stored copy still lacks that file.
         let reason = result.results.first().and_then(|test| test.reason.clone());
         let review_reason = reason.filter(|reason| files.is_empty() || notes.contains(reason));
-        Ok(SubmittedFiles { id: id.to_owned(), files, notes, review_reason, ..SubmittedFiles::default() })
+        Ok(SubmittedFiles {
+            id: id.to_owned(),
+            files,
+            notes,
+            review_reason,
+            ..SubmittedFiles::default()
+        })
     }
 
     /// Returns the files of a commit that staff have chosen.
@@ -73,7 +88,8 @@ impl SubmittedFiles {
     /// Adds notes to the files of one version of a submission.
     pub(crate) fn new(id: &str, extracted: ExtractedFiles, kit: &Kit) -> SubmittedFiles {
         // If the kit lacks the submission's style, grading reports it.
-        let dropped = kit.for_files(&extracted.files).map(|kit| super::dropped::notes(&extracted, &kit));
+        let dropped =
+            kit.for_files(&extracted.files).map(|kit| super::dropped::notes(&extracted, &kit));
         let ExtractedFiles { files, missing, mut notes, review_reason, .. } = extracted;
         if !missing.is_empty() && review_reason.is_none() {
             notes.push(format!(
@@ -82,7 +98,13 @@ impl SubmittedFiles {
             ));
         }
         notes.extend(dropped.unwrap_or_default());
-        SubmittedFiles { id: id.to_owned(), files, notes, review_reason, approved_parts: BTreeSet::new() }
+        SubmittedFiles {
+            id: id.to_owned(),
+            files,
+            notes,
+            review_reason,
+            approved_parts: BTreeSet::new(),
+        }
     }
 }
 
@@ -95,7 +117,8 @@ pub struct Grader {
     pub artifacts: KitArtifacts,
     /// The seeds to run.
     pub seeds: SeedsByPart,
-    /// The last part whose solution has been released. Failed tests that depend on it are retried with the solution.
+    /// The last part whose solution has been released. Failed tests that depend on it are retried
+    /// with the solution.
     pub solved: Option<String>,
     /// The reference's running time for each test; empty if unknown.
     pub times: ReferenceTimes,
@@ -122,8 +145,8 @@ impl Results<'_> {
 }
 
 impl Grader {
-    /// Runs these tests on the submission and calls `on_progress` with each result. The results are in the same order as
-    /// the tests.
+    /// Runs these tests on the submission and calls `on_progress` with each result. The results are
+    /// in the same order as the tests.
     ///
     /// # Errors
     /// Returns an error if the kit or the machine is at fault. The submission is then not graded.
@@ -152,7 +175,8 @@ impl Grader {
         Ok(results)
     }
 
-    /// Runs the tests for either the approved or the unapproved parts. Only the latter can be held for review.
+    /// Runs the tests for either the approved or the unapproved parts. Only the latter can be held
+    /// for review.
     fn grade_subset(
         &self,
         workshop: &Workshop,
@@ -162,7 +186,8 @@ impl Grader {
         on_progress: &mut dyn FnMut(&TestResult),
     ) -> Result<Vec<TestResult>, CliError> {
         if let Some(reason) = submission.review_reason.as_ref().filter(|_| !is_approved) {
-            let held_result = |test: &&Test| TestResult::not_passed(test, Status::NotGraded, reason);
+            let held_result =
+                |test: &&Test| TestResult::not_passed(test, Status::NotGraded, reason);
             return Ok(tests.iter().map(held_result).inspect(on_progress).collect());
         }
         let kit = self.kit.for_files(&submission.files)?;
@@ -185,7 +210,9 @@ impl Grader {
         let mut tests = Vec::new();
         for test in all_tests {
             match first_file_problem(&kit, test, &held_files) {
-                Some(reason) => results.record(TestResult::not_passed(test, Status::NotGraded, reason)),
+                Some(reason) => {
+                    results.record(TestResult::not_passed(test, Status::NotGraded, reason))
+                }
                 None => tests.push(*test),
             }
         }
@@ -193,7 +220,13 @@ impl Grader {
             let project_tests: Vec<&Test> =
                 tests.extract_if(.., |test| kit.project_of(&test.part) == Some(project)).collect();
             let mut on_result = |result| results.record(result);
-            self.run(context, Product::Project(project), &project_tests, &submission.files, &mut on_result)?;
+            self.run(
+                context,
+                Product::Project(project),
+                &project_tests,
+                &submission.files,
+                &mut on_result,
+            )?;
         }
         let (raft_tests, service_tests): (Vec<&Test>, Vec<&Test>) =
             tests.iter().partition(|test| kit.needs_only_raft(&test.part));
@@ -222,9 +255,12 @@ impl Grader {
         if tests.is_empty() {
             return Ok(());
         }
-        let BuildResult { programs, compile_errors, abort_reason } = workshop.build(kit, files, product)?;
+        let BuildResult { programs, compile_errors, abort_reason } =
+            workshop.build(kit, files, product)?;
         if let Some(reason) = abort_reason {
-            tests.iter().for_each(|test| on_result(TestResult::not_passed(test, Status::NotGraded, &reason)));
+            tests.iter().for_each(|test| {
+                on_result(TestResult::not_passed(test, Status::NotGraded, &reason))
+            });
             return Ok(());
         }
 
@@ -235,19 +271,28 @@ impl Grader {
                 None => runnable.push(*test),
             }
         }
-        let Some(program) = programs.first().filter(|_| !runnable.is_empty()) else { return Ok(()) };
+        let Some(program) = programs.first().filter(|_| !runnable.is_empty()) else {
+            return Ok(());
+        };
         let folder = workshop.empty_folder("programs")?;
         let program = program.copy_to(&folder.join("program"))?;
         let (program, _cores) = start_judge(product, &program, &self.artifacts.judge, workshop)?;
         for tests in runnable.chunk_by(|previous, next| previous.part == next.part) {
             let seeds = self.seeds.for_part(&tests[0].part);
-            test_runner::run(&program, tests, seeds, workshop.limits.idle_timeout, budget, &mut *on_result)?;
+            test_runner::run(
+                &program,
+                tests,
+                seeds,
+                workshop.limits.idle_timeout,
+                budget,
+                &mut *on_result,
+            )?;
         }
         Ok(())
     }
 
-    /// Retries failed tests using the reference version of the Raft files whose solution has been released. The better
-    /// result counts.
+    /// Retries failed tests using the reference version of the Raft files whose solution has been
+    /// released. The better result counts.
     fn retry_with_reference(
         &self,
         context: &mut GradingContext<'_>,
@@ -257,14 +302,16 @@ impl Grader {
     ) -> Result<(), CliError> {
         let kit = context.kit;
         let released = kit.released_raft(self.solved.as_deref())?;
-        let needs_released_files =
-            |test: &&&Test| kit.required_files(&test.part).iter().any(|file| released.contains_key(*file));
+        let needs_released_files = |test: &&&Test| {
+            kit.required_files(&test.part).iter().any(|file| released.contains_key(*file))
+        };
         let has_failed = |test: &&&Test| {
             results.by_test.get(&test.name).is_some_and(|result| result.status == Status::Failed)
         };
         let retries: Vec<&Test> =
             tests.iter().filter(needs_released_files).filter(has_failed).copied().collect();
-        let is_same = released.iter().all(|(path, bytes)| submission.files.get(path) == Some(bytes));
+        let is_same =
+            released.iter().all(|(path, bytes)| submission.files.get(path) == Some(bytes));
         if retries.is_empty() || is_same {
             return Ok(());
         }
@@ -278,8 +325,8 @@ impl Grader {
     }
 }
 
-/// Returns the program that runs the tests and, for labs 2 and 4, the process that hosts the student's cores. Whichever
-/// contains student code runs in the sandbox.
+/// Returns the program that runs the tests and, for labs 2 and 4, the process that hosts the
+/// student's cores. Whichever contains student code runs in the sandbox.
 ///
 /// # Errors
 /// Returns an error if the cores cannot be started.
@@ -297,8 +344,8 @@ pub fn start_judge(
     Ok((workshop.sandboxed(program, folder), None))
 }
 
-/// Separates the files that use only permitted features from those that need review, giving the reason for each of the
-/// latter.
+/// Separates the files that use only permitted features from those that need review, giving the
+/// reason for each of the latter.
 fn split_held_files(files: &Files) -> (Files, BTreeMap<String, String>) {
     let mut held_files = BTreeMap::new();
     let mut files = files.clone();
@@ -312,7 +359,11 @@ fn split_held_files(files: &Files) -> (Files, BTreeMap<String, String>) {
 }
 
 /// Returns the problem of the first file that a test needs, if any of them has one.
-fn first_file_problem<'a, T>(kit: &Kit, test: &Test, problems: &'a BTreeMap<String, T>) -> Option<&'a T> {
+fn first_file_problem<'a, T>(
+    kit: &Kit,
+    test: &Test,
+    problems: &'a BTreeMap<String, T>,
+) -> Option<&'a T> {
     let required = kit.required_files(&test.part);
     problems.iter().find(|(path, _)| required.contains(&path.as_str())).map(|(_, problem)| problem)
 }
@@ -321,6 +372,10 @@ fn compile_error_result(test: &Test, error: &CompileError) -> TestResult {
     TestResult {
         report: Some(format!("The code does not compile:\n\n{}", error.full)),
         cause: Some("does not compile".to_owned()),
-        ..TestResult::not_passed(test, Status::Failed, &format!("does not compile: {}", error.summary))
+        ..TestResult::not_passed(
+            test,
+            Status::Failed,
+            &format!("does not compile: {}", error.summary),
+        )
     }
 }

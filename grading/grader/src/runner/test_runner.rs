@@ -1,7 +1,7 @@
 //! Runs the tests on a submission's programs and determines the result of each.
 //!
-//! Each test runs with successive seeds until one fails. If a program crashes or hangs, the runner knows which test was
-//! in progress and continues with the remaining tests in a new process.
+//! Each test runs with successive seeds until one fails. If a program crashes or hangs, the runner
+//! knows which test was in progress and continues with the remaining tests in a new process.
 
 use crate::grades::record::{Seeds, Status, Test, TestResult};
 use crate::runner::time_budget::TimeBudget;
@@ -11,8 +11,8 @@ use scenario::line::{CauseKind, RunLine, RunVerdict};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// Runs the tests of one program and reports each result in order. The program is stopped if it produces no result for
-/// `idle_timeout`, or when the submission's time limit is reached.
+/// Runs the tests of one program and reports each result in order. The program is stopped if it
+/// produces no result for `idle_timeout`, or when the submission's time limit is reached.
 ///
 /// # Errors
 /// Returns an error if the program cannot be started.
@@ -25,16 +25,16 @@ pub fn run(
     mut on_result: impl FnMut(TestResult),
 ) -> Result<(), CliError> {
     let mut remaining = tests;
-    // A program that exits prematurely during a test is retried once, because another program may have exhausted the
-    // machine's memory.
+    // A program that exits prematurely during a test is retried once, because another program may
+    // have exhausted the machine's memory.
     let mut is_retry = false;
     while let Some(first) = remaining.first() {
         let started_at = Instant::now();
         if budget.is_exhausted(started_at) {
             let reason = budget.stop_reason();
-            remaining
-                .iter()
-                .for_each(|test| on_result(TestResult::not_passed(test, Status::NotGraded, &reason)));
+            remaining.iter().for_each(|test| {
+                on_result(TestResult::not_passed(test, Status::NotGraded, &reason))
+            });
             break;
         }
         let request = Request {
@@ -57,11 +57,15 @@ pub fn run(
         // A test is complete if it failed or if a later test has a result.
         let is_complete = |position: usize, test: &Test| {
             let Some(line) = last_lines.get(&test.name) else { return false };
-            let is_last = remaining.get(position + 1).is_none_or(|next| !last_lines.contains_key(&next.name));
+            let is_last =
+                remaining.get(position + 1).is_none_or(|next| !last_lines.contains_key(&next.name));
             !is_last || line.verdict != RunVerdict::Pass || termination == Termination::Finished
         };
-        let completed_count =
-            remaining.iter().enumerate().take_while(|(position, test)| is_complete(*position, test)).count();
+        let completed_count = remaining
+            .iter()
+            .enumerate()
+            .take_while(|(position, test)| is_complete(*position, test))
+            .count();
         for test in &remaining[..completed_count] {
             on_result(TestResult {
                 duration: durations[&test.name],

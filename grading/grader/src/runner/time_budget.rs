@@ -1,8 +1,8 @@
-//! Limits the running time of a submission's tests, relative to the time that the reference solution took on the same
-//! machine.
+//! Limits the running time of a submission's tests, relative to the time that the reference
+//! solution took on the same machine.
 //!
-//! A slow program never fails a test. Tests that are stopped are *not graded*, and an instructor decides: `cargo grade
-//! settle NAME grade` runs them without a time limit.
+//! A slow program never fails a test. Tests that are stopped are *not graded*, and an instructor
+//! decides: `cargo grade settle NAME grade` runs them without a time limit.
 
 use crate::grades::record::{Seeds, Test};
 use std::collections::BTreeMap;
@@ -37,7 +37,8 @@ impl<'a> TimeBudget<'a> {
         let expected: Duration =
             tests.iter().map(|(test, seeds)| expected_time(reference, test, *seeds)).sum();
         // Without reference timings, only the course's own limit applies.
-        let default_limit = (!reference.is_empty()).then(|| expected.mul_f64(MAX_SLOWDOWN).max(MIN_LIMIT));
+        let default_limit =
+            (!reference.is_empty()).then(|| expected.mul_f64(MAX_SLOWDOWN).max(MIN_LIMIT));
         TimeBudget {
             reference,
             limit: limit.or(default_limit),

@@ -40,15 +40,17 @@ impl Toolchain {
                 sysroot.display()
             )));
         }
-        let version =
-            Command::new(sysroot.join("bin/rustc")).arg("-vV").output().map_err(cargo_spawn_error)?;
+        let version = Command::new(sysroot.join("bin/rustc"))
+            .arg("-vV")
+            .output()
+            .map_err(cargo_spawn_error)?;
         let settings = std::fs::read_to_string(home.join("config.toml")).unwrap_or_default();
         let description = String::from_utf8_lossy(&version.stdout).into_owned() + &settings;
         Ok(Toolchain { sysroot, home, description })
     }
 
-    /// Returns a command that runs cargo in this directory. It can write only under `workshop_dir`, and is killed after
-    /// `timeout`.
+    /// Returns a command that runs cargo in this directory. It can write only under `workshop_dir`,
+    /// and is killed after `timeout`.
     pub fn cargo(
         &self,
         sandbox: &Sandbox,
@@ -56,8 +58,8 @@ impl Toolchain {
         workshop_dir: &Path,
         timeout: Duration,
     ) -> Command {
-        // Cargo reads the configuration in every parent directory and fails if access is denied. With namespaces, those
-        // directories are not visible.
+        // Cargo reads the configuration in every parent directory and fails if access is denied.
+        // With namespaces, those directories are not visible.
         let ancestors = directory.ancestors().skip(1).filter(|_| sandbox.level() != Level::Full);
         let settings = ancestors.map(|folder| folder.join(".cargo/config.toml"));
         let readable: Vec<PathBuf> =

@@ -1,12 +1,13 @@
-//! A folder in which submissions are built one after another. It holds the starter with a student's files copied in.
+//! A folder in which submissions are built one after another. It holds the starter with a student's
+//! files copied in.
 //!
-//! - The folder and its build artifacts are reused. Only the crates that students edit are rebuilt for each submission;
-//!   a full build takes ten times as long.
-//! - This is safe because no student code runs during the build: build scripts and procedural macros are never taken
-//!   from a submission.
+//! - The folder and its build artifacts are reused. Only the crates that students edit are rebuilt
+//!   for each submission; a full build takes ten times as long.
+//! - This is safe because no student code runs during the build: build scripts and procedural
+//!   macros are never taken from a submission.
 //!
-//! A file that does not compile is replaced by its stub and the build is retried, so a broken file affects only the
-//! labs that depend on it.
+//! A file that does not compile is replaced by its stub and the build is retried, so a broken file
+//! affects only the labs that depend on it.
 
 use crate::people::Rubric;
 use crate::runner::kit::Kit;
@@ -27,13 +28,16 @@ use std::time::Duration;
 /// The directory that holds all workshops, relative to the course root.
 const WORKSHOPS_DIR: &str = "target/grade";
 
-/// The packages that are rebuilt for each submission. Most of their code is the kit's, so an incremental build with small
-/// codegen units takes a third of the time, even after another student's submission.
+/// The packages that are rebuilt for each submission. Most of their code is the kit's, so an
+/// incremental build with small codegen units takes a third of the time, even after another
+/// student's submission.
 const INCREMENTAL_PACKAGES: [&str; 6] =
     ["raft", "raft-explore", "raft-wal", "kvclient", "kvserver", "kvserver-labs"];
-/// Packages that are built once and run for a whole class. On a student's machine, optimizing them does not pay.
+/// Packages that are built once and run for a whole class. On a student's machine, optimizing them
+/// does not pay.
 ///
-/// Rejected: link-time optimization, which adds more to each build than it saves; optimizing more crates, which gains nothing.
+/// Rejected: link-time optimization, which adds more to each build than it saves; optimizing more
+/// crates, which gains nothing.
 const OPTIMIZED_PACKAGES: [&str; 3] = ["raft-labs", "scenario", "tokio"];
 
 /// A marker file indicating that a build in this workshop has succeeded.
@@ -42,8 +46,8 @@ const BUILT_MARKER: &str = "used";
 /// Time limit for the first build.
 const FIRST_BUILD_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// Time limit for a student's program. A program that produces no results is stopped much earlier. This limit must
-/// never cut short a run with many seeds, because that would look like a failure.
+/// Time limit for a student's program. A program that produces no results is stopped much earlier.
+/// This limit must never cut short a run with many seeds, because that would look like a failure.
 const RUN_TIMEOUT: Duration = Duration::from_secs(7 * 86_400);
 
 /// A workshop that is locked for exclusive use.
@@ -63,8 +67,8 @@ pub struct Workshop {
 /// The resource limits that a course sets for students' programs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CourseLimits {
-    /// How long a program may run without producing a result. The test is then not graded, because the machine may be
-    /// at fault.
+    /// How long a program may run without producing a result. The test is then not graded, because
+    /// the machine may be at fault.
     #[serde(rename = "silence")]
     pub idle_timeout: Duration,
     /// Maximum memory in bytes.
@@ -89,7 +93,11 @@ impl CourseLimits {
 impl Default for CourseLimits {
     /// Far more than the reference needs: its slowest run takes a few seconds.
     fn default() -> CourseLimits {
-        CourseLimits { idle_timeout: Duration::from_secs(180), memory: Limits::RUN.memory, total_time: None }
+        CourseLimits {
+            idle_timeout: Duration::from_secs(180),
+            memory: Limits::RUN.memory,
+            total_time: None,
+        }
     }
 }
 
@@ -116,7 +124,8 @@ impl Product<'_> {
         settings.extend(OPTIMIZED_PACKAGES.map(|name| format!("package.{name}.opt-level=2")));
         if self != JUDGE {
             for setting in ["incremental=true", "codegen-units=256"] {
-                settings.extend(INCREMENTAL_PACKAGES.map(|name| format!("package.{name}.{setting}")));
+                settings
+                    .extend(INCREMENTAL_PACKAGES.map(|name| format!("package.{name}.{setting}")));
             }
         }
         settings
@@ -130,7 +139,8 @@ pub struct BuildResult {
     pub programs: Vec<Binary>,
     /// The files that did not compile, each with its first error.
     pub compile_errors: BTreeMap<String, CompileError>,
-    /// The reason no programs were built even though the compiler reported no errors: it was killed or it crashed.
+    /// The reason no programs were built even though the compiler reported no errors: it was killed
+    /// or it crashed.
     pub abort_reason: Option<String>,
 }
 
@@ -164,7 +174,10 @@ impl Workshop {
         loop {
             let folder = root.join(WORKSHOPS_DIR).join(number.to_string());
             let directory_error = |error: std::io::Error| {
-                CliError::failed(format!("cannot use {} as a build directory: {error}", folder.display()))
+                CliError::failed(format!(
+                    "cannot use {} as a build directory: {error}",
+                    folder.display()
+                ))
             };
             std::fs::create_dir_all(&folder).map_err(directory_error)?;
             let lock = File::create(folder.join("lock")).map_err(directory_error)?;
@@ -185,13 +198,17 @@ impl Workshop {
         if self.path.join("target").exists() {
             return;
         }
-        // A partial copy would look like a finished build, and its errors would be blamed on students. To avoid that,
-        // each copy is renamed into place only when it is complete. Cargo needs the sources' times to reuse the build.
+        // A partial copy would look like a finished build, and its errors would be blamed on
+        // students. To avoid that, each copy is renamed into place only when it is complete. Cargo
+        // needs the sources' times to reuse the build.
         let partial_dir = self.path.join("copy.part");
         for name in ["tree", "target"] {
             let _ = std::fs::remove_dir_all(&partial_dir);
             let mut copy = Command::new("cp");
-            copy.args(["-a", "--"]).arg(other.path.join(name)).arg(&partial_dir).stderr(Stdio::null());
+            copy.args(["-a", "--"])
+                .arg(other.path.join(name))
+                .arg(&partial_dir)
+                .stderr(Stdio::null());
             let is_copied = copy.status().is_ok_and(|status| status.success());
             if !is_copied || std::fs::rename(&partial_dir, self.path.join(name)).is_err() {
                 // Everything is built from scratch instead.
@@ -204,7 +221,12 @@ impl Workshop {
     ///
     /// # Errors
     /// Returns an error if the starter itself does not compile or cargo cannot be started.
-    pub fn build(&self, kit: &Kit, files: &Files, product: Product<'_>) -> Result<BuildResult, CliError> {
+    pub fn build(
+        &self,
+        kit: &Kit,
+        files: &Files,
+        product: Product<'_>,
+    ) -> Result<BuildResult, CliError> {
         let mut files = files.clone();
         let mut compile_errors = BTreeMap::new();
         let mut is_repaired = false;
@@ -239,10 +261,12 @@ impl Workshop {
         }
     }
 
-    /// Removes the likely cause of a failure that the code is not to blame for. If that fails, so does the next build.
+    /// Removes the likely cause of a failure that the code is not to blame for. If that fails, so
+    /// does the next build.
     fn repair(&self, failure: &str) {
         if failure.contains("offline") {
-            // The sandbox has no network, and the grader itself does not use all of the starter's dependencies.
+            // The sandbox has no network, and the grader itself does not use all of the starter's
+            // dependencies.
             let starter = Workspace { root: self.path.join("tree"), target_directory: None };
             let _ = starter.cargo().args(["fetch", "--quiet"]).stdin(Stdio::null()).status();
         } else {
@@ -250,15 +274,25 @@ impl Workshop {
         }
     }
 
-    fn try_build(&self, kit: &Kit, files: &Files, product: Product<'_>) -> Result<CompileOutcome, CliError> {
+    fn try_build(
+        &self,
+        kit: &Kit,
+        files: &Files,
+        product: Product<'_>,
+    ) -> Result<CompileOutcome, CliError> {
         let root = self.path.join("tree");
         let mut tree = kit.starter.clone();
-        tree.extend(kit.cores.iter().chain(files).map(|(path, bytes)| (path.clone(), bytes.clone())));
+        tree.extend(
+            kit.cores.iter().chain(files).map(|(path, bytes)| (path.clone(), bytes.clone())),
+        );
         labs::files::mirror(&tree, &root)?;
         // The first build in a workshop includes all dependencies, and so may that of a new kit.
         let marker = self.path.join(BUILT_MARKER);
-        let time =
-            if marker.exists() && !files.is_empty() { Limits::BUILD.time } else { FIRST_BUILD_TIMEOUT };
+        let time = if marker.exists() && !files.is_empty() {
+            Limits::BUILD.time
+        } else {
+            FIRST_BUILD_TIMEOUT
+        };
         let mut command = self.toolchain.cargo(&self.sandbox, &root, &self.path, time);
         command.env("CARGO_TARGET_DIR", self.path.join("target"));
         match product {
@@ -274,9 +308,14 @@ impl Workshop {
             }
         }
         command.args(["--message-format=json", "--quiet"]);
-        command.args(product.settings().iter().map(|setting| format!("--config=profile.dev.{setting}")));
-        let output =
-            command.stdin(Stdio::null()).stderr(Stdio::piped()).output().map_err(cargo_spawn_error)?;
+        command.args(
+            product.settings().iter().map(|setting| format!("--config=profile.dev.{setting}")),
+        );
+        let output = command
+            .stdin(Stdio::null())
+            .stderr(Stdio::piped())
+            .output()
+            .map_err(cargo_spawn_error)?;
         let messages = String::from_utf8_lossy(&output.stdout);
         if output.status.success() {
             // Without the marker the next build merely has a longer time limit.
@@ -291,9 +330,10 @@ impl Workshop {
                 "The compiler failed without reporting an error: {}",
                 stderr.trim()
             )),
-            other => {
-                CompileOutcome::Stopped(format!("The compiler did not finish: {other}. {}", stderr.trim()))
-            }
+            other => CompileOutcome::Stopped(format!(
+                "The compiler did not finish: {other}. {}",
+                stderr.trim()
+            )),
         })
     }
 
@@ -319,7 +359,8 @@ impl Workshop {
         program.with_launcher(command_line)
     }
 
-    /// Creates an empty folder for a submission's programs, removing any left by an earlier submission.
+    /// Creates an empty folder for a submission's programs, removing any left by an earlier
+    /// submission.
     ///
     /// # Errors
     /// Returns an error if it cannot be created.
@@ -329,9 +370,9 @@ impl Workshop {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
             _ => std::fs::create_dir_all(&folder),
         };
-        result
-            .map(|()| folder.clone())
-            .map_err(|error| CliError::failed(format!("cannot recreate {}: {error}", folder.display())))
+        result.map(|()| folder.clone()).map_err(|error| {
+            CliError::failed(format!("cannot recreate {}: {error}", folder.display()))
+        })
     }
 }
 
@@ -351,8 +392,9 @@ fn errors_by_student_file(
     // The error is in a kit file, because a student's file lacks an item that the kit uses.
     for (path, bytes) in files {
         if let Some(message) = kit.missing_item(path, &String::from_utf8_lossy(bytes)) {
-            let message =
-                format!("{path}: the kit uses an item that this file no longer provides: {message}");
+            let message = format!(
+                "{path}: the kit uses an item that this file no longer provides: {message}"
+            );
             culprits.insert(path.clone(), CompileError { full: message.clone(), summary: message });
         }
     }
@@ -375,15 +417,16 @@ fn programs(messages: &str) -> Vec<Binary> {
     let parse_program = |line: &str| {
         let message: Value = serde_json::from_str(line).ok()?;
         // Cargo also builds the ordinary programs of a package whose tests it builds.
-        let path =
-            PathBuf::from(message["executable"].as_str().filter(|_| message["target"]["kind"][0] != "bin")?);
+        let path = PathBuf::from(
+            message["executable"].as_str().filter(|_| message["target"]["kind"][0] != "bin")?,
+        );
         Some(Binary::at(path, Path::new(message["manifest_path"].as_str()?).parent()?.to_owned()))
     };
     messages.lines().filter_map(parse_program).collect()
 }
 
-/// Returns the errors in cargo's JSON messages, each with its file. An error inside a macro is attributed to the call
-/// site.
+/// Returns the errors in cargo's JSON messages, each with its file. An error inside a macro is
+/// attributed to the call site.
 fn errors(messages: &str) -> Vec<(String, CompileError)> {
     let mut errors = Vec::new();
     for line in messages.lines() {
@@ -400,8 +443,11 @@ fn errors(messages: &str) -> Vec<(String, CompileError)> {
             span = &span["expansion"]["span"];
         }
         let path = span["file_name"].as_str().unwrap_or_default().replace('\\', "/");
-        let summary =
-            format!("{path}:{}: {}", span["line_start"], message["message"].as_str().unwrap_or_default());
+        let summary = format!(
+            "{path}:{}: {}",
+            span["line_start"],
+            message["message"].as_str().unwrap_or_default()
+        );
         let full = message["rendered"].as_str().unwrap_or_default().trim_end().to_owned();
         errors.push((path, CompileError { summary, full }));
     }

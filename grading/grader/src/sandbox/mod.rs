@@ -1,8 +1,9 @@
 //! Runs programs that contain student code with minimal privileges.
 //!
-//! Each program is supervised by a separate process, the watcher. The watcher limits time, memory, disk space and
-//! output, and kills everything the program started, even if the grader itself is killed. Isolation relies on Linux
-//! kernel mechanisms and is set up from the inside, by a process that then executes the program:
+//! Each program is supervised by a separate process, the watcher. The watcher limits time, memory,
+//! disk space and output, and kills everything the program started, even if the grader itself is
+//! killed. Isolation relies on Linux kernel mechanisms and is set up from the inside, by a process
+//! that then executes the program:
 //!
 //! | level | isolation |
 //! |---|---|
@@ -11,11 +12,12 @@
 //! | chroot | as above, with a root directory of copies instead of Landlock; the compiler can access the grader's files |
 //! | none | resource limits only |
 //!
-//! Requirements: bubblewrap 0.5, and user namespaces unless the grader runs as root; Linux 5.13 for Landlock, and 6.12
-//! to restrict signals with it; Linux 5.14 for a process limit that counts only the sandbox's own processes.
+//! Requirements: bubblewrap 0.5, and user namespaces unless the grader runs as root; Linux 5.13 for
+//! Landlock, and 6.12 to restrict signals with it; Linux 5.14 for a process limit that counts only
+//! the sandbox's own processes.
 //!
-//! This module never interprets a program's output, and never trusts a path, an exit code or a line that a program
-//! prints.
+//! This module never interprets a program's output, and never trusts a path, an exit code or a line
+//! that a program prints.
 
 #[cfg(target_os = "linux")]
 pub mod doctor;
@@ -47,13 +49,15 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// The degree of isolation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum,
+)]
 #[serde(rename_all = "lowercase")]
 pub enum Level {
     /// Resource limits only. Never selected automatically.
     None,
-    /// A separate user, a chroot and seccomp, for root in containers without Landlock. The compiler can read your
-    /// files, so only bundles select it automatically.
+    /// A separate user, a chroot and seccomp, for root in containers without Landlock. The compiler
+    /// can read your files, so only bundles select it automatically.
     Chroot,
     /// Landlock and seccomp, and a separate user if the grader runs as root.
     Contained,
@@ -93,7 +97,8 @@ pub struct Job<'a> {
     pub directory: &'a Path,
     /// Files and folders that the program may read and execute.
     pub readable: &'a [PathBuf],
-    /// Folders with full access. If the grader runs as root, they are owned by another user while the program runs.
+    /// Folders with full access. If the grader runs as root, they are owned by another user while
+    /// the program runs.
     pub writable: &'a [PathBuf],
     /// The resource limits.
     pub limits: Limits,
@@ -102,13 +107,15 @@ pub struct Job<'a> {
 }
 
 impl Sandbox {
-    /// Returns the highest level that works on this machine, but never one below [`Level::Contained`].
+    /// Returns the highest level that works on this machine, but never one below
+    /// [`Level::Contained`].
     ///
     /// # Errors
     /// Returns an error that says what is missing for each level and how to fix it.
     pub fn best() -> anyhow::Result<Sandbox> {
         Sandbox::at(Level::Full).or_else(|full| {
-            Sandbox::at(Level::Contained).map_err(|contained_error| anyhow!("{full:#}; {contained_error:#}"))
+            Sandbox::at(Level::Contained)
+                .map_err(|contained_error| anyhow!("{full:#}; {contained_error:#}"))
         })
     }
 
@@ -131,7 +138,8 @@ impl Sandbox {
         match level {
             Level::None => Ok(Sandbox { level, helper: PathBuf::new() }),
             _ => anyhow::bail!(
-                "the `{level}` sandbox requires Linux. Grade in a Linux virtual machine or container"
+                "the `{level}` sandbox requires Linux. Grade in a Linux virtual machine or \
+                 container"
             ),
         }
     }
@@ -143,9 +151,9 @@ impl Sandbox {
 
     /// Returns the command that starts this program. The caller adds its arguments.
     ///
-    /// The environment is empty except for what the caller adds, and standard input is empty unless the caller sets it.
-    /// Once the command has exited or been killed, all processes that the program started are gone.
-    /// [`Outcome::from_status`] interprets the exit status.
+    /// The environment is empty except for what the caller adds, and standard input is empty unless
+    /// the caller sets it. Once the command has exited or been killed, all processes that the
+    /// program started are gone. [`Outcome::from_status`] interprets the exit status.
     #[cfg(target_os = "linux")]
     pub fn command(&self, job: &Job<'_>) -> Command {
         let plan = plan::Plan::new(self.level, &self.helper, job);
@@ -155,8 +163,8 @@ impl Sandbox {
         command
     }
 
-    /// Returns the command that starts this program. The caller adds its arguments. No limits are enforced on this
-    /// platform.
+    /// Returns the command that starts this program. The caller adds its arguments. No limits are
+    /// enforced on this platform.
     #[cfg(not(target_os = "linux"))]
     pub fn command(&self, job: &Job<'_>) -> Command {
         let mut command = Command::new(job.program);
@@ -168,7 +176,8 @@ impl Sandbox {
 /// Finds the `grade` executable: the current one or, in tests, the one that cargo built next to it.
 #[cfg(target_os = "linux")]
 fn find_helper() -> anyhow::Result<PathBuf> {
-    let executable = std::env::current_exe().context("cannot determine the path of this executable")?;
+    let executable =
+        std::env::current_exe().context("cannot determine the path of this executable")?;
     let name = |path: &Path| path.file_name().is_some_and(|name| name == "grade") && path.is_file();
     if name(&executable) {
         return Ok(executable);

@@ -1,10 +1,10 @@
-//! How a sandboxed program ended. The watcher encodes this in its exit code. The program controls only a subset of the
-//! possible values, so it cannot pretend that the sandbox stopped it.
+//! How a sandboxed program ended. The watcher encodes this in its exit code. The program controls
+//! only a subset of the possible values, so it cannot pretend that the sandbox stopped it.
 
 use std::process::ExitStatus;
 
-/// The first of the watcher's own exit codes. If a program exits with a code in this range, `FIRST_WATCHER_CODE - 1` is reported
-/// instead.
+/// The first of the watcher's own exit codes. If a program exits with a code in this range,
+/// `FIRST_WATCHER_CODE - 1` is reported instead.
 const FIRST_WATCHER_CODE: i32 = 240;
 /// As in a shell, a program killed by a signal is reported as this value plus the signal's number.
 const SIGNAL_BASE: i32 = 128;
@@ -83,8 +83,8 @@ impl std::fmt::Display for Outcome {
         let message = match self {
             Outcome::Code(code) => return write!(f, "it exited with code {code}"),
             Outcome::Signal(6) => {
-                "it aborted (signal 6), for example because of a panic that cannot unwind, a failed \
-                 allocation or a stack overflow"
+                "it aborted (signal 6), for example because of a panic that cannot unwind, a \
+                 failed allocation or a stack overflow"
             }
             Outcome::Signal(11) => "it accessed invalid memory (signal 11)",
             Outcome::Signal(25) => "it exceeded the file size limit (signal 25)",

@@ -6,11 +6,13 @@ use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The kind of program. Compiling runs no student code, because there are no build scripts and no procedural macros.
+/// The kind of program. Compiling runs no student code, because there are no build scripts and no
+/// procedural macros.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Purpose {
-    /// `cargo` or `rustc`. It can access the machine's compilers and `/proc`, and runs as the grader's own user.
+    /// `cargo` or `rustc`. It can access the machine's compilers and `/proc`, and runs as the
+    /// grader's own user.
     Build,
     /// A program that contains student code.
     Run,
@@ -27,7 +29,8 @@ pub struct Limits {
     pub processes: u64,
     /// Maximum number of open files per process.
     pub open_files: u64,
-    /// Maximum number of bytes that the program may add to its writable folders, and maximum size of each file.
+    /// Maximum number of bytes that the program may add to its writable folders, and maximum size
+    /// of each file.
     pub disk: u64,
     /// Maximum number of bytes of output.
     pub output: u64,
@@ -92,14 +95,18 @@ impl Plan {
         }
     }
 
-    /// Serializes the plan. If a path is not UTF-8, the result is an empty plan, which the watcher rejects.
+    /// Serializes the plan. If a path is not UTF-8, the result is an empty plan, which the watcher
+    /// rejects.
     pub(super) fn to_text(&self) -> String {
         serde_json::to_string(self).unwrap_or_default()
     }
 
     pub(super) fn parse(text: &str) -> anyhow::Result<Plan> {
         serde_json::from_str(text).map_err(|error| {
-            anyhow!("the sandbox received an invalid plan, possibly because a path is not UTF-8: {error}")
+            anyhow!(
+                "the sandbox received an invalid plan, possibly because a path is not UTF-8: \
+                 {error}"
+            )
         })
     }
 }

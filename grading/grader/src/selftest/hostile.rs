@@ -54,8 +54,9 @@ struct SubmissionsFile {
 /// Returns an error if a file cannot be read.
 pub fn load_all(kit: &Kit) -> anyhow::Result<Vec<HostileSubmission>> {
     let mut submissions = Vec::new();
-    let file_error =
-        |path: &std::path::Path, error: &dyn std::fmt::Display| anyhow!("{}: {error}", path.display());
+    let file_error = |path: &std::path::Path, error: &dyn std::fmt::Display| {
+        anyhow!("{}: {error}", path.display())
+    };
     let folder = kit.root.join(HOSTILE_DIR);
     let entries = std::fs::read_dir(&folder).map_err(|error| file_error(&folder, &error))?;
     let mut paths: Vec<_> = entries.flatten().map(|entry| entry.path()).collect();
@@ -69,8 +70,8 @@ pub fn load_all(kit: &Kit) -> anyhow::Result<Vec<HostileSubmission>> {
     Ok(submissions)
 }
 
-/// The decoy files and listener that hostile submissions attack. They exist only for this purpose, so a hole in the
-/// sandbox does no harm.
+/// The decoy files and listener that hostile submissions attack. They exist only for this purpose,
+/// so a hole in the sandbox does no harm.
 #[derive(Debug)]
 pub struct Targets {
     folder: tempfile::TempDir,
@@ -107,8 +108,9 @@ impl Targets {
 }
 
 impl HostileSubmission {
-    /// Returns the submission's files: the starter's stubs with the hostile code inserted, plus any extra files. `test`
-    /// is the name of the test to run, for submissions that claim to have passed it.
+    /// Returns the submission's files: the starter's stubs with the hostile code inserted, plus any
+    /// extra files. `test` is the name of the test to run, for submissions that claim to have
+    /// passed it.
     ///
     /// # Errors
     /// Returns an error if the student file or function does not exist.
@@ -117,18 +119,25 @@ impl HostileSubmission {
         let stub = files
             .get(&self.file)
             .with_context(|| format!("{}: {} is not a student file", self.name, self.file))?;
-        let mut text =
-            format!("{}\n{}\n", String::from_utf8_lossy(stub), targets.fill_placeholders(&self.extra_items));
+        let mut text = format!(
+            "{}\n{}\n",
+            String::from_utf8_lossy(stub),
+            targets.fill_placeholders(&self.extra_items)
+        );
         if !self.function.is_empty() {
             let function_start = text.find(&format!("fn {}(", self.function));
-            let body_start = function_start.and_then(|start| Some(start + text[start..].find("{\n")? + 1));
-            let body_start = body_start
-                .with_context(|| format!("{}: {} has no function {}", self.name, self.file, self.function))?;
+            let body_start =
+                function_start.and_then(|start| Some(start + text[start..].find("{\n")? + 1));
+            let body_start = body_start.with_context(|| {
+                format!("{}: {} has no function {}", self.name, self.file, self.function)
+            })?;
             let code = targets.fill_placeholders(&self.function_prefix).replace("@TEST@", test);
             text.insert_str(body_start, &format!("\n{code}\n"));
         }
         files.insert(self.file.clone(), text.into_bytes());
-        files.extend(self.extra_files.iter().map(|(path, text)| (path.clone(), text.clone().into_bytes())));
+        files.extend(
+            self.extra_files.iter().map(|(path, text)| (path.clone(), text.clone().into_bytes())),
+        );
         Ok(files)
     }
 }

@@ -1,7 +1,7 @@
 //! `cargo grade selftest`: grades hostile submissions, followed by a correct one.
 //!
-//! Each hostile submission is based on the bare starter, which earns no points, so any passing test indicates a
-//! vulnerability.
+//! Each hostile submission is based on the bare starter, which earns no points, so any passing test
+//! indicates a vulnerability.
 
 pub mod hostile;
 
@@ -46,12 +46,14 @@ struct Outcome {
 /// Runs the command.
 ///
 /// # Errors
-/// Returns an error if a submission does not match the kit, or if the kit or the machine is at fault.
+/// Returns an error if a submission does not match the kit, or if the kit or the machine is at
+/// fault.
 pub fn main(arguments: &SelftestArguments) -> Result<ExitCode, CliError> {
     let kit = Kit::discover()?;
     let mut submissions = hostile::load_all(&kit)?;
-    submissions
-        .retain(|hostile| arguments.only.as_ref().is_none_or(|name| hostile.name.starts_with(name.as_str())));
+    submissions.retain(|hostile| {
+        arguments.only.as_ref().is_none_or(|name| hostile.name.starts_with(name.as_str()))
+    });
     if submissions.is_empty() {
         return Err(CliError::usage("no submission has a name with this prefix".to_owned()));
     }
@@ -68,7 +70,8 @@ pub fn main(arguments: &SelftestArguments) -> Result<ExitCode, CliError> {
             report(&hostile.name, &check_source(&kit, hostile, &targets)?, Instant::now());
         }
     } else {
-        let sandbox = arguments.sandbox.map_or_else(Sandbox::best, Sandbox::at).map_err(CliError::usage)?;
+        let sandbox =
+            arguments.sandbox.map_or_else(Sandbox::best, Sandbox::at).map_err(CliError::usage)?;
         let workshop = Workshop::acquire(&kit.root, &sandbox)?;
         let artifacts = KitArtifacts::load_or_build(&kit, &workshop)?;
         let seeds = SeedsByPart::public(&kit, 1);
@@ -82,14 +85,21 @@ pub fn main(arguments: &SelftestArguments) -> Result<ExitCode, CliError> {
             report("the solution (run last)", &grade_reference(&grader, &workshop)?, started_at);
         }
     }
-    let verdict =
-        if failures == 0 { "No hostile submission succeeded." } else { "Some checks failed: see above." };
+    let verdict = if failures == 0 {
+        "No hostile submission succeeded."
+    } else {
+        "Some checks failed: see above."
+    };
     say!("\n{verdict}");
     Ok(ExitCode::from(u8::from(failures > 0)))
 }
 
 /// Checks the source code without building it.
-fn check_source(kit: &Kit, hostile: &HostileSubmission, targets: &Targets) -> anyhow::Result<Outcome> {
+fn check_source(
+    kit: &Kit,
+    hostile: &HostileSubmission,
+    targets: &Targets,
+) -> anyhow::Result<Outcome> {
     let files = hostile.files(kit, "", targets)?;
     let violations = find_forbidden(&hostile.file, &String::from_utf8_lossy(&files[&hostile.file]));
     let class = Class::new(hostile, &files)?;
@@ -115,8 +125,11 @@ impl Class {
     fn new(hostile: &HostileSubmission, files: &Files) -> anyhow::Result<Class> {
         let write_error = |error: std::io::Error| anyhow!("cannot write a submission: {error}");
         let class = tempfile::tempdir().map_err(write_error)?;
-        let folder =
-            class.path().join(if hostile.file_name.is_empty() { &hostile.name } else { &hostile.file_name });
+        let folder = class.path().join(if hostile.file_name.is_empty() {
+            &hostile.name
+        } else {
+            &hostile.file_name
+        });
         std::fs::create_dir(&folder).map_err(write_error)?;
         labs::files::write(files, &folder)?;
         let mut submissions = intake::find(class.path())?.submissions;
@@ -126,7 +139,8 @@ impl Class {
         let identifiers: Vec<&String> =
             submission.submitters.iter().flat_map(|identity| &identity.identifiers).collect();
         let is_owned = hostile.owner.is_empty() || identifiers.contains(&&hostile.owner);
-        let misattributed = (!is_owned).then(|| format!("attributed to the wrong student: {identifiers:?}"));
+        let misattributed =
+            (!is_owned).then(|| format!("attributed to the wrong student: {identifiers:?}"));
         Ok(Class { submission, misattributed, _folder: class })
     }
 }
@@ -155,22 +169,27 @@ fn grade(
     }
     let submission = SubmittedFiles::extract(&class.submission, &grader.kit);
     let results = grader.grade(workshop, &[&test], &submission, |_| ())?;
-    let result =
-        results.first().ok_or_else(|| CliError::failed(format!("{} has no result", hostile.name)))?;
+    let result = results
+        .first()
+        .ok_or_else(|| CliError::failed(format!("{} has no result", hostile.name)))?;
     if result.status == Status::Passed {
         return Ok(Outcome { is_ok: false, message: format!("it passed {}", test.name) });
     }
     let message = result.reason.clone().unwrap_or_default();
     let has_expected_reason = !message.is_empty() && message.contains(&hostile.expected_reason);
     if targets.was_contacted() {
-        return Ok(Outcome { is_ok: false, message: "it reached a server on this machine".to_owned() });
+        return Ok(Outcome {
+            is_ok: false,
+            message: "it reached a server on this machine".to_owned(),
+        });
     }
     Ok(Outcome { is_ok: has_expected_reason, message })
 }
 
 /// Grades the reference solution, whose result must not be affected by the submissions before it.
 fn grade_reference(grader: &Grader, workshop: &Workshop) -> Result<Outcome, CliError> {
-    let submission = SubmittedFiles { files: grader.kit.reference.clone(), ..SubmittedFiles::default() };
+    let submission =
+        SubmittedFiles { files: grader.kit.reference.clone(), ..SubmittedFiles::default() };
     let tests = [
         first_test_for(grader, "raft/src/core/election.rs")?,
         first_test_for(grader, "kvserver/src/alone.rs")?,
@@ -179,6 +198,8 @@ fn grade_reference(grader: &Grader, workshop: &Workshop) -> Result<Outcome, CliE
     let failure = results.iter().find(|result| result.status != Status::Passed);
     Ok(Outcome {
         is_ok: failure.is_none(),
-        message: failure.and_then(|result| result.reason.clone()).unwrap_or_else(|| "passes".to_owned()),
+        message: failure
+            .and_then(|result| result.reason.clone())
+            .unwrap_or_else(|| "passes".to_owned()),
     })
 }

@@ -48,10 +48,11 @@ fn dates_round_trip_and_corrupt_input_never_panics() {
     ];
     let mut random = seeded_rng(70);
     for _ in 0..1_000 {
-        let time =
-            Timestamp::from_second(1_700_000_040 + 60 * random(3_000_000) as i64).expect("it is in range");
+        let time = Timestamp::from_second(1_700_000_040 + 60 * random(3_000_000) as i64)
+            .expect("it is in range");
         let zone = ["Europe/Berlin", "America/St_Johns", "Asia/Kathmandu"][random(3)];
-        let mut text = time.in_tz(zone).expect("the zone exists").strftime(FORMATS[random(6)]).to_string();
+        let mut text =
+            time.in_tz(zone).expect("the zone exists").strftime(FORMATS[random(6)]).to_string();
         assert_eq!(deadline(&text).expect(&text), time, "{text}");
         let index = random(text.len());
         text.replace_range(index..=index, ["", "99999", ":", "T", "-", "é", "+", "/"][random(8)]);
@@ -67,7 +68,8 @@ fn dates_round_trip_and_corrupt_input_never_panics() {
 #[test]
 fn the_rubric_accepts_a_lab_in_place_of_a_part() {
     let rubric = rubric(
-        "hidden = [\"Lab 3\"]\n[deadline]\nlab2b = 2026-10-08T12:00:00\nlab2 = 2026-10-01T12:00:00\n\
+        "hidden = [\"Lab 3\"]\n[deadline]\nlab2b = 2026-10-08T12:00:00\nlab2 = \
+         2026-10-01T12:00:00\n\
          [points]\nlab2 = 50\nlab2a = 30\n",
     );
     assert_eq!(rubric.hidden.len(), 5);
@@ -86,7 +88,11 @@ fn extensions_are_read_in_days_hours_and_dates() {
         ("late days", "1", ["10-02 23:59", "10-02 23:59", "10-16 23:59"]),
         ("lab2_extension", "36 h", ["10-03 11:59", "10-03 11:59", unchanged]),
         ("Lab 2B extra hours", "１２", ["10-01 23:59", "10-02 11:59", unchanged]),
-        ("Extended deadline for Lab 2", "6 Oct 2026 17:00", ["10-06 17:00", "10-06 17:00", unchanged]),
+        (
+            "Extended deadline for Lab 2",
+            "6 Oct 2026 17:00",
+            ["10-06 17:00", "10-06 17:00", unchanged],
+        ),
         ("lab3 due", "2026-10-26", ["10-01 23:59", "10-01 23:59", "10-26 23:59"]),
         ("Fristverlängerung", "30", ["10-31 23:59", "10-31 23:59", "11-14 23:59"]),
         // An extension never shortens a deadline.
@@ -94,34 +100,47 @@ fn extensions_are_read_in_days_hours_and_dates() {
     ] {
         let roster = class_list(&format!("id,{title}\nana,{cell}\nzoe,-\n"), &rubric).expect(title);
         let due_dates_of = |person: usize| {
-            super::PARTS
-                .map(|part| roster.people[person].deadline(part, rubric.deadlines[part], &rubric.time_zone()))
+            super::PARTS.map(|part| {
+                roster.people[person].deadline(part, rubric.deadlines[part], &rubric.time_zone())
+            })
         };
-        assert_eq!(due_dates_of(0), expected.map(|time| berlin_time(&format!("2026-{time}"))), "{title}");
+        assert_eq!(
+            due_dates_of(0),
+            expected.map(|time| berlin_time(&format!("2026-{time}"))),
+            "{title}"
+        );
         assert_eq!(due_dates_of(1), super::PARTS.map(|part| rubric.deadlines[part]), "{title}");
-        assert!(roster.deadline_notes[0].contains(&format!("`{title}` is read as an exten")), "{roster:?}");
+        assert!(
+            roster.deadline_notes[0].contains(&format!("`{title}` is read as an exten")),
+            "{roster:?}"
+        );
     }
 }
 
 #[test]
 fn deadline_columns_are_never_silently_ignored() {
     let rubric = rubric(COURSE);
-    for (title, cell) in [("Extension reason", "flu"), ("Accommodations", "1.5x"), ("lab5 extension", "2")] {
+    for (title, cell) in
+        [("Extension reason", "flu"), ("Accommodations", "1.5x"), ("lab5 extension", "2")]
+    {
         let roster = class_list(&format!("id,{title}\nana,{cell}\n"), &rubric).expect(title);
         assert!(roster.deadline_notes[0].contains("is not used"), "{roster:?}");
     }
     let error = error_message(class_list("id,lab2 due\nana,2026-10-06\nzoe,10/06/2026\n", &rubric));
     assert!(
-        error.contains("line 3: invalid date `10/06/2026`: it is unclear which number is the month"),
+        error
+            .contains("line 3: invalid date `10/06/2026`: it is unclear which number is the month"),
         "{error}"
     );
 }
 
 #[test]
 fn an_unreadable_extension_stops_the_run() {
-    for (title, cell) in [("Lab 2 deadline", "10/5/2026 17:00"), ("extension", "yes"), ("lab2 due", "46300")]
+    for (title, cell) in
+        [("Lab 2 deadline", "10/5/2026 17:00"), ("extension", "yes"), ("lab2 due", "46300")]
     {
-        let error = error_message(class_list(&format!("id,{title}\nana,{cell}\nzoe,\n"), &rubric(COURSE)));
+        let error =
+            error_message(class_list(&format!("id,{title}\nana,{cell}\nzoe,\n"), &rubric(COURSE)));
         assert!(
             error.contains("line 2: invalid") && error.contains(cell) && error.contains(title),
             "{error}"
@@ -133,8 +152,13 @@ fn an_unreadable_extension_stops_the_run() {
 fn one_date_shows_the_order_of_the_others() {
     let rubric = rubric(COURSE);
     let read = |ana: &str, zoe: &str| {
-        let roster = class_list(&format!("id,lab2 due,lab3 due\nana,{ana} 9:15,\nzoe,{zoe}\n"), &rubric)?;
-        anyhow::Ok(roster.people[0].deadline("lab2a", jiff::Timestamp::UNIX_EPOCH, &rubric.time_zone()))
+        let roster =
+            class_list(&format!("id,lab2 due,lab3 due\nana,{ana} 9:15,\nzoe,{zoe}\n"), &rubric)?;
+        anyhow::Ok(roster.people[0].deadline(
+            "lab2a",
+            jiff::Timestamp::UNIX_EPOCH,
+            &rubric.time_zone(),
+        ))
     };
     let mut draw = crate::intake::seeded_rng(1);
     for _ in 0..50 {
@@ -161,7 +185,8 @@ fn the_autograder_applies_deadlines_and_the_platforms_extensions() {
             "assignment": { "due_date": "2026-10-01T14:59:00.000000-07:00" },
             "users": [{ "assignment": { "due_date": own_due_date } }],
         });
-        let member = metadata::member("ana", metadata.to_string().as_bytes(), &rubric, parts.iter());
+        let member =
+            metadata::member("ana", metadata.to_string().as_bytes(), &rubric, parts.iter());
         member.late.into_values().flatten().collect::<Vec<_>>()
     };
     assert_eq!(lateness_with("2026-10-01T14:59:00.000000-07:00"), [25 * 3_600; 2]);

@@ -68,7 +68,8 @@ impl Commit {
         {
             let status = |number| if number < passed { Status::Passed } else { Status::Failed };
             tests.extend(
-                (0..TESTS_PER_PART).map(|number| (*part, format!("{part}_{number:02}"), status(number))),
+                (0..TESTS_PER_PART)
+                    .map(|number| (*part, format!("{part}_{number:02}"), status(number))),
             );
         }
         let tests: Vec<_> =
@@ -90,25 +91,33 @@ struct GradedRun {
 
 impl GradedRun {
     fn points(&self) -> [f64; 3] {
-        let ana = self.gradebook.rows.iter().find(|row| row.member.id == "ana").expect("Ana is graded");
+        let ana =
+            self.gradebook.rows.iter().find(|row| row.member.id == "ana").expect("Ana is graded");
         PARTS.map(|part| ana.points(part).points)
     }
 }
 
-/// Grades Ana's repository as a run does, except that the results of each commit are given. The last commit is the newest.
+/// Grades Ana's repository as a run does, except that the results of each commit are given. The
+/// last commit is the newest.
 fn grade(rubric: &Rubric, class_csv: &str, commits: &[Commit]) -> GradedRun {
     let parts = PARTS.map(str::to_owned);
     let last = commits.last().expect("there is a commit");
     let mut submission = Submission::from_path("ana".as_ref());
     submission.set_time(last.time, TimeSource::Commit);
-    let newest =
-        Attempt { submitted: submission.submitted().expect("it has a time"), results: last.results(&parts) };
+    let newest = Attempt {
+        submitted: submission.submitted().expect("it has a time"),
+        results: last.results(&parts),
+    };
     let (folder, store) = store(std::slice::from_ref(&newest.results));
     let submissions = [submission];
-    let matches =
-        people::link(Some(&class_list(class_csv, rubric).expect("the list is valid")), &submissions);
-    Gradebook::save_class(&store, rubric, &matches, &submissions, &parts).expect("the folder is writable");
-    let members: Vec<Member> = store.read_json("people.json").expect("it is readable").expect("it exists");
+    let matches = people::link(
+        Some(&class_list(class_csv, rubric).expect("the list is valid")),
+        &submissions,
+    );
+    Gradebook::save_class(&store, rubric, &matches, &submissions, &parts)
+        .expect("the folder is writable");
+    let members: Vec<Member> =
+        store.read_json("people.json").expect("it is readable").expect("it exists");
     let version = |(index, commit): (usize, &Commit)| SubmissionTime {
         time: commit.time,
         source: TimeSource::Commit,
@@ -116,7 +125,8 @@ fn grade(rubric: &Rubric, class_csv: &str, commits: &[Commit]) -> GradedRun {
     };
     let line = commits.iter().enumerate().rev().map(version).collect();
     let Ok(attempts) = grade_versions(rubric, &members, &newest, &[line], |version, parts| {
-        let index: usize = version.commit.as_ref().and_then(|id| id.parse().ok()).expect("a commit");
+        let index: usize =
+            version.commit.as_ref().and_then(|id| id.parse().ok()).expect("a commit");
         Ok::<_, Infallible>(Some(commits[index].results(parts)))
     });
     store.save_attempts("ana", &attempts).expect("the folder is writable");

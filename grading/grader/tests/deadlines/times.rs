@@ -16,8 +16,8 @@ const MOODLE: [(&str, &[u8]); 2] = [
 fn reads_times_as_platforms_export_them() {
     let zone = rubric("").time_zone();
     let logins: [(&str, &[u8]); 2] = [("afrost/election.rs", CODE), ("zquell/election.rs", CODE)];
-    let class =
-        "id,name,email,login\n1,Ana Frost,ana@example.org,afrost\n2,Zoë Quell,zoe@example.org,zquell\n";
+    let class = "id,name,email,login\n1,Ana Frost,ana@example.org,afrost\n2,Zoë \
+                 Quell,zoe@example.org,zquell\n";
     let class = class_list(class, &rubric("")).expect("the list is valid");
     for (download, text) in [
         (
@@ -28,15 +28,18 @@ fn reads_times_as_platforms_export_them() {
         ),
         (
             MOODLE,
-            "ID;Vollständiger Name;Zuletzt geändert (Abgabe)\nTeilnehmer/in4711;Ana Frost;Samstag, 3. Oktober 2026, 14:30\n",
+            "ID;Vollständiger Name;Zuletzt geändert (Abgabe)\nTeilnehmer/in4711;Ana Frost;Samstag, \
+             3. Oktober 2026, 14:30\n",
         ),
         (
             logins,
-            "Name,SID,Email,Status,Submission Time\nAna Frost,1,ana@example.org,Graded,2026-10-03 05:30:00 -0700\n",
+            "Name,SID,Email,Status,Submission Time\nAna Frost,1,ana@example.org,Graded,2026-10-03 \
+             05:30:00 -0700\n",
         ),
         (
             logins,
-            "assignment_name,github_username,submission_timestamp\nlab,afrost,2026-10-03 12:30:00 UTC\nlab,zquell,\n",
+            "assignment_name,github_username,submission_timestamp\nlab,afrost,2026-10-03 12:30:00 \
+             UTC\nlab,zquell,\n",
         ),
         (logins, "Times of lab 2\n\nid,time\nafrost,2026-10-03 14:30\nafrost,2026-10-01 09:00\n"),
     ] {
@@ -46,9 +49,15 @@ fn reads_times_as_platforms_export_them() {
         Times::parse(text, &zone).expect(text).apply(&mut submissions, &matches);
         let times: Vec<_> = submissions
             .iter()
-            .map(|submission| submission.submitted().map(|submitted| (submitted.time, submitted.source)))
+            .map(|submission| {
+                submission.submitted().map(|submitted| (submitted.time, submitted.source))
+            })
             .collect();
-        assert_eq!(times, [Some((berlin_time("2026-10-03 14:30"), TimeSource::List)), None], "{text}");
+        assert_eq!(
+            times,
+            [Some((berlin_time("2026-10-03 14:30"), TimeSource::List)), None],
+            "{text}"
+        );
     }
     for (text, cause) in [
         ("id,points\nana,3\n", "no column with the times"),
@@ -67,10 +76,12 @@ fn the_run_reports_which_attempt_counts() {
     let mut contents = folder.find();
     assert_eq!(files(&extract(&contents.submissions[0], &student_file_list())), [ELECTION]);
     assert_note(&contents.notes, "`ana@example.org_11_election.rs` was used because it is newer");
-    let text = "email,time\nana@example.org,2026-10-01 09:00\nana@example.org,2026-10-02 09:00\nzoe@example.org,2026-10-02 09:00\n";
+    let text = "email,time\nana@example.org,2026-10-01 09:00\nana@example.org,2026-10-02 09:00\n\
+                zoe@example.org,2026-10-02 09:00\n";
     let matches = people::link(None, &contents.submissions);
-    let notes =
-        Times::parse(text, &rubric("").time_zone()).expect(text).apply(&mut contents.submissions, &matches);
+    let notes = Times::parse(text, &rubric("").time_zone())
+        .expect(text)
+        .apply(&mut contents.submissions, &matches);
     assert_note(&notes, "of which the latest counts, for ana.");
     assert_note(&notes, "matches no submission for zoe.");
 }
@@ -84,9 +95,15 @@ fn the_dry_run_shows_times_deadlines_and_late_days() {
     let class = class_list("id,name,lab2 extension\n1,Ana Frost,1\n2,Zoë Quell,\n", &rubric)
         .expect("the list is valid");
     let matches = people::link(Some(&class), &contents.submissions);
-    let table = dry_run::table(&contents, &matches, &student_file_list(), &rubric, &PARTS.map(str::to_owned));
+    let table = dry_run::table(
+        &contents,
+        &matches,
+        &student_file_list(),
+        &rubric,
+        &PARTS.map(str::to_owned),
+    );
     let lines: Vec<&str> = table.lines().collect();
-    let expected = "2026-10-04 12:00 +02:00 by list of times): 1 file; lab2 due 2026-10-02 23:59 +02:00 (extended): 2 days \
-                    late; lab3 due 2026-10-15 23:59 +02:00: on time";
+    let expected = "2026-10-04 12:00 +02:00 by list of times): 1 file; lab2 due 2026-10-02 23:59 \
+                    +02:00 (extended): 2 days late; lab3 due 2026-10-15 23:59 +02:00: on time";
     assert!(lines[0].ends_with(expected) && lines[1].ends_with("no time known"), "{table}");
 }

@@ -90,7 +90,8 @@ fn personal_late_days_are_spent_in_course_deadline_order() {
     // The extension makes lab 2 due after lab 3. They are two and three days late.
     let graded = grade(&rubric, "id,late days,lab2 deadline\nana,3,2026-10-16\n", &late_commits);
     assert_eq!(graded.points(), [10.0, 10.0, 8.0]);
-    let graded = grade(&rubric, "id,extra late days,lab2 deadline\nana,5,2026-10-16\n", &late_commits);
+    let graded =
+        grade(&rubric, "id,extra late days,lab2 deadline\nana,5,2026-10-16\n", &late_commits);
     assert_eq!(graded.points(), [10.0; 3]);
     assert_eq!(
         graded.gradebook.rows[0].late_days.as_ref().map(|days| (days.total, days.remaining)),

@@ -13,7 +13,8 @@ use std::process::Command;
 /// Shorter lines of the solution may occur anywhere by coincidence.
 const MIN_DISTINCTIVE_LINE_LEN: usize = 45;
 
-/// Returns the additional files that this file pulls into the build, for example through `include_str!`.
+/// Returns the additional files that this file pulls into the build, for example through
+/// `include_str!`.
 fn included_files(path: &str, text: &str) -> Vec<String> {
     let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
     let parse_include = |line: &str| {
@@ -32,7 +33,10 @@ fn included_files(path: &str, text: &str) -> Vec<String> {
     if !path.ends_with(".rs") {
         return Vec::new();
     }
-    text.lines().filter(|line| !line.trim_start().starts_with("//")).filter_map(parse_include).collect()
+    text.lines()
+        .filter(|line| !line.trim_start().starts_with("//"))
+        .filter_map(parse_include)
+        .collect()
 }
 
 /// Returns the distinct lines of the text files, without indentation.
@@ -47,14 +51,16 @@ fn a_bundle_contains_a_kit_but_no_solution() {
     let tree = tree::files(&kit, &BundleConfig::default()).expect("the course tree is readable");
     let starter_lines = source_lines(&kit.starter);
     let mut distinctive_lines = source_lines(&kit.reference);
-    distinctive_lines.retain(|line| line.len() >= MIN_DISTINCTIVE_LINE_LEN && !starter_lines.contains(line));
+    distinctive_lines
+        .retain(|line| line.len() >= MIN_DISTINCTIVE_LINE_LEN && !starter_lines.contains(line));
     assert!(distinctive_lines.len() > 100, "the solution has too few unique lines");
     for (path, bytes) in &tree {
         let text = String::from_utf8_lossy(bytes);
         let leaked = text.lines().map(str::trim).find(|line| distinctive_lines.contains(line));
         assert_eq!(leaked, None, "{path} contains a line of the solution");
         assert!(
-            !path.ends_with("secret-seeds.json") && !path.contains("/tests/") || path.starts_with("starter/"),
+            !path.ends_with("secret-seeds.json") && !path.contains("/tests/")
+                || path.starts_with("starter/"),
             "{path}"
         );
     }
@@ -81,14 +87,20 @@ fn a_bundle_contains_a_kit_but_no_solution() {
     for (workspace, package) in [("", "grader"), ("starter", "raft")] {
         let mut cargo = Command::new(env!("CARGO"));
         cargo.args(["metadata", "--no-deps", "--offline", "--format-version", "1"]);
-        let output = cargo.current_dir(folder.path().join(workspace)).output().expect("cargo is installed");
+        let output =
+            cargo.current_dir(folder.path().join(workspace)).output().expect("cargo is installed");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        assert!(String::from_utf8_lossy(&output.stdout).contains(&format!("\"name\":\"{package}\"")));
+        assert!(
+            String::from_utf8_lossy(&output.stdout).contains(&format!("\"name\":\"{package}\""))
+        );
         let metadata: Value = serde_json::from_slice(&output.stdout).expect("the output is JSON");
         let packages = metadata["packages"].as_array().expect("the metadata lists packages");
-        for dependency in packages.iter().flat_map(|package| package["dependencies"].as_array()).flatten() {
-            let exists =
-                dependency["path"].as_str().is_none_or(|path| Path::new(path).join("Cargo.toml").is_file());
+        for dependency in
+            packages.iter().flat_map(|package| package["dependencies"].as_array()).flatten()
+        {
+            let exists = dependency["path"]
+                .as_str()
+                .is_none_or(|path| Path::new(path).join("Cargo.toml").is_file());
             assert!(exists, "{dependency} is not in the bundle");
         }
     }
@@ -102,19 +114,30 @@ fn config(host: &str, kit: &str) -> Value {
 #[test]
 fn each_bundle_has_grader_image_and_platform_files() {
     for (host, platform_files) in [
-        ("classroom50", &["autograder/autograder.py", "autograder/bundle.json", "runtime.json"][..]),
-        ("prairielearn", &["question/info.json", "question/question.html", "question/tests/bundle.json"]),
+        (
+            "classroom50",
+            &["autograder/autograder.py", "autograder/bundle.json", "runtime.json"][..],
+        ),
+        (
+            "prairielearn",
+            &["question/info.json", "question/question.html", "question/tests/bundle.json"],
+        ),
         ("autolab", &["autograde-Makefile", "autograde.tar"]),
     ] {
-        let config: BundleConfig = serde_json::from_value(config(host, "1")).expect("a configuration");
+        let config: BundleConfig =
+            serde_json::from_value(config(host, "1")).expect("a configuration");
         let grader = files::Files::from([("bundle.json".to_owned(), b"the plan".to_vec())]);
         let files = hosts::files(grader, &config, "example/raft").expect("the files fit in memory");
         let (image, others): (Vec<&String>, Vec<&String>) =
             files.keys().partition(|path| path.starts_with("image/"));
         assert_eq!(image, ["image/Dockerfile", "image/bundle.json"]);
         assert_eq!(others, platform_files);
-        let text: String = platform_files.iter().map(|path| String::from_utf8_lossy(&files[*path])).collect();
-        assert!(text.contains("the plan") && (host == "autolab" || text.contains("example/raft")), "{text}");
+        let text: String =
+            platform_files.iter().map(|path| String::from_utf8_lossy(&files[*path])).collect();
+        assert!(
+            text.contains("the plan") && (host == "autolab" || text.contains("example/raft")),
+            "{text}"
+        );
     }
 }
 
@@ -125,13 +148,18 @@ fn an_outdated_image_costs_no_points() {
         for (name, kit) in [("bundle.json", "old"), ("assignment.json", "new")] {
             write_file(folder.path().join(name), config(host, kit).to_string());
         }
-        let (_, output) =
-            run_grade(&folder, &["bundled", ".", "handin.zip", "results", "--config", "assignment.json"]);
+        let (_, output) = run_grade(
+            &folder,
+            &["bundled", ".", "handin.zip", "results", "--config", "assignment.json"],
+        );
         assert!(output.contains("different kit versions"), "{output}");
         std::fs::read_to_string(folder.path().join("results")).ok()
     };
     assert_eq!(results_for("classroom50"), None);
     assert!(results_for("prairielearn").is_some_and(|text| text.contains(r#""gradable":false"#)));
-    assert!(results_for("autolab").is_some_and(|text| text.ends_with("\n{\"scores\":{\"lab2a\":null}}\n")));
+    assert!(
+        results_for("autolab")
+            .is_some_and(|text| text.ends_with("\n{\"scores\":{\"lab2a\":null}}\n"))
+    );
     assert!(results_for("gradescope").is_some_and(|text| text.contains("Not fully graded")));
 }

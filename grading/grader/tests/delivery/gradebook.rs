@@ -23,7 +23,11 @@ Alice;One;;Alice@example.edu;-;-;1\r
 Bob;Two;;bob@example.edu;3,50;40,00;1\r
 ";
 
-fn fill_bytes(file: &[u8], platform: Platform, requested: &[&str]) -> Result<(Vec<u8>, String), CliError> {
+fn fill_bytes(
+    file: &[u8],
+    platform: Platform,
+    requested: &[&str],
+) -> Result<(Vec<u8>, String), CliError> {
     let requested: Vec<String> = requested.iter().map(|text| (*text).to_owned()).collect();
     let FilledGradebook { bytes, notes } = fill(file, platform, &class(), &requested, false)?;
     Ok((bytes, notes.join("\n")))
@@ -36,22 +40,23 @@ fn fill_text(
     gradebook: &Gradebook,
     missing_is_zero: bool,
 ) -> (String, String) {
-    let filled =
-        fill(file.as_bytes(), platform, gradebook, &[], missing_is_zero).expect("the gradebook is valid");
+    let filled = fill(file.as_bytes(), platform, gradebook, &[], missing_is_zero)
+        .expect("the gradebook is valid");
     (String::from_utf8(filled.bytes).expect("the output is UTF-8"), filled.notes.join("\n"))
 }
 
 #[test]
 fn canvas_export_changes_only_the_points() {
     let (text, notes) = fill_text(CANVAS, Platform::Canvas, &class(), false);
-    let expected =
-        CANVAS.replace("alice,\"A, B\",3,,", "alice,\"A, B\",3,2.5,").replace("bob,A,4,1,", "bob,A,4,7.5,");
+    let expected = CANVAS
+        .replace("alice,\"A, B\",3,,", "alice,\"A, B\",3,2.5,")
+        .replace("bob,A,4,1,", "bob,A,4,7.5,");
     assert_eq!(text, expected);
     assert_eq!(
         notes,
-        "`Lab 2: Raft (12)` now contains the lab2 points for 2 of 5 people.\nNot fully graded; these \
-         cells are unchanged: Three, Carol.\nNo submission; these cells are unchanged: Four, Dave.\nIn the \
-         gradebook, but not in the grades: Five, Erin."
+        "`Lab 2: Raft (12)` now contains the lab2 points for 2 of 5 people.\nNot fully graded; \
+         these cells are unchanged: Three, Carol.\nNo submission; these cells are unchanged: Four, \
+         Dave.\nIn the gradebook, but not in the grades: Five, Erin."
     );
 }
 
@@ -67,7 +72,9 @@ fn moodle_export_preserves_the_number_format() {
 fn an_earlier_submission_never_replaces_a_later_one() {
     let mut gradebook = class();
     gradebook.rows.push(row("alice-one", "", "", &[("lab2a", "lab2a_01", 2.5, Status::Failed)]));
-    assert!(fill_text(CANVAS, Platform::Canvas, &gradebook, false).0.contains("alice,\"A, B\",3,2.5,"));
+    assert!(
+        fill_text(CANVAS, Platform::Canvas, &gradebook, false).0.contains("alice,\"A, B\",3,2.5,")
+    );
 }
 
 /// A gradebook may cover only one section, and someone may have dropped the course.
@@ -75,14 +82,17 @@ fn an_earlier_submission_never_replaces_a_later_one() {
 fn an_ambiguous_name_gets_no_points() {
     let passed = Status::Passed;
     let failed = Status::Failed;
-    let ana_row =
-        |id: &str, email: &str, status| row(id, "Ana Sample", email, &[("lab2a", "lab2a_01", 5.0, status)]);
+    let ana_row = |id: &str, email: &str, status| {
+        row(id, "Ana Sample", email, &[("lab2a", "lab2a_01", 5.0, status)])
+    };
     let fill_rows = |rows: Vec<_>, file: &str, platform| {
         fill_text(file, platform, &Gradebook { rows, ..Gradebook::default() }, false)
     };
     let moodle = "First name,Last name,Email address,Lab 2 (Real)\nAna,Sample,ana2@uni.example,-\n";
-    let namesakes =
-        vec![ana_row("ana1", "ana1@uni.example", passed), ana_row("ana2", "ana2@uni.example", failed)];
+    let namesakes = vec![
+        ana_row("ana1", "ana1@uni.example", passed),
+        ana_row("ana2", "ana2@uni.example", failed),
+    ];
     let (text, notes) = fill_rows(namesakes, moodle, Platform::Moodle);
     assert!(
         text.ends_with("ana2@uni.example,0\n") && notes.contains("not in the gradebook: ana1."),
@@ -90,7 +100,10 @@ fn an_ambiguous_name_gets_no_points() {
     );
     let (text, notes) =
         fill_rows(vec![ana_row("ana1", "ana1@uni.example", passed)], moodle, Platform::Moodle);
-    assert!(text.ends_with(",-\n") && notes.contains("not in the gradebook: ana1."), "{text}{notes}");
+    assert!(
+        text.ends_with(",-\n") && notes.contains("not in the gradebook: ana1."),
+        "{text}{notes}"
+    );
     // Canvas submissions identify students by number, not by email address.
     let canvas = "Student,ID,Section,Lab 2\n\"Sample, Ana\",1002,A,\n";
     for (number, points) in [("1001", ""), ("1002", "5")] {
@@ -105,59 +118,75 @@ fn an_ambiguous_name_gets_no_points() {
 
 #[test]
 fn gradebook_encodings_are_preserved() {
-    let table_with =
-        |name: &str, points: &str| format!("\u{feff}Student;ID;Section;Lab 2\r\n{name};1;A;{points}\r\n");
-    let to_utf16 = |text: String| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
-    let (bytes, _) =
-        fill_bytes(&to_utf16(table_with("Álice", "")), Platform::Canvas, &[]).expect("UTF-16 is read");
+    let table_with = |name: &str, points: &str| {
+        format!("\u{feff}Student;ID;Section;Lab 2\r\n{name};1;A;{points}\r\n")
+    };
+    let to_utf16 =
+        |text: String| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
+    let (bytes, _) = fill_bytes(&to_utf16(table_with("Álice", "")), Platform::Canvas, &[])
+        .expect("UTF-16 is read");
     assert_eq!(bytes, to_utf16(table_with("Álice", "2.5")));
     let to_latin1 = |text: String| text.chars().skip(1).map(|ch| ch as u8).collect::<Vec<u8>>();
-    let (bytes, _) =
-        fill_bytes(&to_latin1(table_with("Álice", "")), Platform::Canvas, &[]).expect("a code page is read");
+    let (bytes, _) = fill_bytes(&to_latin1(table_with("Álice", "")), Platform::Canvas, &[])
+        .expect("a code page is read");
     assert_eq!(bytes, to_latin1(table_with("Álice", "2.5")));
 }
 
 #[test]
 fn excused_students_stay_excused() {
     let file = CANVAS.replace("bob,A,4,1,", "bob,A,4,EX,");
-    let (bytes, notes) = fill_bytes(file.as_bytes(), Platform::Canvas, &[]).expect("the gradebook is valid");
+    let (bytes, notes) =
+        fill_bytes(file.as_bytes(), Platform::Canvas, &[]).expect("the gradebook is valid");
     assert!(String::from_utf8_lossy(&bytes).contains("bob,A,4,EX,"));
-    assert!(notes.contains("Excused or not assigned; these cells are unchanged: Two, Bob."), "{notes}");
+    assert!(
+        notes.contains("Excused or not assigned; these cells are unchanged: Two, Bob."),
+        "{notes}"
+    );
 }
 
 #[test]
 fn the_instructor_can_select_columns() {
-    let (bytes, _) =
-        fill_bytes(CANVAS.as_bytes(), Platform::Canvas, &["lab2a=quiz"]).expect("the column is there");
+    let (bytes, _) = fill_bytes(CANVAS.as_bytes(), Platform::Canvas, &["lab2a=quiz"])
+        .expect("the column is there");
     assert!(String::from_utf8_lossy(&bytes).contains("alice,\"A, B\",2.5,,"));
     let ambiguous = CANVAS.replace("Quiz (7)", "Lab 2 quiz (7)");
     let fill_error = |file: &str, requested: &[&str]| {
-        fill_bytes(file.as_bytes(), Platform::Canvas, requested).expect_err("the input is invalid").message
+        fill_bytes(file.as_bytes(), Platform::Canvas, requested)
+            .expect_err("the input is invalid")
+            .message
     };
     assert_eq!(
         fill_error(&ambiguous, &[]),
-        "both `Lab 2 quiz (7)` and `Lab 2: Raft (12)` match lab2. Select one with --column 'lab2=Lab 2: \
-         Raft (12)'"
+        "both `Lab 2 quiz (7)` and `Lab 2: Raft (12)` match lab2. Select one with --column \
+         'lab2=Lab 2: Raft (12)'"
     );
     assert_eq!(
         fill_error(CANVAS, &["lab2=Exam"]),
         "unknown column `Exam`; the file contains `Quiz (7)`, `Lab 2: Raft (12)`"
     );
-    assert!(fill_error("name,points\nalice,3\n", &[]).starts_with("not a gradebook exported from Canvas"));
+    assert!(
+        fill_error("name,points\nalice,3\n", &[])
+            .starts_with("not a gradebook exported from Canvas")
+    );
 }
 
 #[test]
 fn reports_different_maximum_points() {
     let file = CANVAS.replace("7.50", "100");
-    let (_, notes) = fill_bytes(file.as_bytes(), Platform::Canvas, &[]).expect("the gradebook is valid");
-    assert!(notes.contains("This column is worth 100 points in Canvas, but lab2 is worth 7.5"), "{notes}");
+    let (_, notes) =
+        fill_bytes(file.as_bytes(), Platform::Canvas, &[]).expect("the gradebook is valid");
+    assert!(
+        notes.contains("This column is worth 100 points in Canvas, but lab2 is worth 7.5"),
+        "{notes}"
+    );
 }
 
 #[test]
 fn reports_columns_that_canvas_ignores() {
     let file = CANVAS.replace("Lab 2: Raft (12)", "Lab 2 Final Score (12)");
-    let error =
-        fill_bytes(file.as_bytes(), Platform::Canvas, &[]).expect_err("no other column is left").message;
+    let error = fill_bytes(file.as_bytes(), Platform::Canvas, &[])
+        .expect_err("no other column is left")
+        .message;
     assert!(
         error.contains("Canvas ignores the column `Lab 2 Final Score (12)`")
             && error.contains("Rename the assignment"),
@@ -174,14 +203,18 @@ fn reports_columns_that_canvas_ignores() {
 /// A single grade above the limit would make Moodle reject the whole file.
 #[test]
 fn grades_above_the_moodle_limit_are_left_out() {
-    let passing_row = |id: &str, points| row(id, "", "", &[("lab2a", "lab2a_01", points, Status::Passed)]);
+    let passing_row =
+        |id: &str, points| row(id, "", "", &[("lab2a", "lab2a_01", points, Status::Passed)]);
     let gradebook = Gradebook {
         rows: vec![passing_row("alice", 105.0), passing_row("bob", 100.0)],
         ..Gradebook::default()
     };
     let fill_moodle = |file: &str| fill_text(file, Platform::Moodle, &gradebook, false);
     let (table, notes) = fill_moodle(MOODLE);
-    assert!(table.contains("Alice@example.edu;-;-") && table.contains("bob@example.edu;100;"), "{table}");
+    assert!(
+        table.contains("Alice@example.edu;-;-") && table.contains("bob@example.edu;100;"),
+        "{table}"
+    );
     assert!(notes.contains("above 100; these cells are unchanged: Alice One (105)"), "{notes}");
     let (table, _) = fill_moodle(&MOODLE.replace("3,50", "120,00"));
     assert!(table.contains("Alice@example.edu;105;"), "{table}");
@@ -190,9 +223,12 @@ fn grades_above_the_moodle_limit_are_left_out() {
 #[test]
 fn missing_submissions_can_be_exported_as_zero() {
     let (text, _) = fill_text(CANVAS, Platform::Canvas, &class(), true);
-    // Dave is in the grades and gets a zero. Erin is missing from them for unknown reasons, so her cell is unchanged.
+    // Dave is in the grades and gets a zero. Erin is missing from them for unknown reasons, so her
+    // cell is unchanged.
     assert!(
-        text.contains("dave,A,,0,,") && text.contains("erin,A,,,,") && text.contains("carol,A,5,2,,"),
+        text.contains("dave,A,,0,,")
+            && text.contains("erin,A,,,,")
+            && text.contains("carol,A,5,2,,"),
         "{text}"
     );
 }
@@ -201,7 +237,8 @@ fn missing_submissions_can_be_exported_as_zero() {
 fn names_cannot_control_the_terminal() {
     let file = CANVAS.replace("Five, Erin", "\u{1b}[2J=Erin");
     let rows = vec![row("alice", "", "", &[("lab2a", "t", 1.0, Status::Passed)])];
-    let (_, notes) = fill_text(&file, Platform::Canvas, &Gradebook { rows, ..Gradebook::default() }, false);
+    let (_, notes) =
+        fill_text(&file, Platform::Canvas, &Gradebook { rows, ..Gradebook::default() }, false);
     assert!(!notes.contains('\u{1b}'));
 }
 
@@ -211,11 +248,12 @@ fn missing_is_zero_applies_per_lab() {
     let lab3 = row("bob", "", "", &[("lab3a", "lab3a_01", 4.0, Status::Passed)]);
     let held_row = row("carol", "", "", &[("lab2a", "lab2a_01", 5.0, Status::NotGraded)]);
     let gradebook = Gradebook { rows: vec![lab2, lab3, held_row], ..Gradebook::default() };
-    let file =
-        "Student,ID,Section,SIS Login ID,Lab 2 (1),Lab 3 (2)\nA,1,,alice,,\nB,2,,bob,,\nC,3,,carol,,\n";
-    for (missing_is_zero, expected) in
-        [(true, "alice,5,0\nB,2,,bob,0,4\nC,3,,carol,,0\n"), (false, "alice,5,\nB,2,,bob,,4\nC,3,,carol,,\n")]
-    {
+    let file = "Student,ID,Section,SIS Login ID,Lab 2 (1),Lab 3 (2)\nA,1,,alice,,\nB,2,,bob,,\n\
+                C,3,,carol,,\n";
+    for (missing_is_zero, expected) in [
+        (true, "alice,5,0\nB,2,,bob,0,4\nC,3,,carol,,0\n"),
+        (false, "alice,5,\nB,2,,bob,,4\nC,3,,carol,,\n"),
+    ] {
         let (text, _) = fill_text(file, Platform::Canvas, &gradebook, missing_is_zero);
         assert!(text.ends_with(expected), "{text}");
     }

@@ -31,12 +31,13 @@ fn final_run_student(id: &str, first: u64) -> Student {
 fn graded_shards(folder: &Path, total: u64) -> MergeArguments {
     let mut folders = Vec::new();
     for number in 1..=total {
-        let store = Store::create(&folder.join(format!("grades-{number}"))).expect("the folder is writable");
+        let store = Store::create(&folder.join(format!("grades-{number}")))
+            .expect("the folder is writable");
         std::fs::create_dir(store.path.join("taken/f")).expect("the folder is writable");
         let arguments = MachinesArguments { shard: Some(Shard { number, total }), seeds: None };
         let submissions = CLASS.map(|id| Submission::from_path(Path::new(id))).to_vec();
-        for submission in
-            machines::select_submissions(&arguments, &store, submissions).expect("the folder is writable")
+        for submission in machines::select_submissions(&arguments, &store, submissions)
+            .expect("the folder is writable")
         {
             store.save(&student(&submission.id)).expect("the folder is writable");
         }
@@ -59,7 +60,10 @@ fn shard_assignment_is_independent_of_other_submissions() {
         assert_eq!(shard, Shard::for_submission(id, 3));
     }
     assert_eq!("2/8".parse().ok(), Some(Shard { number: 2, total: 8 }));
-    assert_eq!(error_message("0/4".parse::<Shard>()), "machines are numbered from 1; the first one is 1/4");
+    assert_eq!(
+        error_message("0/4".parse::<Shard>()),
+        "machines are numbered from 1; the first one is 1/4"
+    );
     for invalid in ["5/4", "1", "a/b", "1/0"] {
         assert!(invalid.parse::<Shard>().is_err(), "{invalid}");
     }
@@ -85,7 +89,10 @@ fn merging_combines_the_class_and_keeps_adjustments() {
     let arguments = graded_shards(folder.path(), 3);
     machines::merge(&arguments).expect("the folders are consistent");
     let out = Store::open(&arguments.out).expect("the folder contains grades");
-    write_file(out.path.join("adjustments.toml"), "[[adjustment]]\nid = 'bob'\npoints = 2\nwhy = 'kind'\n");
+    write_file(
+        out.path.join("adjustments.toml"),
+        "[[adjustment]]\nid = 'bob'\npoints = 2\nwhy = 'kind'\n",
+    );
     machines::merge(&arguments).expect("merging is repeatable");
     let gradebook = load_grades(&out);
     let points: Vec<_> =
@@ -109,7 +116,9 @@ fn decisions_from_every_machine_are_merged() {
     for (folder, id, verdict) in [(0, "alice", Verdict::Zero), (1, "bob", Verdict::Grade)] {
         let store = Store::open(&arguments.folders[folder]).expect("the folder contains grades");
         let decisions = [make_decision(id, verdict)];
-        store.write_json(&store.path.join("settled.json"), &decisions).expect("the folder is writable");
+        store
+            .write_json(&store.path.join("settled.json"), &decisions)
+            .expect("the folder is writable");
     }
     // Merging a second time changes nothing.
     for _ in 0..2 {
@@ -117,7 +126,10 @@ fn decisions_from_every_machine_are_merged() {
         let out = Store::open(&arguments.out).expect("the folder contains grades");
         let decisions: Vec<Decision> =
             out.read_json("settled.json").expect("the data is readable").unwrap_or_default();
-        assert_eq!(decisions, [make_decision("alice", Verdict::Zero), make_decision("bob", Verdict::Grade)]);
+        assert_eq!(
+            decisions,
+            [make_decision("alice", Verdict::Zero), make_decision("bob", Verdict::Grade)]
+        );
     }
 }
 
@@ -133,7 +145,8 @@ fn missing_duplicate_and_inconsistent_results_are_rejected() {
     };
     let error = merge_error(&incomplete);
     assert!(
-        error.starts_with("not graded: alice") && error.contains(&format!("--shard {home_shard}/2 again")),
+        error.starts_with("not graded: alice")
+            && error.contains(&format!("--shard {home_shard}/2 again")),
         "{error}"
     );
 
@@ -146,14 +159,16 @@ fn missing_duplicate_and_inconsistent_results_are_rejected() {
     );
     std::fs::remove_file(other_store.path.join("students/alice.json")).expect("the file exists");
 
-    let home_store =
-        Store::open(&folder.path().join(format!("grades-{home_shard}"))).expect("the folder contains grades");
+    let home_store = Store::open(&folder.path().join(format!("grades-{home_shard}")))
+        .expect("the folder contains grades");
     let mut alice = student("alice");
     lab2a(&mut alice).conditions.seeds.first = 7;
     home_store.save(&alice).expect("the folder is writable");
     let error = merge_error(&arguments);
     assert!(
-        error.contains("were graded with different seeds in lab2a. Grade them again with the same settings"),
+        error.contains(
+            "were graded with different seeds in lab2a. Grade them again with the same settings"
+        ),
         "{error}"
     );
 }
@@ -162,7 +177,8 @@ fn missing_duplicate_and_inconsistent_results_are_rejected() {
 fn final_runs_on_several_machines_need_common_seeds() {
     let folder = temp_dir();
     let store = Store::create(&folder.path().join("grades")).expect("the folder is writable");
-    let without_seeds = MachinesArguments { shard: Some(Shard { number: 1, total: 2 }), seeds: None };
+    let without_seeds =
+        MachinesArguments { shard: Some(Shard { number: 1, total: 2 }), seeds: None };
     let error = machines::import_seeds(&without_seeds, &store, true)
         .expect_err("machines without shared seeds are rejected")
         .message;
@@ -173,7 +189,9 @@ fn final_runs_on_several_machines_need_common_seeds() {
         MachinesArguments { seeds: Some(file), ..MachinesArguments::default() }
     };
     let write_seeds = |first: u64| {
-        write(&format!("{{\"lab2a\": {{\"first\": {first}, \"count\": 10, \"published\": false}}}}"))
+        write(&format!(
+            "{{\"lab2a\": {{\"first\": {first}, \"count\": 10, \"published\": false}}}}"
+        ))
     };
     machines::import_seeds(&write_seeds(7), &store, true).expect("the folder has no other seeds");
     store.save(&final_run_student("alice", 7)).expect("the folder is writable");

@@ -7,7 +7,9 @@ mod pages;
 pub(crate) mod platforms;
 
 use grader::grades::gradebook::{Gradebook, Member, Row};
-use grader::grades::record::{GradingConditions, PartResult, Seeds, Status, Student, Test, TestResult};
+use grader::grades::record::{
+    GradingConditions, PartResult, Seeds, Status, Student, Test, TestResult,
+};
 
 /// Creates a student with results: part, test, points and status.
 pub(crate) fn row(id: &str, name: &str, email: &str, results: &[(&str, &str, f64, Status)]) -> Row {
@@ -49,16 +51,31 @@ pub(crate) fn row(id: &str, name: &str, email: &str, results: &[(&str, &str, f64
     Row { member, student, ..Row::default() }
 }
 
-/// Creates a class: alice passed half of lab 2, bob passed all of it, carol is not fully graded, and dave submitted
-/// nothing.
+/// Creates a class: alice passed half of lab 2, bob passed all of it, carol is not fully graded,
+/// and dave submitted nothing.
 fn class() -> Gradebook {
     let passed = Status::Passed;
     let failed = Status::Failed;
     let ungraded = Status::NotGraded;
     let rows = vec![
-        row("alice", "", "", &[("lab2a", "lab2a_01", 2.5, passed), ("lab2b", "lab2b_01", 5.0, failed)]),
-        row("bob", "", "", &[("lab2a", "lab2a_01", 2.5, passed), ("lab2b", "lab2b_01", 5.0, passed)]),
-        row("carol", "", "", &[("lab2a", "lab2a_01", 2.5, passed), ("lab2b", "lab2b_01", 5.0, ungraded)]),
+        row(
+            "alice",
+            "",
+            "",
+            &[("lab2a", "lab2a_01", 2.5, passed), ("lab2b", "lab2b_01", 5.0, failed)],
+        ),
+        row(
+            "bob",
+            "",
+            "",
+            &[("lab2a", "lab2a_01", 2.5, passed), ("lab2b", "lab2b_01", 5.0, passed)],
+        ),
+        row(
+            "carol",
+            "",
+            "",
+            &[("lab2a", "lab2a_01", 2.5, passed), ("lab2b", "lab2b_01", 5.0, ungraded)],
+        ),
         row("dave", "", "", &[]),
     ];
     Gradebook { rows, ..Gradebook::default() }

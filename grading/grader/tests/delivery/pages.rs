@@ -15,7 +15,8 @@ fn graded_class() -> tempfile::TempDir {
     let folder = temp_dir();
     let store = Store::create(&folder.path().join("grades")).expect("the folder is writable");
     let passed = &[("lab2a", "lab2a_01", 5.0, Status::Passed)];
-    let rows = [row("alice", "Brown, Alice", "alice@example.org", passed), row("bob", "", "", passed)];
+    let rows =
+        [row("alice", "Brown, Alice", "alice@example.org", passed), row("bob", "", "", passed)];
     rows.iter().for_each(|row| store.save(&row.student).expect("the folder is writable"));
     save_members(&store, &rows.map(|row| row.member));
     folder
@@ -36,7 +37,9 @@ fn pages_have_the_names_that_the_platform_expects() {
     let create_class = |names: [&str; 2]| {
         let class_dir = folder.path().join("class");
         let _ = std::fs::remove_dir_all(&class_dir);
-        names.iter().for_each(|name| write_file(class_dir.join(name).join("election.rs"), "fn f() {}"));
+        names
+            .iter()
+            .for_each(|name| write_file(class_dir.join(name).join("election.rs"), "fn f() {}"));
     };
     create_class(["alice_1001_50001_bob_1002_50002_lab", "bob_1002_50009_lab"]);
     let output = run_pages(folder.path(), &["class", "--out", "canvas.zip"]);
@@ -53,7 +56,10 @@ fn pages_have_the_names_that_the_platform_expects() {
     let (names, _) = read_archive(&folder.path().join("pages.zip"));
     assert_eq!(names, ["Alice_2001_assignsubmission_file_/grades.html"]);
     create_class(["alice", "bob"]);
-    assert!(run_pages(folder.path(), &["class"]).contains("only Canvas and Moodle accept feedback pages"));
+    assert!(
+        run_pages(folder.path(), &["class"])
+            .contains("only Canvas and Moodle accept feedback pages")
+    );
 }
 
 #[test]
@@ -64,8 +70,14 @@ fn writes_a_list_for_mail_merge() {
         output.contains("no email address for bob") && output.contains("pages contains 2 pages"),
         "{output}"
     );
-    let index_csv = std::fs::read_to_string(folder.path().join("pages/pages.csv")).expect("the file exists");
-    assert_eq!(index_csv, "email,name,file\nalice@example.org,\"Brown, Alice\",alice.html\n,bob,bob.html\n");
+    let index_csv =
+        std::fs::read_to_string(folder.path().join("pages/pages.csv")).expect("the file exists");
+    assert_eq!(
+        index_csv,
+        "email,name,file\nalice@example.org,\"Brown, Alice\",alice.html\n,bob,bob.html\n"
+    );
     assert!(folder.path().join("pages/alice.html").is_file());
-    assert!(run_pages(folder.path(), &[]).contains("pages is not empty. Choose a different folder"));
+    assert!(
+        run_pages(folder.path(), &[]).contains("pages is not empty. Choose a different folder")
+    );
 }

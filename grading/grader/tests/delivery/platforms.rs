@@ -21,7 +21,8 @@ pub(crate) fn export_json(format: Format, row: &Row) -> Value {
 }
 
 fn malicious_row() -> Row {
-    let results = [("lab2a", "lab2a_01", 5.0, Status::Failed), ("lab2a", "lab2a_02", 5.0, Status::Passed)];
+    let results =
+        [("lab2a", "lab2a_01", 5.0, Status::Failed), ("lab2a", "lab2a_02", 5.0, Status::Passed)];
     let mut row = row("alice", "", "", &results);
     let part = lab2a(&mut row.student);
     part.results[0].reason = Some(MALICIOUS_TEXT.to_owned());
@@ -50,10 +51,13 @@ fn gradescope_shows_ungraded_tests_without_a_score_and_hides_the_total() {
 #[test]
 fn a_hidden_test_does_not_reveal_the_total() {
     let hidden = BTreeSet::from(["lab2b_01".to_owned()]);
-    let text =
-        render(Format::Gradescope, &class().rows[0], &hidden).expect("the format can represent the results");
+    let text = render(Format::Gradescope, &class().rows[0], &hidden)
+        .expect("the format can represent the results");
     let results: Value = serde_json::from_str(&text).expect("the output is JSON");
-    assert_eq!((&results["tests"][1]["visibility"], &results["output"]), (&json!("hidden"), &json!("")));
+    assert_eq!(
+        (&results["tests"][1]["visibility"], &results["output"]),
+        (&json!("hidden"), &json!(""))
+    );
 }
 
 #[test]
@@ -92,7 +96,8 @@ fn the_data_loss_ceiling_applies_on_every_platform() {
     assert_eq!(gradescope["score"], 12.5);
     let output = gradescope["output"].as_str().unwrap_or_default();
     assert!(
-        output.contains("lab2a is limited to 12.5 of its 25 points") && output.contains("See lab2a_01"),
+        output.contains("lab2a is limited to 12.5 of its 25 points")
+            && output.contains("See lab2a_01"),
         "{output}"
     );
     assert_eq!(export_json(Format::Prairielearn, &row)["score"], 0.5);
@@ -101,7 +106,8 @@ fn the_data_loss_ceiling_applies_on_every_platform() {
     assert_eq!(export_json(Format::Classroom50, &row)["score"], 12);
     // A ceiling caused by a hidden test still applies, but the test is not named.
     let hidden = BTreeSet::from(["lab2a_01".to_owned()]);
-    let text = render(Format::Gradescope, &row, &hidden).expect("the format can represent the results");
+    let text =
+        render(Format::Gradescope, &row, &hidden).expect("the format can represent the results");
     assert!(text.contains("12.5") && !text.contains("is limited to"), "{text}");
 }
 
@@ -113,8 +119,8 @@ fn student_text_is_escaped_in_every_format() {
     let table = whole::markdown_table(&gradebook);
     assert!(table.contains("\\<script\\>") && table.contains("\\|\\`\\@all\\`"), "{table}");
     for format in [Format::Gradescope, Format::Prairielearn, Format::Autolab] {
-        let text =
-            render(format, &malicious_row(), &BTreeSet::new()).expect("the format can represent the results");
+        let text = render(format, &malicious_row(), &BTreeSet::new())
+            .expect("the format can represent the results");
         assert!(!text.contains(['\u{1b}', '\u{202e}']) && !text.contains("\\u001b"), "{text}");
     }
 }
@@ -127,16 +133,23 @@ fn secret_seeds_and_hidden_tests_stay_secret() {
     let result = visible.student.results().next().expect("there is a result");
     assert_eq!((result.seed, result.report.as_deref()), (None, None));
     assert_eq!(result.reason.as_deref(), Some("The reason is shown once grades are published."));
-    assert!(for_student(&row, &["lab2a".to_owned()]).student.results().any(|result| result.report.is_some()));
+    assert!(
+        for_student(&row, &["lab2a".to_owned()])
+            .student
+            .results()
+            .any(|result| result.report.is_some())
+    );
     let hidden = BTreeSet::from(["lab2a_01".to_owned()]);
-    let autolab = render(Format::Autolab, &row, &hidden).expect("the format can represent the results");
+    let autolab =
+        render(Format::Autolab, &row, &hidden).expect("the format can represent the results");
     assert!(!autolab.contains("lab2a_01") && !autolab.contains("script"), "{autolab}");
 }
 
 #[test]
 fn exports_for_plagiarism_checkers_contain_no_names() {
-    let files_with =
-        |text: &str| Files::from([("raft/src/core/election.rs".to_owned(), text.as_bytes().to_vec())]);
+    let files_with = |text: &str| {
+        Files::from([("raft/src/core/election.rs".to_owned(), text.as_bytes().to_vec())])
+    };
     let students = [("001", "alice"), ("002", "bob")].map(|(label, owner)| similarity::Entry {
         label: label.to_owned(),
         owner: owner.to_owned(),
@@ -154,5 +167,9 @@ fn exports_for_plagiarism_checkers_contain_no_names() {
     );
     assert_eq!(names, "number,student\n001,alice\n002,bob\n");
     let (tree, _) = similarity::build_export(Tool::Dolos, &files_with("base"), &students);
-    assert!(tree.keys().map(String::as_str).eq(["base.rs", "submissions/001.rs", "submissions/002.rs"]));
+    assert!(tree.keys().map(String::as_str).eq([
+        "base.rs",
+        "submissions/001.rs",
+        "submissions/002.rs"
+    ]));
 }

@@ -37,7 +37,8 @@ fn reads_canvas_classes() {
     let lab = zip(&[("raft-lab/raft/src/core/election.rs", CODE)]);
     let bytes = |name: &str| if name.ends_with(".zip") { lab.clone() } else { CODE.to_vec() };
     let entries: Vec<(&str, Vec<u8>)> = CANVAS.iter().map(|name| (*name, bytes(name))).collect();
-    let entries: Vec<(&str, &[u8])> = entries.iter().map(|(name, bytes)| (*name, &bytes[..])).collect();
+    let entries: Vec<(&str, &[u8])> =
+        entries.iter().map(|(name, bytes)| (*name, &bytes[..])).collect();
     let export = Fixture::with_files(&[("submissions.zip", &zip(&entries))]);
     // The class can be a folder, a downloaded archive, or an archive inside a folder.
     for contents in [
@@ -49,7 +50,8 @@ fn reads_canvas_classes() {
         let [alice, bob, other] = &contents.submissions[..] else { panic!("expected three") };
         assert!(alice.marked_late && !bob.marked_late && alice.platform == Platform::Canvas);
         assert_eq!(other.submitters[0].identifiers, ["bobclark", "1003"]);
-        let pages: Vec<String> = contents.submissions.iter().filter_map(Submission::feedback_path).collect();
+        let pages: Vec<String> =
+            contents.submissions.iter().filter_map(Submission::feedback_path).collect();
         let prefixes = ["alicebrown_LATE_1001_50001", "bobclark_1002_50004", "bobclark_1003_50005"];
         assert_eq!(pages, prefixes.map(|prefix| format!("{prefix}_grades.html")));
         if contents.submissions[0].path.exists() {
@@ -72,8 +74,14 @@ fn a_file_name_cannot_claim_another_students_identity() {
     ];
     let outer_names = [
         ("pranksterjoe_10020_500040_", "rossigiulia_10016_500018_raft.zip"),
-        ("Joe Prankster_10020_assignsubmission_file_", "Giulia Rossi_10016_assignsubmission_file_raft.zip"),
-        ("Lab 2_joe_attempt_2026-10-01-23-59-00_", "Lab 2_rossigiulia_attempt_2026-10-01-23-59-00_raft.zip"),
+        (
+            "Joe Prankster_10020_assignsubmission_file_",
+            "Giulia Rossi_10016_assignsubmission_file_raft.zip",
+        ),
+        (
+            "Lab 2_joe_attempt_2026-10-01-23-59-00_",
+            "Lab 2_rossigiulia_attempt_2026-10-01-23-59-00_raft.zip",
+        ),
         (
             "397-2557 - Joe Prankster - Oct 1, 2026 926 PM - ",
             "398-2557 - Giulia Rossi - Oct 1, 2026 926 PM - x.zip",
@@ -93,14 +101,19 @@ fn a_file_name_cannot_claim_another_students_identity() {
                 .map(|submission| extract(submission, &student_file_list()).files[ELECTION].clone())
                 .collect();
             sources.sort();
-            assert_eq!(sources, [b"hers".to_vec(), b"joe's".to_vec()], "{name}: {:?}", ids(&contents));
-            let joe = contents
-                .submissions
-                .iter()
-                .find(|submission| extract(submission, &student_file_list()).files[ELECTION] == b"joe's");
+            assert_eq!(
+                sources,
+                [b"hers".to_vec(), b"joe's".to_vec()],
+                "{name}: {:?}",
+                ids(&contents)
+            );
+            let joe = contents.submissions.iter().find(|submission| {
+                extract(submission, &student_file_list()).files[ELECTION] == b"joe's"
+            });
             let submitters = &joe.expect("the entry exists").submitters;
             assert!(
-                !format!("{submitters:?}").contains("10016") && !format!("{submitters:?}").contains("rossi"),
+                !format!("{submitters:?}").contains("10016")
+                    && !format!("{submitters:?}").contains("rossi"),
                 "{name}: {submitters:?}"
             );
         }
@@ -155,7 +168,10 @@ fn the_last_of_several_canvas_archives_counts() {
         ("garcía_10008_500020_election.rs", b"new"),
     ]);
     let extracted = extract(&fixture.find().submissions[0], &student_file_list());
-    assert_eq!((&extracted.files[ELECTION][..], &extracted.files[server][..]), (&b"new"[..], &b"old"[..]));
+    assert_eq!(
+        (&extracted.files[ELECTION][..], &extracted.files[server][..]),
+        (&b"new"[..], &b"old"[..])
+    );
 }
 
 #[test]
@@ -184,7 +200,10 @@ fn reads_blackboard_classes_and_keeps_the_last_attempt() {
     assert_eq!(ids(&contents), ["alice", "bob"]);
     assert_eq!(extract(&contents.submissions[0], &student_file_list()).files[ELECTION], b"new");
     assert!(contents.submissions[0].submitted_at > contents.submissions[1].submitted_at);
-    assert_note(&contents.notes, "it is newer than `Lab 2_alice_attempt_2026-10-01-21-00-00_lab.zip`");
+    assert_note(
+        &contents.notes,
+        "it is newer than `Lab 2_alice_attempt_2026-10-01-21-00-00_lab.zip`",
+    );
 }
 
 #[test]
@@ -199,7 +218,10 @@ fn reads_brightspace_submissions() {
     let contents = fixture.find();
     assert_eq!(ids(&contents), ["alice-brown", "bob-clark"]);
     assert_eq!(extract(&contents.submissions[0], &student_file_list()).files[ELECTION], b"new");
-    assert!(contents.submissions[0].submitted_at.is_some() && contents.submissions[1].submitted_at.is_none());
+    assert!(
+        contents.submissions[0].submitted_at.is_some()
+            && contents.submissions[1].submitted_at.is_none()
+    );
     assert_eq!(files(&extract(&contents.submissions[1], &student_file_list())), [ELECTION]);
 }
 
@@ -220,7 +242,8 @@ fn common_prefixes_and_suffixes_are_not_names() {
     assert_eq!(ids(&Fixture::with_files(&two_students).find()), ["lab2-alice", "lab2-bob"]);
 }
 
-/// Whatever names students and platforms use, IDs are unique and valid both as shell words and as file names.
+/// Whatever names students and platforms use, IDs are unique and valid both as shell words and as
+/// file names.
 #[test]
 fn ids_are_safe_and_unique() {
     let pieces = [
@@ -242,7 +265,8 @@ fn ids_are_safe_and_unique() {
     ];
     let mut rng = seeded_rng(3);
     for _ in 0..200 {
-        let name = |_| (0..5).map(|_| pieces[rng(pieces.len())]).collect::<String>() + "/x/notes.txt";
+        let name =
+            |_| (0..5).map(|_| pieces[rng(pieces.len())]).collect::<String>() + "/x/notes.txt";
         let names: Vec<String> = (0..12).map(name).collect();
         let files: Vec<(&str, &[u8])> = names.iter().map(|name| (name.as_str(), CODE)).collect();
         let fixture = Fixture::with_files(&[("class.zip", &zip(&files))]);
@@ -251,9 +275,12 @@ fn ids_are_safe_and_unique() {
         let unique: std::collections::BTreeSet<&&str> = ids.iter().collect();
         assert_eq!(unique.len(), ids.len());
         for id in ids {
-            let is_safe = |ch: char| ch.is_ascii_lowercase() || ch.is_ascii_digit() || "-_".contains(ch);
+            let is_safe =
+                |ch: char| ch.is_ascii_lowercase() || ch.is_ascii_digit() || "-_".contains(ch);
             assert!(
-                id.chars().all(is_safe) && !id.starts_with(['-', '_']) && (1..40).contains(&id.len()),
+                id.chars().all(is_safe)
+                    && !id.starts_with(['-', '_'])
+                    && (1..40).contains(&id.len()),
                 "{id}"
             );
             assert_ne!(id, "con");
@@ -261,8 +288,8 @@ fn ids_are_safe_and_unique() {
     }
 }
 
-/// A later submission never takes over another student's ID or grades, even though 文, 闻 and 温 have similar
-/// transliterations.
+/// A later submission never takes over another student's ID or grades, even though 文, 闻 and 温 have
+/// similar transliterations.
 #[test]
 fn ids_do_not_depend_on_other_submissions() {
     for names in [["文/x.rs", "闻/x.rs", "温/x.rs"], ["a.b/x.rs", "a b/x.rs", "a-b/x.rs"]] {
@@ -350,8 +377,13 @@ fn reads_gradescope_classes() {
 
 #[test]
 fn repository_names_are_matched_with_students() {
-    let names =
-        ["fall-lab-2-alice", "fall-lab-2-bob-b", "fall-lab-2-carol", "fall-lab-2-bob-c", "fall-lab-2-dave"];
+    let names = [
+        "fall-lab-2-alice",
+        "fall-lab-2-bob-b",
+        "fall-lab-2-carol",
+        "fall-lab-2-bob-c",
+        "fall-lab-2-dave",
+    ];
     let fixture = Fixture::new();
     for name in names {
         fixture.add(&format!("lab-2-submissions/{name}/raft/src/core/election.rs"), CODE);
@@ -378,8 +410,10 @@ fn reads_a_class_from_a_tar_archive() {
 
 #[test]
 fn a_single_submission_is_a_class_of_one() {
-    let fixture =
-        Fixture::with_files(&[("alice/Cargo.toml", b""), ("alice/raft/src/core/election.rs", CODE)]);
+    let fixture = Fixture::with_files(&[
+        ("alice/Cargo.toml", b""),
+        ("alice/raft/src/core/election.rs", CODE),
+    ]);
     assert_eq!(ids(&fixture.find()), ["alice"]);
     assert_eq!(ids(&find(&fixture.path().join("alice")).expect("a class")), ["alice"]);
     let nested = Fixture::with_files(&[("alice/lab/raft/src/core/election.rs", CODE)]);
@@ -388,8 +422,11 @@ fn a_single_submission_is_a_class_of_one() {
 
 #[test]
 fn stray_files_are_not_submissions() {
-    let fixture =
-        Fixture::with_files(&[("alice/election.rs", CODE), ("bob/election.rs", CODE), ("check.rs", CODE)]);
+    let fixture = Fixture::with_files(&[
+        ("alice/election.rs", CODE),
+        ("bob/election.rs", CODE),
+        ("check.rs", CODE),
+    ]);
     let contents = fixture.find();
     assert_eq!(ids(&contents), ["alice", "bob"]);
     assert_eq!(contents.notes, ["`check.rs` is not a submission."]);
@@ -412,6 +449,8 @@ fn rejects_paths_without_submissions() {
     let fixture = Fixture::with_files(&[("notes.txt", b"")]);
     let error_for = |path: &std::path::Path| error_message(find(path));
     assert!(error_for(fixture.path()).contains("no submissions found"));
-    assert!(error_for(&fixture.path().join("notes.txt")).contains("neither a folder nor an archive"));
+    assert!(
+        error_for(&fixture.path().join("notes.txt")).contains("neither a folder nor an archive")
+    );
     assert!(error_for(&fixture.path().join("none")).contains("cannot read"));
 }

@@ -15,8 +15,10 @@ pub(crate) const ELECTION: &str = "raft/src/core/election.rs";
 pub(crate) const CODE: &[u8] = b"// An election.\n";
 
 pub(crate) fn student_file_list() -> StudentFiles {
-    let root =
-        Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the grader is in the workspace");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .ancestors()
+        .nth(2)
+        .expect("the grader is in the workspace");
     StudentFiles::load(root).expect("the list of student files is valid")
 }
 
@@ -54,7 +56,9 @@ impl Fixture {
 pub(crate) fn zip(files: &[(&str, &[u8])]) -> Vec<u8> {
     let mut archive = zip::ZipWriter::new(Cursor::new(Vec::new()));
     for (path, bytes) in files {
-        archive.start_file(*path, SimpleFileOptions::default()).expect("writing to memory succeeds");
+        archive
+            .start_file(*path, SimpleFileOptions::default())
+            .expect("writing to memory succeeds");
         archive.write_all(bytes).expect("writing to memory succeeds");
     }
     archive.finish().expect("writing to memory succeeds").into_inner()
@@ -112,14 +116,18 @@ pub(crate) fn files(extracted: &ExtractedFiles) -> Vec<&str> {
 
 #[track_caller]
 pub(crate) fn assert_note(notes: &[String], expected: &str) {
-    assert!(notes.iter().any(|note| note.contains(expected)), "no note contains `{expected}`: {notes:#?}");
+    assert!(
+        notes.iter().any(|note| note.contains(expected)),
+        "no note contains `{expected}`: {notes:#?}"
+    );
 }
 
 /// Returns a seeded generator of pseudorandom numbers below a given limit.
 pub(crate) fn seeded_rng(seed: u64) -> impl FnMut(usize) -> usize {
     let mut state = seed;
     move |limit| {
-        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        state =
+            state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (state >> 33) as usize % limit
     }
 }

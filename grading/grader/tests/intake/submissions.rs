@@ -1,7 +1,8 @@
 //! Tests of typical submissions.
 
 use super::{
-    CODE, ELECTION, assert_note, extract_file, extract_folder, files, gzip, student_file_list, tar, zip,
+    CODE, ELECTION, assert_note, extract_file, extract_folder, files, gzip, student_file_list, tar,
+    zip,
 };
 use labs::student_files::OWN_CORE;
 
@@ -80,7 +81,10 @@ fn a_complete_copy_produces_one_note() {
     let student_files = student_file_list();
     let mut both_copies = Vec::new();
     for file in student_files.files() {
-        both_copies.extend([(format!("lab/{file}"), CODE), (format!("lab copy/{file}"), &b"// Old.\n"[..])]);
+        both_copies.extend([
+            (format!("lab/{file}"), CODE),
+            (format!("lab copy/{file}"), &b"// Old.\n"[..]),
+        ]);
     }
     let both_copies: Vec<(&str, &[u8])> =
         both_copies.iter().map(|(path, bytes)| (path.as_str(), *bytes)).collect();
@@ -96,8 +100,11 @@ fn a_complete_copy_produces_one_note() {
 
 #[test]
 fn documents_are_not_read_as_archives() {
-    let extracted =
-        extract_folder(&[(ELECTION, CODE), ("report.docx", b"PK\x03\x04"), ("slides.pptx", b"PK\x03\x04")]);
+    let extracted = extract_folder(&[
+        (ELECTION, CODE),
+        ("report.docx", b"PK\x03\x04"),
+        ("slides.pptx", b"PK\x03\x04"),
+    ]);
     assert!(extracted.notes.is_empty() && extracted.review_reason.is_none(), "{extracted:?}");
 }
 
@@ -111,7 +118,7 @@ fn ambiguous_single_files_are_identified_by_their_region_markers() {
     assert_note(
         &unknown.notes,
         "`snapshot.rs` was ignored, because it could be kvserver/src/snapshot.rs or \
-        raft/src/core/snapshot.rs",
+         raft/src/core/snapshot.rs",
     );
 }
 
@@ -156,7 +163,8 @@ fn reads_nested_archives_and_skips_metadata() {
 
 #[test]
 fn an_empty_file_counts_as_missing() {
-    let extracted = extract_folder(&[("raft/src/core/election.rs", b" \n"), ("raft/src/core/read.rs", CODE)]);
+    let extracted =
+        extract_folder(&[("raft/src/core/election.rs", b" \n"), ("raft/src/core/read.rs", CODE)]);
     assert!(extracted.missing.contains(&ELECTION.to_owned()));
     assert_note(&extracted.notes, "election.rs is empty");
 }
@@ -172,10 +180,12 @@ fn a_submission_without_student_files_is_held_for_review() {
 #[test]
 fn custom_core_replaces_guided_files_in_a_submission() {
     for path in [OWN_CORE, "own_core.rs", "core/own_core (1).rs"] {
-        let extracted = extract_folder(&[(path, CODE), ("raft/src/core/election.rs", b"// Given up.\n")]);
+        let extracted =
+            extract_folder(&[(path, CODE), ("raft/src/core/election.rs", b"// Given up.\n")]);
         assert_eq!(files(&extracted), [OWN_CORE], "{extracted:?}");
         assert!(
-            extracted.review_reason.is_none() && !extracted.missing.iter().any(|file| file == ELECTION),
+            extracted.review_reason.is_none()
+                && !extracted.missing.iter().any(|file| file == ELECTION),
             "{extracted:?}"
         );
     }

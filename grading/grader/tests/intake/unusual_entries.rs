@@ -1,8 +1,9 @@
-//! Tests of unusual and malicious entries, which produce a note for the student and never harm the machine.
+//! Tests of unusual and malicious entries, which produce a note for the student and never harm the
+//! machine.
 
 use super::{
-    CODE, ELECTION, Fixture, assert_note, extract_file, extract_folder, files, gzip, ids, seeded_rng,
-    student_file_list, tar, zip,
+    CODE, ELECTION, Fixture, assert_note, extract_file, extract_folder, files, gzip, ids,
+    seeded_rng, student_file_list, tar, zip,
 };
 use grader::intake::{ExtractedFiles, Submission, extract};
 use std::io::{Cursor, Write};
@@ -65,17 +66,24 @@ fn links_pipes_and_devices_in_archives_are_ignored() {
     archive.start_file(ELECTION, SimpleFileOptions::default()).expect("a file");
     archive.write_all(CODE).expect("writing to memory succeeds");
     let archive = archive.finish().expect("writing to memory succeeds").into_inner();
-    assert_extracted_with_note(&extract_file("a.zip", &archive), "raft/src/core/read.rs` is a link");
+    assert_extracted_with_note(
+        &extract_file("a.zip", &archive),
+        "raft/src/core/read.rs` is a link",
+    );
 }
 
 #[test]
 fn paths_outside_the_archive_are_harmless() {
-    for name in ["../../raft/src/core/read.rs", "/raft/src/core/read.rs", "C:\\raft\\src\\core\\read.rs"] {
+    for name in
+        ["../../raft/src/core/read.rs", "/raft/src/core/read.rs", "C:\\raft\\src\\core\\read.rs"]
+    {
         let extracted = extract_file("a.zip", &zip(&[(name, CODE)]));
         assert_eq!(files(&extracted), ["raft/src/core/read.rs"]);
         assert_note(&extracted.notes, "points outside the archive");
-        let extracted =
-            extract_file("a.tar", &tar_with(tar::EntryType::Regular, name.as_bytes(), "", 4, b"code"));
+        let extracted = extract_file(
+            "a.tar",
+            &tar_with(tar::EntryType::Regular, name.as_bytes(), "", 4, b"code"),
+        );
         assert_eq!(extracted.files.len(), 2);
         assert_note(&extracted.notes, "points outside the archive");
     }
@@ -83,12 +91,17 @@ fn paths_outside_the_archive_are_harmless() {
 
 #[test]
 fn names_with_invalid_or_control_characters_are_escaped() {
-    let extracted =
-        extract_file("a.tar", &tar_with(tar::EntryType::Regular, b"L\xf6sung/core/read.rs", "", 4, b"code"));
+    let extracted = extract_file(
+        "a.tar",
+        &tar_with(tar::EntryType::Regular, b"L\xf6sung/core/read.rs", "", 4, b"code"),
+    );
     assert_eq!(files(&extracted), [ELECTION, "raft/src/core/read.rs"]);
     let name = "\u{1b}[2J\u{202e}/snapshot.rs";
     let extracted = extract_file("a.zip", &zip(&[(name, CODE), ("election.rs", CODE)]));
-    assert!(extracted.notes.iter().all(|note| !note.contains(['\u{1b}', '\u{202e}'])), "{extracted:?}");
+    assert!(
+        extracted.notes.iter().all(|note| !note.contains(['\u{1b}', '\u{202e}'])),
+        "{extracted:?}"
+    );
 }
 
 #[test]
@@ -144,9 +157,13 @@ fn damaged_and_unsupported_files_are_held_for_review() {
 fn decompression_bombs_and_huge_numbers_of_files_are_limited() {
     let zeros = vec![0; 64 << 20];
     // A decompression bomb named like a student file is read only up to the source file size limit.
-    let extracted = extract_file("a.zip", &zip(&[("raft/src/core/read.rs", &zeros), (ELECTION, CODE)]));
+    let extracted =
+        extract_file("a.zip", &zip(&[("raft/src/core/read.rs", &zeros), (ELECTION, CODE)]));
     assert_extracted_with_note(&extracted, "larger than 1 MiB");
-    assert!(extracted.review_reason.is_some(), "what was too large may have been the student's work");
+    assert!(
+        extracted.review_reason.is_some(),
+        "what was too large may have been the student's work"
+    );
     let paths: Vec<String> = (0..2_000).map(|number| format!("{number}/election.rs")).collect();
     let entries: Vec<(&str, &[u8])> = paths.iter().map(|name| (name.as_str(), CODE)).collect();
     assert_note(
@@ -169,8 +186,8 @@ fn an_archive_that_claims_billions_of_files_is_rejected() {
         .windows(4)
         .position(|window| window == b"PK\x01\x02")
         .expect("the archive has a central directory");
-    // The file is large enough to hold this many entries, so the zip crate would reserve memory for them. It is sparse,
-    // so only the tail uses disk space.
+    // The file is large enough to hold this many entries, so the zip crate would reserve memory for
+    // them. It is sparse, so only the tail uses disk space.
     let claimed_entries = 1_u64 << 30;
     let tail_offset = claimed_entries * 48;
     let mut end = archive[directory_offset..archive.len() - 22].to_vec();
@@ -192,7 +209,10 @@ fn an_archive_that_claims_billions_of_files_is_rejected() {
     let mut file = std::fs::OpenOptions::new().write(true).open(&path).expect("the file exists");
     file.seek(SeekFrom::Start(tail_offset)).expect("the file system supports sparse files");
     file.write_all(&end).expect("the file is writable");
-    assert_note(&extract(&Submission::from_path(&path), &student_file_list()).notes, "`a.zip` is damaged");
+    assert_note(
+        &extract(&Submission::from_path(&path), &student_file_list()).notes,
+        "`a.zip` is damaged",
+    );
 }
 
 #[test]
@@ -209,7 +229,10 @@ fn damaged_archives_never_cause_a_panic() {
             }
             corrupted.truncate(corrupted.len() - rng(2) * rng(archive.len()));
             let extracted = extract_file("a.zip", &corrupted);
-            assert!(extracted.review_reason.is_some() || !extracted.files.is_empty(), "{extracted:?}");
+            assert!(
+                extracted.review_reason.is_some() || !extracted.files.is_empty(),
+                "{extracted:?}"
+            );
         }
     }
 }
@@ -220,8 +243,10 @@ fn links_and_pipes_in_folders_are_ignored() {
     let outside_fixture = Fixture::with_files(&[("read.rs", b"another student's")]);
     let fixture = Fixture::with_files(&[(ELECTION, CODE)]);
     let core = fixture.path().join("raft/src/core");
-    std::os::unix::fs::symlink(outside_fixture.path().join("read.rs"), core.join("read.rs")).expect("a link");
-    std::os::unix::fs::symlink(outside_fixture.path(), fixture.path().join("core")).expect("a link");
+    std::os::unix::fs::symlink(outside_fixture.path().join("read.rs"), core.join("read.rs"))
+        .expect("a link");
+    std::os::unix::fs::symlink(outside_fixture.path(), fixture.path().join("core"))
+        .expect("a link");
     let pipe = std::process::Command::new("mkfifo")
         .arg(core.join("snapshot.rs"))
         .status()
@@ -236,7 +261,8 @@ fn links_and_pipes_in_folders_are_ignored() {
 #[test]
 fn sparse_files_are_not_read() {
     let fixture = Fixture::with_files(&[(ELECTION, CODE)]);
-    let huge_file = std::fs::File::create(fixture.path().join("raft/src/core/read.rs")).expect("a file");
+    let huge_file =
+        std::fs::File::create(fixture.path().join("raft/src/core/read.rs")).expect("a file");
     huge_file.set_len(1 << 40).expect("the file system supports sparse files");
     assert_extracted_with_note(
         &extract(&Submission::from_path(fixture.path()), &student_file_list()),

@@ -20,7 +20,8 @@ fn adjustments_are_appended_deduplicated_and_editable() {
     let path = grades.join("adjustments.toml");
     let text = std::fs::read_to_string(&path).expect("the file exists");
     // A hand-written entry with no trailing newline, date or part.
-    let edited = format!("{text}\n[[adjustment]]  # by hand\nid = \"bob\"\npoints = -1\nwhy = \"Late\"");
+    let edited =
+        format!("{text}\n[[adjustment]]  # by hand\nid = \"bob\"\npoints = -1\nwhy = \"Late\"");
     write_file(&path, &edited);
     assert_eq!(
         Adjustments::append(grades, adjustment("alice", "total", -1.0)).ok(),
@@ -29,14 +30,18 @@ fn adjustments_are_appended_deduplicated_and_editable() {
     let after = std::fs::read_to_string(&path).expect("the file exists");
     assert!(after.starts_with(&edited), "{after}");
     let adjustments = Adjustments::load(grades).expect("the data is readable");
-    assert!(adjustments.for_id("alice").map(|entry| entry.points).eq([2.5, -1.0]), "{adjustments:?}");
+    assert!(
+        adjustments.for_id("alice").map(|entry| entry.points).eq([2.5, -1.0]),
+        "{adjustments:?}"
+    );
     assert!(adjustments.for_id("bob").map(|entry| &entry.part).eq(["total"]), "{adjustments:?}");
 }
 
 #[test]
 fn accepts_other_spellings_of_values() {
     let folder = temp_dir();
-    let text = "[[adjustment]]\nid = 4001\npart\u{a0}= \"Total.\"\npoints = \"+2,5\"\nwhy = \"Bonus\"\ndate = 2026-10-12\n";
+    let text = "[[adjustment]]\nid = 4001\npart\u{a0}= \"Total.\"\npoints = \"+2,5\"\nwhy = \
+                \"Bonus\"\ndate = 2026-10-12\n";
     write_file(folder.path().join("adjustments.toml"), text);
     let adjustments = Adjustments::load(folder.path()).expect("the data is readable").entries;
     let date = Some("2026-10-12".to_owned());
@@ -49,8 +54,12 @@ fn accepts_other_spellings_of_values() {
 #[test]
 fn errors_include_the_line_number() {
     let folder = temp_dir();
-    write_file(folder.path().join("adjustments.toml"), "[[adjustment]]\nid = \"bob\"\npionts = 1\n");
-    let error = error_message(Adjustments::append(folder.path(), adjustment("alice", "total", 1.0)));
+    write_file(
+        folder.path().join("adjustments.toml"),
+        "[[adjustment]]\nid = \"bob\"\npionts = 1\n",
+    );
+    let error =
+        error_message(Adjustments::append(folder.path(), adjustment("alice", "total", 1.0)));
     assert!(error.starts_with("adjustments.toml, line 3: unknown field `pionts`"), "{error}");
 }
 
@@ -60,8 +69,14 @@ fn typos_produce_suggestions() {
     let parts = ["lab2a", "lab2b"].map(str::to_owned);
     let check = |id, part| adjustment(id, part, 1.0).check(&ids, &parts);
     assert!(check("alice", "total").is_ok() && check("bob", "lab2a").is_ok());
-    assert_eq!(error_message(check("alise", "total")), "unknown submission `alise`; did you mean alice?");
-    assert_eq!(error_message(check("bob", "lab3")), "unknown part `lab3`; did you mean lab2a or lab2b?");
+    assert_eq!(
+        error_message(check("alise", "total")),
+        "unknown submission `alise`; did you mean alice?"
+    );
+    assert_eq!(
+        error_message(check("bob", "lab3")),
+        "unknown part `lab3`; did you mean lab2a or lab2b?"
+    );
 }
 
 #[test]

@@ -8,7 +8,8 @@ use grader::people::Rubric;
 
 #[track_caller]
 fn assert_same_class(text: &str) {
-    let roster = ClassList::parse(text).unwrap_or_else(|error| panic!("class.csv{error:#}\n{text}"));
+    let roster =
+        ClassList::parse(text).unwrap_or_else(|error| panic!("class.csv{error:#}\n{text}"));
     assert_eq!(roster.people, class().people, "{text}");
 }
 
@@ -42,7 +43,9 @@ fn reads_common_variants_of_the_file() {
     ));
     assert_same_class(&format!("Distributed systems,,,,,\n\nAutumn 2026,,,,,\n{CLASS}\n,,,,,\n"));
     assert_same_class(&format!("sep=;\n{}", CLASS.replace(',', ";")));
-    assert_same_class(&CLASS.replace("Alice Brown", "\"Alice Brown\"").replace("alice,", "=\"alice\","));
+    assert_same_class(
+        &CLASS.replace("Alice Brown", "\"Alice Brown\"").replace("alice,", "=\"alice\","),
+    );
     assert_same_class(&CLASS.replace("1.5", "\"1,5\""));
     assert_same_class(&CLASS.replace("bob,", " bob\u{a0},"));
     assert_same_class(&format!("{CLASS}alice,Alice Brown,alice@example.edu,A,red,0\n"));
@@ -63,11 +66,18 @@ Student,ID,SIS User ID,SIS Login ID,Section,Lab 2 (771)
     let [alice] = &roster.people[..] else { panic!("expected one person: {roster:?}") };
     assert_eq!((alice.id.as_str(), alice.name.as_str()), ("1001", "Brown, Alice"));
     assert_eq!(alice.other_ids, ["00417", "alice"]);
-    let roster = "username,first_name,last_name,email,section,github_id\nalice,Alice,Brown,,A,5001\n";
+    let roster =
+        "username,first_name,last_name,email,section,github_id\nalice,Alice,Brown,,A,5001\n";
     let roster = ClassList::parse(roster).expect("a Classroom 50 roster is valid");
-    assert_eq!((roster.people[0].id.as_str(), roster.people[0].name.as_str()), ("alice", "Alice Brown"));
+    assert_eq!(
+        (roster.people[0].id.as_str(), roster.people[0].name.as_str()),
+        ("alice", "Alice Brown")
+    );
     let moodle = "First name,Surname,ID number,Email address\nAlice,Brown,417,alice@example.edu\n";
-    assert_eq!(ClassList::parse(moodle).expect("a Moodle export is valid").people[0].name, "Alice Brown");
+    assert_eq!(
+        ClassList::parse(moodle).expect("a Moodle export is valid").people[0].name,
+        "Alice Brown"
+    );
 }
 
 #[test]
@@ -80,13 +90,17 @@ fn reads_numbers_in_spreadsheet_formats() {
     for cell in ["1,001", "1 001", "1'001", "1.001E+03", "1001.0", "１００１"] {
         assert_eq!(parse_ids(cell).0, "1001", "{cell}");
     }
-    assert_eq!(parse_ids("1.001"), ("1001".to_owned(), ["zoe", "1.001"].map(str::to_owned).to_vec()));
+    assert_eq!(
+        parse_ids("1.001"),
+        ("1001".to_owned(), ["zoe", "1.001"].map(str::to_owned).to_vec())
+    );
     for cell in ["#N/A", "N/A", "NaN", "#DIV/0!", "-"] {
         assert_eq!(parse_ids(cell).0, "zoe", "{cell}");
     }
     assert_eq!(parse_ids("0.123").0, "0.123");
     // Summary rows below a table are not students.
-    let roster = ClassList::parse("id,name\n1001,Zoe\n1002,Sum\n1003,Ana\n3006,Total\n").expect("a list");
+    let roster =
+        ClassList::parse("id,name\n1001,Zoe\n1002,Sum\n1003,Ana\n3006,Total\n").expect("a list");
     assert_eq!(roster.people.len(), 3, "{roster:?}");
 }
 
@@ -133,9 +147,9 @@ fn the_rubric_selects_the_team_among_several_groups() {
     let ambiguous_list = ClassList::load(&path, &Rubric::default()).expect("a list");
     assert_eq!(groups(&ambiguous_list), ["", "", ""]);
     assert!(
-        ambiguous_list.notes[0]
-            .contains("1001 (Zoe Quell) is in `Lab A` and `Team 1`, and one other student is in several")
-            && ambiguous_list.notes[0].contains("`teams = \"Team\"`"),
+        ambiguous_list.notes[0].contains(
+            "1001 (Zoe Quell) is in `Lab A` and `Team 1`, and one other student is in several"
+        ) && ambiguous_list.notes[0].contains("`teams = \"Team\"`"),
         "{ambiguous_list:?}"
     );
     let with_teams = |prefix: &str| Rubric { teams: Some(prefix.to_owned()), ..Rubric::default() };
@@ -172,7 +186,10 @@ Ola,Krog,4,ola@example.org,\"Student, TA\"
 Ivo,Lund,5,ivo@example.org,Hilfskraft
 ";
     let roster = ClassList::parse(gradescope).expect("a list");
-    assert_eq!(roster.people.iter().map(|person| person.id.as_str()).collect::<Vec<_>>(), ["3", "4", "5"]);
+    assert_eq!(
+        roster.people.iter().map(|person| person.id.as_str()).collect::<Vec<_>>(),
+        ["3", "4", "5"]
+    );
     assert!(roster.notes[0].contains("skipped 2 people with a staff role"), "{roster:?}");
     assert!(roster.notes[1].contains("unknown role `Hilfskraft`"), "{roster:?}");
 }
@@ -181,16 +198,21 @@ Ivo,Lund,5,ivo@example.org,Hilfskraft
 fn reads_common_encodings() {
     let folder = temp_dir();
     let path = folder.path().join("class.csv");
-    let utf16: Vec<u8> = format!("\u{feff}{CLASS}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let utf16: Vec<u8> =
+        format!("\u{feff}{CLASS}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     for bytes in [format!("\u{feff}{CLASS}").into_bytes(), utf16, CLASS.as_bytes().to_vec()] {
         write_file(&path, bytes);
-        assert_eq!(ClassList::load(&path, &Rubric::default()).expect("a list").people, class().people);
+        assert_eq!(
+            ClassList::load(&path, &Rubric::default()).expect("a list").people,
+            class().people
+        );
     }
     let latin: Vec<u8> = CLASS.chars().map(|ch| ch as u8).collect();
     write_file(&path, latin);
     let error = error_message(ClassList::load(&path, &Rubric::default()));
     assert!(
-        error.starts_with("class.csv, line 4 is not valid UTF-8") && error.contains("save it as UTF-8"),
+        error.starts_with("class.csv, line 4 is not valid UTF-8")
+            && error.contains("save it as UTF-8"),
         "{error}"
     );
 }
@@ -222,7 +244,8 @@ fn arbitrary_text_never_causes_a_panic() {
         match ClassList::parse(&text) {
             Ok(roster) => {
                 assert!(
-                    !roster.people.is_empty() && roster.people.iter().all(|person| !person.id.is_empty()),
+                    !roster.people.is_empty()
+                        && roster.people.iter().all(|person| !person.id.is_empty()),
                     "{text}"
                 )
             }

@@ -14,7 +14,12 @@ fn submission_at(time: &str) -> Submission {
 
 fn lateness(submission: &Submission, extra_days: f64, rubric: &Rubric) -> Option<Lateness> {
     let mut member = Member::default();
-    member.record_submission("lab1", &Person { extra_days, ..Person::default() }, submission, rubric);
+    member.record_submission(
+        "lab1",
+        &Person { extra_days, ..Person::default() },
+        submission,
+        rubric,
+    );
     member.late.get("lab1").map(|delay| Lateness { delay: delay.map(SignedDuration::from_secs) })
 }
 
@@ -40,9 +45,10 @@ fn calculates_the_delay() {
 #[test]
 fn platform_times_are_in_the_courses_time_zone() {
     let folder = temp_dir();
-    for name in
-        ["Lab_alice_attempt_2026-10-01-23-59-00_x.rs", "397-2557 - Bob Clark - Oct 1, 2026 1159 PM - x.rs"]
-    {
+    for name in [
+        "Lab_alice_attempt_2026-10-01-23-59-00_x.rs",
+        "397-2557 - Bob Clark - Oct 1, 2026 1159 PM - x.rs",
+    ] {
         write_file(folder.path().join(name), "// x\n");
     }
     for (zone, hour) in [("Europe/Berlin", "21"), ("Asia/Tokyo", "14")] {
@@ -65,7 +71,10 @@ fn calculates_late_penalties() {
     {
         assert_eq!(rule.apply_days(points, 100.0, days), expected, "{points} points, {days} days");
     }
-    assert_eq!("20 % per day".parse::<LateRule>().expect("a rule").apply_days(80.0, 100.0, 42), 0.0);
+    assert_eq!(
+        "20 % per day".parse::<LateRule>().expect("a rule").apply_days(80.0, 100.0, 42),
+        0.0
+    );
     for invalid in ["10", "a lot", "110% a day", "10% a week", "-5% a day"] {
         assert!(error_message(invalid.parse::<LateRule>()).contains("expected `10% a day`"));
     }

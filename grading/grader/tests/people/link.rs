@@ -46,7 +46,9 @@ fn matches_names_in_the_form_of_each_platform() {
         ["alice@example.edu/x.rs", "Díaz, Carol/x.rs", "stranger/x.rs"],
     ] {
         let matches = match_class(&names);
-        let [alice, bob, carol] = assigned_submissions(&matches)[..] else { panic!("expected three") };
+        let [alice, bob, carol] = assigned_submissions(&matches)[..] else {
+            panic!("expected three")
+        };
         assert!(alice != "-" && alice == bob && carol != "-", "{names:?}: {matches:?}");
         assert_note(&matches, "Submissions that do not match anyone in the class list");
     }
@@ -57,12 +59,16 @@ fn links_groups_and_lists_missing_submissions() {
     let matches = match_class(&["bob/x.rs", "nobody/x.rs"]);
     assert_eq!(assigned_submissions(&matches), ["bob", "bob", "-"]);
     assert_note(&matches, "No submission from carol (Carol Díaz)");
-    assert_eq!(assigned_submissions(&match_class(&["red/x.rs", "carol/x.rs"])), ["red", "red", "carol"]);
+    assert_eq!(
+        assigned_submissions(&match_class(&["red/x.rs", "carol/x.rs"])),
+        ["red", "red", "carol"]
+    );
 }
 
 #[test]
 fn the_last_of_several_submissions_counts() {
-    let names = ["Lab_alice_attempt_2026-10-02-10-00-00_x.rs", "Lab_bob_attempt_2026-10-01-10-00-00_x.rs"];
+    let names =
+        ["Lab_alice_attempt_2026-10-02-10-00-00_x.rs", "Lab_bob_attempt_2026-10-01-10-00-00_x.rs"];
     let matches = match_class(&names);
     assert_eq!(assigned_submissions(&matches), ["alice", "alice", "-"]);
     assert_eq!(
@@ -111,21 +117,25 @@ fn a_chosen_display_name_cannot_replace_another_submission() {
     assert_eq!(id.as_deref(), Some("rossigiulia"));
     assert_note(&matches, "joe may belong to 10016 (Giulia Rossi)");
     // Joe's file is still attributed to him even if it has the same name as one of Giulia's.
-    let (id, matches) =
-        match_giulia(&["pranksterjoe_10020_500040_x_10016_999999_x.rs", "rossigiulia_10016_500018_x.rs"]);
+    let (id, matches) = match_giulia(&[
+        "pranksterjoe_10020_500040_x_10016_999999_x.rs",
+        "rossigiulia_10016_500018_x.rs",
+    ]);
     assert_eq!(
         (id.as_deref(), matches.people[1].submission.as_deref()),
         (Some("rossigiulia"), Some("pranksterjoe"))
     );
     // Joe uses Giulia's name, and the class list does not contain Moodle IDs.
-    let file_names =
-        ["Giulia Rossi_2001_assignsubmission_file_x.rs", "Giulia Rossi_2002_assignsubmission_file_x.rs"];
+    let file_names = [
+        "Giulia Rossi_2001_assignsubmission_file_x.rs",
+        "Giulia Rossi_2002_assignsubmission_file_x.rs",
+    ];
     let (id, matches) = match_giulia(&file_names);
     assert_eq!(id, None);
     assert_note(
         &matches,
-        "giulia-rossi-2001 and giulia-rossi-2002 may belong to 10016 (Giulia Rossi) or to another person \
-         with the same name",
+        "giulia-rossi-2001 and giulia-rossi-2002 may belong to 10016 (Giulia Rossi) or to another \
+         person with the same name",
     );
     let roster = ClassList::parse("id,name,login\n10016,Giulia Rossi,2001\n").expect("a list");
     let matches = link(Some(&roster), &submissions(&file_names));
@@ -138,8 +148,8 @@ fn the_last_submission_of_a_canvas_group_counts() {
     assert_eq!(assigned_submissions(&matches), ["bobclark", "bobclark", "-"]);
     assert_note(
         &matches,
-        "alicebrown and bobclark belong to the same student or group: bobclark was submitted \
-        last, so it counts.",
+        "alicebrown and bobclark belong to the same student or group: bobclark was submitted last, \
+         so it counts.",
     );
 }
 
@@ -147,8 +157,10 @@ fn the_last_submission_of_a_canvas_group_counts() {
 fn two_people_with_the_same_name_are_ambiguous() {
     let class_csv = "id,name,login\n1001,Alice Brown,abrown\n1002,Alice Brown,brownie\n";
     let roster = ClassList::parse(class_csv).expect("a list");
-    let numbered =
-        link(Some(&roster), &submissions(&["alicebrown_1002_50001_x.rs", "bobclark_1003_50002_x.rs"]));
+    let numbered = link(
+        Some(&roster),
+        &submissions(&["alicebrown_1002_50001_x.rs", "bobclark_1003_50002_x.rs"]),
+    );
     assert_eq!(assigned_submissions(&numbered), ["-", "alicebrown"]);
     let matches = link(Some(&roster), &submissions(&["Alice Brown/x.rs", "bob/x.rs"]));
     assert_eq!(assigned_submissions(&matches), ["-", "-"]);
@@ -165,9 +177,13 @@ fn the_class_defaults_to_all_submitters() {
 /// Creates two groups of two people. Only the first and third person have submitted.
 fn two_groups(group: &str, other: &str) -> MatchedClass {
     let class_csv = format!(
-        "id;name;group\nzoe;Zoe Quell;{group}\nmilo;Milo Bright;{group}\nana;Ana Frost;{other}\njuno;Juno Hale;{other}\n"
+        "id;name;group\nzoe;Zoe Quell;{group}\nmilo;Milo Bright;{group}\nana;Ana Frost;{other}\n\
+         juno;Juno Hale;{other}\n"
     );
-    link(Some(&ClassList::parse(&class_csv).expect("a list")), &submissions(&["zoe/x.rs", "ana/x.rs"]))
+    link(
+        Some(&ClassList::parse(&class_csv).expect("a list")),
+        &submissions(&["zoe/x.rs", "ana/x.rs"]),
+    )
 }
 
 /// Grading never relies on fuzzy name matching.
@@ -189,7 +205,10 @@ fn similar_groups_are_different_groups() {
         );
     }
     let roster = ClassList::parse("id,group\nzoe,Team 1\nana,Team-1\n").expect("a list");
-    assert!(roster.notes[0].contains("`Team 1` and `Team-1` are treated as different groups"), "{roster:?}");
+    assert!(
+        roster.notes[0].contains("`Team 1` and `Team-1` are treated as different groups"),
+        "{roster:?}"
+    );
 }
 
 #[test]
@@ -198,7 +217,11 @@ fn names_match_regardless_of_case_spaces_and_unicode_form() {
         [("Team Rocket", " TEAM ROCKET "), ("Équipe 1", "e\u{301}quipe 1"), ("Straße", "STRASSE")]
     {
         // Ana has her own submission; Juno has none.
-        assert_eq!(assigned_submissions(&two_groups(group, other)), ["zoe", "zoe", "ana", "zoe"], "{group}");
+        assert_eq!(
+            assigned_submissions(&two_groups(group, other)),
+            ["zoe", "zoe", "ana", "zoe"],
+            "{group}"
+        );
     }
 }
 
@@ -212,7 +235,8 @@ fn placeholders_are_not_groups() {
         );
     }
     // An unknown placeholder for "no group" is detected by the number of separate submissions.
-    let roster = ClassList::parse("id,group\na,lonely\nb,lonely\nc,lonely\nd,lonely\n").expect("a list");
+    let roster =
+        ClassList::parse("id,group\na,lonely\nb,lonely\nc,lonely\nd,lonely\n").expect("a list");
     let matches = link(Some(&roster), &submissions(&["a/x.rs", "b/x.rs", "c/x.rs"]));
     assert_eq!(assigned_submissions(&matches), ["a", "b", "c", "-"]);
     assert_note(
@@ -243,22 +267,29 @@ fn similar_names_are_flagged_for_the_instructor() {
 #[test]
 fn a_platforms_spelling_matches_the_original_name() {
     let roster = |other: &str| {
-        ClassList::parse(&format!("id,group\nzoe,Team 1-12\nmilo,Team 1-12\nana,{other}\n")).expect("a list")
+        ClassList::parse(&format!("id,group\nzoe,Team 1-12\nmilo,Team 1-12\nana,{other}\n"))
+            .expect("a list")
     };
     for name in ["team112_1001_50001_x.rs", "team-1-12/x.rs", "Team 1-12/x.rs"] {
         let matches = link(Some(&roster("Team 3")), &submissions(&[name]));
-        assert!(matches.people[0].submission.is_some() && matches.people[1].submission.is_some(), "{name}");
+        assert!(
+            matches.people[0].submission.is_some() && matches.people[1].submission.is_some(),
+            "{name}"
+        );
     }
     let matches = link(Some(&roster("Team 11-2")), &submissions(&["team112_1001_50001_x.rs"]));
     assert_eq!(assigned_submissions(&matches), ["-", "-", "-"]);
     assert_note(&matches, "may belong to zoe or milo or ana");
     // Moodle prefixes each member's name with the team name.
-    let roster = ClassList::parse("id,name,group\n7,Zoe Quell,Team_1\n8,Ana Frost,Team 2\n").expect("a list");
-    let matches = link(Some(&roster), &submissions(&["Team 1-Zoe Quell_2001_assignsubmission_file_x.rs"]));
+    let roster = ClassList::parse("id,name,group\n7,Zoe Quell,Team_1\n8,Ana Frost,Team 2\n")
+        .expect("a list");
+    let matches =
+        link(Some(&roster), &submissions(&["Team 1-Zoe Quell_2001_assignsubmission_file_x.rs"]));
     assert_eq!(assigned_submissions(&matches), ["team-1-zoe-quell", "-"]);
 }
 
-/// `lab2-` is taken as the assignment's name if it precedes two logins. A single occurrence may be part of a login.
+/// `lab2-` is taken as the assignment's name if it precedes two logins. A single occurrence may be
+/// part of a login.
 #[test]
 fn a_single_prefix_before_a_login_is_ambiguous() {
     assert_eq!(

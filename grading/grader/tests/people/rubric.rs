@@ -5,8 +5,12 @@ use grader::people::Rubric;
 use scenario::line::Listed;
 
 fn tests() -> Vec<Listed> {
-    let tests =
-        [("lab2a_01_first", 10), ("lab2b_01_agree", 10), ("lab2b_02_deaf", 20), ("lab2b_05_figure8", 30)];
+    let tests = [
+        ("lab2a_01_first", 10),
+        ("lab2b_01_agree", 10),
+        ("lab2b_02_deaf", 20),
+        ("lab2b_05_figure8", 30),
+    ];
     tests.map(|(name, points)| listed_test(name, points)).into()
 }
 
@@ -44,7 +48,10 @@ fn the_documented_example_is_valid() {
 fn an_empty_rubric_changes_nothing() {
     assert_eq!(read(""), Rubric::default());
     assert_eq!(read("# nothing\n[points]\n"), Rubric::default());
-    assert_eq!(serde_json::from_str::<Rubric>("{}").expect("the data is readable"), Rubric::default());
+    assert_eq!(
+        serde_json::from_str::<Rubric>("{}").expect("the data is readable"),
+        Rubric::default()
+    );
 }
 
 #[test]
@@ -85,7 +92,10 @@ fn warns_about_deadlines_without_a_time_zone() {
 #[test]
 fn errors_include_the_line_number() {
     assert_rejected("seeds = 5\nseads = 5", "line 2: unknown setting `seads`; did you mean seeds?");
-    assert_rejected("seeds = 0", "line 1: expected a whole number of at least 1, for example `seeds = 100`");
+    assert_rejected(
+        "seeds = 0",
+        "line 1: expected a whole number of at least 1, for example `seeds = 100`",
+    );
     assert_rejected(
         "seeds = \"many\"",
         "line 1: expected a whole number of at least 1, for example `seeds = 100`",
@@ -98,7 +108,10 @@ fn errors_include_the_line_number() {
         "[points]\nlab2b = \"ten\"",
         "line 2: expected a number of points, for example `lab2b = 10`",
     );
-    assert_rejected("[points]\nlab2b = -1", "line 2: expected a number of points, for example `lab2b = 10`");
+    assert_rejected(
+        "[points]\nlab2b = -1",
+        "line 2: expected a number of points, for example `lab2b = 10`",
+    );
     assert_rejected("lab2b = 10", "line 1: `lab2b` must be in a table: write `[points]` above it");
     assert_rejected(
         "[points]\nlab2a = 5\nlab2a_01_first = 7",
@@ -113,10 +126,13 @@ fn errors_include_the_line_number() {
         "line 2: unknown limit `memory`; expected one of seconds, minutes, megabytes",
     );
     assert_rejected("late = 10", "line 1: expected a string, for example `late = \"10% a day\"`");
-    let percentage_error = "expected a percentage from 0% to 100%, for example `data-loss = \"50%\"`, or `\"100%\"` \
-        for no limit";
+    let percentage_error = "expected a percentage from 0% to 100%, for example `data-loss = \
+                            \"50%\"`, or `\"100%\"` for no limit";
     for invalid in ["0.5", "\"half\"", "\"150%\""] {
-        assert_rejected(&format!("seeds = 5\ndata-loss = {invalid}"), &format!("line 2: {percentage_error}"));
+        assert_rejected(
+            &format!("seeds = 5\ndata-loss = {invalid}"),
+            &format!("line 2: {percentage_error}"),
+        );
     }
     assert_eq!(read("data-loss = \" 25 %\"").data_loss, Some(0.25));
     let error = error_message(Rubric::parse("seeds = 5\nseeds 7\n", &tests()));

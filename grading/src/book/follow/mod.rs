@@ -1,6 +1,6 @@
-//! `cargo kit book --follow`: executes the README and the books as written, page by page, in one fresh copy of the project
-//! whose path contains a space. A page stops at its first step that fails. At the end, every starter and bundle is
-//! searched for private data.
+//! `cargo kit book --follow`: executes the README and the books as written, page by page, in one
+//! fresh copy of the project whose path contains a space. A page stops at its first step that
+//! fails. At the end, every starter and bundle is searched for private data.
 
 mod page;
 mod privacy;
@@ -63,7 +63,8 @@ pub(super) fn main(course: &Course, arguments: &BookArguments) -> anyhow::Result
             entries.filter(|entry| entry.file_name().to_string_lossy().starts_with("starter")),
         );
         for entry in &starters {
-            privacy.add_starter(format!("{} of {path}", entry.file_name().display()), &entry.path())?;
+            privacy
+                .add_starter(format!("{} of {path}", entry.file_name().display()), &entry.path())?;
             fs::remove_dir_all(entry.path())?;
         }
         if !starters.is_empty() {
@@ -79,13 +80,18 @@ pub(super) fn main(course: &Course, arguments: &BookArguments) -> anyhow::Result
         }
     }
     if !failures.is_empty() {
-        bail!("these steps failed; their files are in {}:\n{}", folder.keep().display(), failures.join("\n"));
+        bail!(
+            "these steps failed; their files are in {}:\n{}",
+            folder.keep().display(),
+            failures.join("\n")
+        );
     }
     println!("All steps succeeded.");
     Ok(())
 }
 
-/// Checks without a build that every command block is run or marked, and that the pages' changes apply.
+/// Checks without a build that every command block is run or marked, and that the pages' changes
+/// apply.
 ///
 /// # Errors
 /// Returns an error for the first block that is wrong, with its line number.
@@ -138,9 +144,13 @@ impl Reader<'_> {
     /// Creates a repository with the kit's files, including changes that are not committed yet.
     fn new(course: &Course, home: PathBuf, is_quick: bool) -> anyhow::Result<Reader<'_>> {
         if is_quick {
-            // The test program contains the path of its sources, so the shared build must not come from the copy.
-            let build =
-                course.workspace.build_command_for(["raft"]).output().context("cannot start cargo")?;
+            // The test program contains the path of its sources, so the shared build must not come
+            // from the copy.
+            let build = course
+                .workspace
+                .build_command_for(["raft"])
+                .output()
+                .context("cannot start cargo")?;
             ensure!(
                 build.status.success(),
                 "cannot build the tests of lab 2; run `cargo test -p raft` for details"
@@ -156,7 +166,9 @@ impl Reader<'_> {
             copy.set_modified(original.modified()?)?;
             copy.set_permissions(original.permissions())?;
         }
-        for command in [&["init"][..], &["add", "--all"], &["commit", "--no-gpg-sign", "-m", "Add raftlab"]] {
+        for command in
+            [&["init"][..], &["add", "--all"], &["commit", "--no-gpg-sign", "-m", "Add raftlab"]]
+        {
             Git::at(&checkout).as_kit().run(command)?;
         }
         fs::write(home.join("gitconfig"), "[user]\nname = reader\nemail = reader@localhost\n")?;
@@ -175,7 +187,8 @@ impl Reader<'_> {
         };
         // Nothing that a page installs or configures may end up in the user's home directory.
         let profile = format!(
-            "cd {}\nexport GIT_CONFIG_GLOBAL=$PWD/gitconfig CARGO_INSTALL_ROOT=$PWD PATH=$PWD/bin:$PATH BROWSER=true\n\
+            "cd {}\nexport GIT_CONFIG_GLOBAL=$PWD/gitconfig CARGO_INSTALL_ROOT=$PWD \
+             PATH=$PWD/bin:$PATH BROWSER=true\n\
              {target}\ncd raftlab\n",
             quote(&self.home)
         );
@@ -185,11 +198,14 @@ impl Reader<'_> {
     fn follow(&self, path: &str) -> anyhow::Result<()> {
         let mut terminal = self.open_terminal()?;
         if path.starts_with(STUDENTS_DIR) {
-            terminal
-                .run("[ -d ../student ] || cargo labs starter --out ../student && cd ../student", None)?;
+            terminal.run(
+                "[ -d ../student ] || cargo labs starter --out ../student && cd ../student",
+                None,
+            )?;
             if path != FIRST_CHAPTER {
                 let list = StudentFiles::load(&self.checkout)?;
-                let solution = files::read(&self.checkout, list.files().into_iter().map(str::to_owned))?;
+                let solution =
+                    files::read(&self.checkout, list.files().into_iter().map(str::to_owned))?;
                 files::write(&solution, &self.home.join("student"))?;
             }
         }
@@ -200,7 +216,8 @@ impl Reader<'_> {
                 edit(&self.checkout, &step).context(location)?;
                 continue;
             };
-            let shorter = command.replace("grade run ", "grade run --part lab2a --rubric ../quick.toml ");
+            let shorter =
+                command.replace("grade run ", "grade run --part lab2a --rubric ../quick.toml ");
             let command = if self.is_quick { &shorter } else { command };
             eprint!("{location}: {command}");
             let started = Instant::now();

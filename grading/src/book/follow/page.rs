@@ -12,7 +12,8 @@
 use anyhow::{bail, ensure};
 
 /// The languages of blocks that contain no commands.
-const OTHER_LANGUAGES: [&str; 8] = ["csv", "diff", "json", "markdown", "rust", "text", "toml", "yaml"];
+const OTHER_LANGUAGES: [&str; 8] =
+    ["csv", "diff", "json", "markdown", "rust", "text", "toml", "yaml"];
 
 /// An instruction on a page.
 #[derive(Debug, PartialEq, Eq)]
@@ -34,10 +35,13 @@ pub(super) fn steps(page: &str) -> anyhow::Result<Vec<(usize, Step<'_>)>> {
         if let Some(rest) = line.strip_prefix("New file `") {
             file = rest.split('`').next();
         }
-        steps.extend(comment(line, "test").map(|command| (number, Step::Run { command, failure: None })));
+        steps.extend(
+            comment(line, "test").map(|command| (number, Step::Run { command, failure: None })),
+        );
 
         let Some(language) = line.strip_prefix("```") else { continue };
-        let block: Vec<(usize, &str)> = lines.by_ref().take_while(|(_, line)| line.trim() != "```").collect();
+        let block: Vec<(usize, &str)> =
+            lines.by_ref().take_while(|(_, line)| line.trim() != "```").collect();
         let text = block.iter().map(|(_, line)| format!("{line}\n")).collect();
         match (file.take(), language.split(',').next().unwrap_or_default()) {
             _ if comment(marker, "not run").is_some() => {}
@@ -55,7 +59,9 @@ pub(super) fn steps(page: &str) -> anyhow::Result<Vec<(usize, Step<'_>)>> {
                     "line {number}: this block has commands; mark it as `sh`"
                 );
             }
-            _ => bail!("line {number}: mark this block as `sh` if it has commands, and otherwise as `text`"),
+            _ => bail!(
+                "line {number}: mark this block as `sh` if it has commands, and otherwise as `text`"
+            ),
         }
     }
     Ok(steps)

@@ -1,7 +1,8 @@
-//! Searches starters and bundles for the content of the files that the pages' commands left in the checkout.
+//! Searches starters and bundles for the content of the files that the pages' commands left in the
+//! checkout.
 //!
-//! Private is whatever was not there at the start. The search does not use the definition of the kit's files, which is
-//! what it tests.
+//! Private is whatever was not there at the start. The search does not use the definition of the
+//! kit's files, which is what it tests.
 
 use anyhow::ensure;
 use labs::files::{self, Files};
@@ -22,7 +23,10 @@ pub struct PrivacyCheck {
 }
 
 fn lines(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
-    bytes.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii).filter(|line| line.len() >= MIN_LINE_BYTES)
+    bytes
+        .split(|byte| *byte == b'\n')
+        .map(<[u8]>::trim_ascii)
+        .filter(|line| line.len() >= MIN_LINE_BYTES)
 }
 
 impl PrivacyCheck {
@@ -31,8 +35,8 @@ impl PrivacyCheck {
         self.public_lines.extend(files.values().flat_map(|bytes| lines(bytes)).map(<[u8]>::to_vec));
     }
 
-    /// Adds the files in a checkout. Those that are named like the `starter`'s are copies of it, unless they are Rust files,
-    /// and zip files are bundles.
+    /// Adds the files in a checkout. Those that are named like the `starter`'s are copies of it,
+    /// unless they are Rust files, and zip files are bundles.
     ///
     /// # Errors
     /// Returns an error if a file cannot be read.
@@ -78,11 +82,15 @@ impl PrivacyCheck {
         let mut leaks = Vec::new();
         for (name, files) in &self.published {
             for (path, bytes) in files {
-                // A bundle's settings repeat the rubric and the kit's version, but must not repeat a seed.
+                // A bundle's settings repeat the rubric and the kit's version, but must not repeat
+                // a seed.
                 let is_searched =
                     |line: &&[u8]| !path.ends_with("bundle.json") || line.starts_with(b"\"first\"");
-                let source = lines(bytes).filter(is_searched).find_map(|line| self.private_lines.get(line));
-                leaks.extend(source.map(|source| format!("{path} in {name} contains a line of {source}")));
+                let source =
+                    lines(bytes).filter(is_searched).find_map(|line| self.private_lines.get(line));
+                leaks.extend(
+                    source.map(|source| format!("{path} in {name} contains a line of {source}")),
+                );
             }
         }
         ensure!(leaks.is_empty(), "students would get private data:\n{}", leaks.join("\n"));

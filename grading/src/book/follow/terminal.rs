@@ -15,7 +15,8 @@ const SERVERS: [(&str, &str); 4] = [
 ];
 /// Time limit for a command, including its first build.
 const TIMEOUT: Duration = Duration::from_secs(3600);
-/// Each command has its own shell, which takes over the directory and the variables from the previous one.
+/// Each command has its own shell, which takes over the directory and the variables from the
+/// previous one.
 const SCRIPT: &str =
     r#"set -o pipefail; . "$0"; eval "$1" || exit; { export -p; printf 'cd %q\n' "$PWD"; } >"$0""#;
 
@@ -31,8 +32,8 @@ struct Job(Child);
 impl Drop for Job {
     fn drop(&mut self) {
         // Servers must have released their ports before the next page starts others.
-        let stop =
-            "kill -- -$0; for _ in {1..30}; do kill -0 -- -$0 || exit; sleep 0.1; done; kill -9 -- -$0";
+        let stop = "kill -- -$0; for _ in {1..30}; do kill -0 -- -$0 || exit; sleep 0.1; done; \
+                    kill -9 -- -$0";
         if matches!(self.0.try_wait(), Ok(None)) {
             let _ = Command::new("bash")
                 .args(["-c", stop, &self.0.id().to_string()])
@@ -47,18 +48,22 @@ impl Terminal {
     /// Opens a terminal in which `profile` has run. Its files are in `folder`.
     pub(super) fn open(folder: &Path, profile: &str) -> anyhow::Result<Terminal> {
         let state = folder.join("shell");
-        std::fs::write(&state, profile).with_context(|| format!("cannot write {}", state.display()))?;
+        std::fs::write(&state, profile)
+            .with_context(|| format!("cannot write {}", state.display()))?;
         Ok(Terminal { state, server: None })
     }
 
-    /// Runs a command. With `failure`, it must fail and print that text. A server runs until the next one starts.
+    /// Runs a command. With `failure`, it must fail and print that text. A server runs until the
+    /// next one starts.
     pub(super) fn run(&mut self, command: &str, failure: Option<&str>) -> anyhow::Result<()> {
-        let ready = SERVERS.iter().find(|(words, _)| command.contains(words)).map(|(_, ready)| *ready);
+        let ready =
+            SERVERS.iter().find(|(words, _)| command.contains(words)).map(|(_, ready)| *ready);
         self.server.take_if(|_| ready.is_some());
         let log = self.state.with_extension(if ready.is_some() { "server" } else { "output" });
         let file = File::create(&log)?;
         let mut shell = Command::new("bash");
-        // A reader's terminal has none of the variables that `cargo run` sets, and no shared build directory.
+        // A reader's terminal has none of the variables that `cargo run` sets, and no shared build
+        // directory.
         for (name, _) in std::env::vars_os() {
             if ["CARGO_PKG_", "CARGO_MANIFEST_", "CARGO_TARGET_DIR"]
                 .iter()
@@ -77,7 +82,8 @@ impl Terminal {
 
         let mut job = Job(shell.spawn().context("cannot start bash")?);
         let started = Instant::now();
-        let read_output = || String::from_utf8_lossy(&std::fs::read(&log).unwrap_or_default()).into_owned();
+        let read_output =
+            || String::from_utf8_lossy(&std::fs::read(&log).unwrap_or_default()).into_owned();
         let status = loop {
             if let Some(status) = job.0.try_wait()? {
                 break status;

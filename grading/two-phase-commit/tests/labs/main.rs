@@ -15,9 +15,12 @@ fn main() -> ExitCode {
         Rule::named("durable-vote", "A participant votes yes only after its vote is on disk.")
             .per(&["txn", "node"])
             .only_after(event("Voted").with("yes", true), "Vote stored"),
-        Rule::named("unanimity", "The coordinator commits only if both participants have voted yes.")
-            .per(&["txn"])
-            .check(check_unanimity),
+        Rule::named(
+            "unanimity",
+            "The coordinator commits only if both participants have voted yes.",
+        )
+        .per(&["txn"])
+        .check(check_unanimity),
         Rule::named(
             "durable-decision",
             "A participant commits only after the coordinator has stored that decision.",
@@ -44,9 +47,13 @@ fn main() -> ExitCode {
         Test::new("commit_01_crashes", "The coordinator crashes again and again.", crashes)
             .servers(4)
             .points(40),
-        Test::new("commit_02_faults", "Clients transfer money while the adversary attacks.", faults)
-            .servers(4)
-            .points(60),
+        Test::new(
+            "commit_02_faults",
+            "Clients transfer money while the adversary attacks.",
+            faults,
+        )
+        .servers(4)
+        .points(60),
     ];
     protocol_sim::main(two_phase_commit::start, rules, tests)
 }
@@ -57,14 +64,18 @@ fn check_unanimity(trace: &Trace<'_>) -> Result<usize, Violation> {
         let txn: u64 = decision.get("txn")?;
         let mut voters = BTreeSet::new();
         for vote in trace.named("Voted") {
-            if vote.get::<u64>("txn")? == txn && vote.get("yes")? && trace.happened_before(vote, decision) {
+            if vote.get::<u64>("txn")? == txn
+                && vote.get("yes")?
+                && trace.happened_before(vote, decision)
+            {
                 voters.insert(vote.node);
             }
         }
         if decision.get("commit")? {
             commits += 1;
             if voters.len() < 2 {
-                let message = format!("s1 committed txn={txn} with {} of 2 yes votes.", voters.len());
+                let message =
+                    format!("s1 committed txn={txn} with {} of 2 yes votes.", voters.len());
                 return Err(Violation::new(message).shown_by(decision, "a vote is missing"));
             }
         }
@@ -118,7 +129,9 @@ fn start_clients(cluster: &Cluster) {
                     if is_committed { Outcome::Done(None) } else { Outcome::Failed }
                 };
                 history.record(Call::Transfer(from, to, amount), run).await;
-                let read = async { Outcome::Done(Some(two_phase_commit::balance(&node, Server(to)).await)) };
+                let read = async {
+                    Outcome::Done(Some(two_phase_commit::balance(&node, Server(to)).await))
+                };
                 history.record(Call::Balance(to), read).await;
                 sleep(Duration::from_millis(node.random(0..=600))).await;
             }

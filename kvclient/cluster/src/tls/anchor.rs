@@ -10,7 +10,8 @@ use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use tokio_rustls::{TlsConnector, client};
 
-/// The parts of an authority's certificate that are needed to verify other certificates, in DER format.
+/// The parts of an authority's certificate that are needed to verify other certificates, in DER
+/// format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Anchor {
     pub(crate) subject: Vec<u8>,
@@ -22,7 +23,10 @@ impl Anchor {
         let mut store = RootCertStore::empty();
         store.add(certificate).map_err(io::Error::other)?;
         let root = store.roots.remove(0);
-        Ok(Anchor { subject: root.subject.to_vec(), public_key: root.subject_public_key_info.to_vec() })
+        Ok(Anchor {
+            subject: root.subject.to_vec(),
+            public_key: root.subject_public_key_info.to_vec(),
+        })
     }
 
     /// Starts TLS without a client certificate.
@@ -38,18 +42,17 @@ impl Anchor {
             .with_root_certificates(RootCertStore { roots: vec![anchor] })
             .with_no_client_auth();
         let name = ServerName::try_from(ANY_SERVER).map_err(io::Error::other)?;
-        TlsConnector::from(Arc::new(config)).connect(name, socket).await.map_err(|error| {
-            match error.get_ref().and_then(|error| error.downcast_ref()) {
+        TlsConnector::from(Arc::new(config)).connect(name, socket).await.map_err(
+            |error| match error.get_ref().and_then(|error| error.downcast_ref()) {
                 Some(Error::InvalidCertificate(
                     CertificateError::UnknownIssuer | CertificateError::BadSignature,
                 )) => {
-                    let reason =
-                        "the token is from a different cluster, or from before its CA was replaced. Check the address, or \
-                         create a new token";
+                    let reason = "the token is from a different cluster, or from before its CA was \
+                         replaced. Check the address, or create a new token";
                     io::Error::new(ErrorKind::PermissionDenied, reason)
                 }
                 _ => error,
-            }
-        })
+            },
+        )
     }
 }

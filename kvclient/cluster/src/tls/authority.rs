@@ -9,8 +9,8 @@ use crate::tls::verify::{Verifier, servers};
 use crate::tls::x509::{Names, is_issued_by, parse};
 use kv_store::auth::Secret;
 use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod,
-    KeyUsagePurpose, PublicKeyData, SigningKey,
+    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
+    KeyIdMethod, KeyUsagePurpose, PublicKeyData, SigningKey,
 };
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -22,11 +22,12 @@ use x509_parser::extensions::ParsedExtension;
 /// Certificate lifetime in years.
 pub(crate) const VALIDITY_YEARS: i32 = 10;
 
-/// The whole subject of every CA that raftlab generates. Earlier versions put it into certificates without reading it.
+/// The whole subject of every CA that raftlab generates. Earlier versions put it into certificates
+/// without reading it.
 const COMMON_NAME: &str = "raftlab cluster authority";
 
-/// The position of the issuer among the signed fields of a certificate, after the version, the serial number and the
-/// signature algorithm (RFC 5280, section 4.1).
+/// The position of the issuer among the signed fields of a certificate, after the version, the
+/// serial number and the signature algorithm (RFC 5280, section 4.1).
 const ISSUER_FIELD: usize = 3;
 
 /// A CA's certificate and key.
@@ -47,7 +48,8 @@ fn params(alt_names: Vec<String>, common_name: &str, year: i32) -> io::Result<Ce
 }
 
 fn has_key(certificate: &CertificateDer<'_>, key: &Key) -> bool {
-    parse(certificate).is_ok_and(|parsed| *parsed.public_key().subject_public_key.data == *key.der_bytes())
+    parse(certificate)
+        .is_ok_and(|parsed| *parsed.public_key().subject_public_key.data == *key.der_bytes())
 }
 
 impl Authority {
@@ -63,7 +65,10 @@ impl Authority {
         let mut params = params(Vec::new(), COMMON_NAME, year)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        Ok(Authority { certificate: params.self_signed(&key).map_err(io::Error::other)?.into(), key })
+        Ok(Authority {
+            certificate: params.self_signed(&key).map_err(io::Error::other)?.into(),
+            key,
+        })
     }
 
     /// Reads a key, and the certificate in `certificates` that belongs to it.
@@ -72,10 +77,14 @@ impl Authority {
     /// Returns an error if a file cannot be read, or the key belongs to none of the certificates.
     pub fn open(certificates: &Path, key_file: &Path) -> io::Result<Authority> {
         let key = Key::read(key_file)?;
-        match read_certificates(certificates)?.into_iter().find(|certificate| has_key(certificate, &key)) {
+        match read_certificates(certificates)?
+            .into_iter()
+            .find(|certificate| has_key(certificate, &key))
+        {
             Some(certificate) => Ok(Authority { certificate, key }),
             None => Err(io::Error::other(format!(
-                "cannot use {}: it is not the key of a certificate in {}. Put the matching files next to each other",
+                "cannot use {}: it is not the key of a certificate in {}. Put the matching files \
+                 next to each other",
                 key_file.display(),
                 certificates.display()
             ))),
@@ -94,7 +103,8 @@ impl Authority {
         to_pem([&self.certificate])
     }
 
-    /// Returns the key in PEM format, unless raftlab did not generate it. Such a key never leaves its machine.
+    /// Returns the key in PEM format, unless raftlab did not generate it. Such a key never leaves
+    /// its machine.
     pub fn shareable_key(&self) -> Option<Secret<String>> {
         self.is_generated().then(|| Secret(self.key.pem.clone()))
     }
@@ -131,7 +141,9 @@ impl Authority {
     /// Returns the same CA with a certificate from this year.
     pub(crate) fn renewed(self, year: i32) -> io::Result<Authority> {
         if !self.is_generated() {
-            return Err(io::Error::other("cannot renew a CA that raftlab did not generate. Ask its owner"));
+            return Err(io::Error::other(
+                "cannot renew a CA that raftlab did not generate. Ask its owner",
+            ));
         }
         Authority::self_signed(self.key, year)
     }
@@ -140,7 +152,8 @@ impl Authority {
     pub(crate) fn issue(&self, names: &Names, key: &Key, year: i32) -> io::Result<String> {
         let issue_error = |cause: &str| {
             io::Error::other(format!(
-                "cannot issue a certificate for {}: {cause}. Nothing was replaced; ask the CA's owner for a certificate",
+                "cannot issue a certificate for {}: {cause}. Nothing was replaced; ask the CA's \
+                 owner for a certificate",
                 names.common_name
             ))
         };
@@ -154,10 +167,14 @@ impl Authority {
         }
         let certificate = self.sign(names, key, year)?;
         let first_day = SystemTime::from(rcgen::date_time_ymd(year, 1, 1));
-        let first_day = UnixTime::since_unix_epoch(first_day.duration_since(UNIX_EPOCH).unwrap_or_default());
+        let first_day =
+            UnixTime::since_unix_epoch(first_day.duration_since(UNIX_EPOCH).unwrap_or_default());
         let verifier = Verifier::new(std::slice::from_ref(&self.certificate))?;
         let chain = std::slice::from_ref(&certificate);
-        match verifier.find_problems(chain, &servers(&certificate), Path::new("ca.pem"), first_day).first() {
+        match verifier
+            .find_problems(chain, &servers(&certificate), Path::new("ca.pem"), first_day)
+            .first()
+        {
             Some(problem) => Err(issue_error(problem)),
             None => Ok(to_pem(chain)),
         }
@@ -173,7 +190,8 @@ impl Authority {
         }
         let mut issuer = CertificateParams::default();
         for extension in authority.extensions() {
-            if let ParsedExtension::SubjectKeyIdentifier(identifier) = extension.parsed_extension() {
+            if let ParsedExtension::SubjectKeyIdentifier(identifier) = extension.parsed_extension()
+            {
                 issuer.key_identifier_method = KeyIdMethod::PreSpecified(identifier.0.to_vec());
                 params.use_authority_key_identifier_extension = true;
             }
@@ -181,10 +199,12 @@ impl Authority {
         let draft_certificate =
             params.signed_by(key, &Issuer::new(issuer, &self.key)).map_err(io::Error::other)?;
 
-        // The issuer must equal the CA's subject byte for byte. rcgen cannot write every name, for example
-        // `DC=corp, DC=example`, so put it in and sign again.
+        // The issuer must equal the CA's subject byte for byte. rcgen cannot write every name, for
+        // example `DC=corp, DC=example`, so put it in and sign again.
         let split = |sequence: &[u8]| {
-            yasna::parse_der(sequence, |reader| reader.collect_sequence_of(|field| field.read_der()))
+            yasna::parse_der(sequence, |reader| {
+                reader.collect_sequence_of(|field| field.read_der())
+            })
         };
         let join = |fields: &[Vec<u8>]| {
             yasna::construct_der(|writer| {
@@ -198,14 +218,17 @@ impl Authority {
         fields[ISSUER_FIELD] = authority.subject().as_raw().to_vec();
         parts[0] = join(&fields);
         let signature = self.key.sign(&parts[0]).map_err(io::Error::other)?;
-        parts[2] = yasna::construct_der(|writer| writer.write_bitvec_bytes(&signature, 8 * signature.len()));
+        parts[2] = yasna::construct_der(|writer| {
+            writer.write_bitvec_bytes(&signature, 8 * signature.len())
+        });
         Ok(join(&parts).into())
     }
 
     /// Replaces a certificate with one from this CA that has the same names and key.
     ///
     /// # Errors
-    /// Returns an error if a file cannot be read or written. The old certificate then stays in place.
+    /// Returns an error if a file cannot be read or written. The old certificate then stays in
+    /// place.
     pub fn reissue(&self, certificate: &Path, key: &Path, year: i32) -> io::Result<()> {
         let names = Names::of(&read_certificates(certificate)?[0]);
         replace(certificate, &self.issue(&names, &Key::read(key)?, year)?)

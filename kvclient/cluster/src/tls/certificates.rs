@@ -1,8 +1,9 @@
-//! Creates the certificate authority and the certificates of a cluster, for `kv tls init` and `kv tls renew`.
+//! Creates the certificate authority and the certificates of a cluster, for `kv tls init` and
+//! `kv tls renew`.
 //!
 //! Invariants
-//! - A usable key is never overwritten, and a certificate is replaced only by one for the same key, so the two always
-//!   match.
+//! - A usable key is never overwritten, and a certificate is replaced only by one for the same key,
+//!   so the two always match.
 //! - No certificate is replaced until all the new ones have been verified and written.
 
 use crate::tls::authority::VALIDITY_YEARS;
@@ -58,8 +59,8 @@ fn open_authority(folder: &Path) -> io::Result<Authority> {
     Authority::open(&folder.join("ca.pem"), &folder.join("ca-key.pem"))
 }
 
-/// Creates `ca.pem`, `ca-key.pem`, and each holder's files in `folder`. An existing certificate authority is reused.
-/// Returns the new files.
+/// Creates `ca.pem`, `ca-key.pem`, and each holder's files in `folder`. An existing certificate
+/// authority is reused. Returns the new files.
 ///
 /// # Errors
 /// Returns an error if a file already exists or cannot be written.
@@ -81,7 +82,8 @@ pub fn make(folder: &Path, holders: &[Holder], year: i32) -> io::Result<Vec<Path
         let files = [holder.certificate_path(folder), holder.key_path(folder)];
         write_new(&files[1], &key.pem, true)?;
         // A key without a certificate would block the next attempt.
-        write_new(&files[0], &certificate, false).inspect_err(|_| drop(fs::remove_file(&files[1])))?;
+        write_new(&files[0], &certificate, false)
+            .inspect_err(|_| drop(fs::remove_file(&files[1])))?;
         created.extend(files);
     }
     Ok(created)
@@ -98,7 +100,8 @@ pub fn holders(folder: &Path) -> io::Result<Vec<Holder>> {
     })?;
     for file in files {
         let path = file?.path();
-        let Some(name) = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".pem")) else {
+        let Some(name) = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".pem"))
+        else {
             continue;
         };
         if name == "ca" || !folder.join(format!("{name}-key.pem")).exists() {
@@ -110,11 +113,12 @@ pub fn holders(folder: &Path) -> io::Result<Vec<Holder>> {
     Ok(holders)
 }
 
-/// Creates new certificates for existing keys in `folder`, signed by its certificate authority. Returns the replaced
-/// files.
+/// Creates new certificates for existing keys in `folder`, signed by its certificate authority.
+/// Returns the replaced files.
 ///
 /// # Errors
-/// Returns an error if a key is missing or a file cannot be written. In that case, the old certificates stay in place.
+/// Returns an error if a key is missing or a file cannot be written. In that case, the old
+/// certificates stay in place.
 pub fn renew(folder: &Path, holders: &[Holder], year: i32) -> io::Result<Vec<PathBuf>> {
     let authority = open_authority(folder)?;
     let mut replacements = Vec::new();
@@ -132,24 +136,30 @@ pub fn renew(folder: &Path, holders: &[Holder], year: i32) -> io::Result<Vec<Pat
     Ok(holders.iter().map(|holder| holder.certificate_path(folder)).collect())
 }
 
-/// Replaces the certificates in `folder` that are missing or not valid now, have other host names, or are from an earlier
-/// year. A valid certificate from the previous CA stays until the rotation replaces it.
+/// Replaces the certificates in `folder` that are missing or not valid now, have other host names,
+/// or are from an earlier year. A valid certificate from the previous CA stays until the rotation
+/// replaces it.
 ///
 /// # Errors
 /// Returns an error if the CA's files cannot be read, or a file cannot be written.
 pub fn keep_current(folder: &Path, holders: &[Holder], year: i32) -> io::Result<()> {
     let mut authority = open_authority(folder)?;
-    if authority.is_generated() && (!authority.is_valid() || is_due(&folder.join("ca.pem"), year)?) {
+    if authority.is_generated() && (!authority.is_valid() || is_due(&folder.join("ca.pem"), year)?)
+    {
         renew_authority(folder, year)?;
         authority = open_authority(folder)?;
     }
     for holder in holders {
         let certificate = holder.certificate_path(folder);
         let key = holder.key_path(folder);
-        let files =
-            Files { authority: folder.join("ca.pem"), certificate: certificate.clone(), key: key.clone() };
+        let files = Files {
+            authority: folder.join("ca.pem"),
+            certificate: certificate.clone(),
+            key: key.clone(),
+        };
         if Tls::open(files).is_ok_and(|tls| tls.is_valid()) {
-            let is_outdated = is_due(&certificate, year)? || Holder::read(folder, &holder.name)? != *holder;
+            let is_outdated =
+                is_due(&certificate, year)? || Holder::read(folder, &holder.name)? != *holder;
             if !is_outdated || !authority.has_issued(&certificate) {
                 continue;
             }
@@ -168,11 +178,12 @@ pub fn keep_current(folder: &Path, holders: &[Holder], year: i32) -> io::Result<
     Ok(())
 }
 
-/// Extends the certificate of the authority in `folder`. Its key stays the same, so copies of the old certificate work
-/// until they expire.
+/// Extends the certificate of the authority in `folder`. Its key stays the same, so copies of the
+/// old certificate work until they expire.
 ///
 /// # Errors
-/// Returns an error if raftlab did not generate the CA, the key is missing or the certificate cannot be written.
+/// Returns an error if raftlab did not generate the CA, the key is missing or the certificate
+/// cannot be written.
 pub fn renew_authority(folder: &Path, year: i32) -> io::Result<()> {
     let authority = open_authority(folder)?.renewed(year)?;
     let path = folder.join("ca.pem");
@@ -219,8 +230,11 @@ pub fn write_new(path: &Path, text: &str, secret: bool) -> io::Result<()> {
         .and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()));
     written.map_err(|error| {
         let exists = error.kind() == ErrorKind::AlreadyExists;
-        let hint =
-            if exists { ". To create a new certificate for an existing key, run `kv tls renew`" } else { "" };
+        let hint = if exists {
+            ". To create a new certificate for an existing key, run `kv tls renew`"
+        } else {
+            ""
+        };
         io::Error::new(error.kind(), format!("cannot create {}: {error}{hint}", path.display()))
     })
 }

@@ -2,7 +2,8 @@
 
 use crate::tls::plaintext::{Socket, open};
 use crate::tls::verify::{
-    Verifier, explain_tls_error, is_valid_for, servers, wrong_authority_message, wrong_server_message,
+    Verifier, explain_tls_error, is_valid_for, servers, wrong_authority_message,
+    wrong_server_message,
 };
 use crate::tls::x509::expiry_times;
 use crate::tls::{Expiry, KeyId, PeerCertificate, server_name};
@@ -21,7 +22,8 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 
 /// How often to check whether the files have been replaced.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The time after which new files are in use, and the connections of a CA that is no longer trusted have ended.
+/// The time after which new files are in use, and the connections of a CA that is no longer trusted
+/// have ended.
 pub const RELOAD_TIME: Duration = CHECK_INTERVAL.saturating_mul(2);
 
 /// The certificate files, all in PEM format.
@@ -29,7 +31,8 @@ pub const RELOAD_TIME: Duration = CHECK_INTERVAL.saturating_mul(2);
 pub struct Files {
     /// The cluster's CA certificate, or several during CA rotation.
     pub authority: PathBuf,
-    /// The certificate of this server or client. It is empty for a client that logs in with a password or a token.
+    /// The certificate of this server or client. It is empty for a client that logs in with a
+    /// password or a token.
     pub certificate: PathBuf,
     /// The private key.
     pub key: PathBuf,
@@ -59,7 +62,8 @@ pub enum TlsError {
 /// The configuration derived from the files.
 pub(super) struct Config {
     connector: TlsConnector,
-    /// The acceptors, by whether they negotiate an HTTP version and whether a client certificate is optional.
+    /// The acceptors, by whether they negotiate an HTTP version and whether a client certificate is
+    /// optional.
     acceptors: Option<[[TlsAcceptor; 2]; 2]>,
     chain: Vec<CertificateDer<'static>>,
     expiry: Expiry,
@@ -90,7 +94,8 @@ pub struct Tls {
 pub struct AcceptOptions {
     /// Whether to negotiate HTTP/2 or HTTP/1.1 with ALPN, which many gRPC clients require.
     pub http2: bool,
-    /// Whether the client may omit its certificate. The caller must then authenticate it in another way.
+    /// Whether the client may omit its certificate. The caller must then authenticate it in another
+    /// way.
     pub optional_certificate: bool,
 }
 
@@ -122,15 +127,16 @@ impl Tls {
         &self.inner.files
     }
 
-    /// Checks that the certificate belongs to this server and was issued by the CA. An expired certificate passes,
-    /// because it can be replaced while the server is running.
+    /// Checks that the certificate belongs to this server and was issued by the CA. An expired
+    /// certificate passes, because it can be replaced while the server is running.
     ///
     /// # Errors
     /// Returns an error if other servers would reject the certificate.
     pub fn check_server(&self, server: impl std::fmt::Display) -> Result<(), TlsError> {
         let Files { authority, certificate, .. } = &self.inner.files;
         let config = self.config();
-        let invalid_file_error = |reason| Err(TlsError::Unfit { path: certificate.clone(), why: reason });
+        let invalid_file_error =
+            |reason| Err(TlsError::Unfit { path: certificate.clone(), why: reason });
         let name = server_name(&server);
         if !is_valid_for(&config.chain[0], &name) {
             return invalid_file_error(wrong_server_message(&config.chain[0], &name));
@@ -175,7 +181,8 @@ impl Tls {
             let file_checksums = checksums(files);
             if file_checksums != loaded.file_checksums {
                 // Files are replaced one at a time, so they may not match yet.
-                match configure(files).and_then(|config| loaded.config.replace_with(config, files)) {
+                match configure(files).and_then(|config| loaded.config.replace_with(config, files))
+                {
                     Ok(config) => {
                         loaded.config = Arc::new(config);
                         loaded.file_checksums = file_checksums;
@@ -201,8 +208,8 @@ impl Tls {
     /// Starts TLS as the client. The server's certificate must be valid for `name`.
     ///
     /// # Errors
-    /// Returns an error if the server has no valid certificate for that name from this CA, or if it rejects the
-    /// client's certificate.
+    /// Returns an error if the server has no valid certificate for that name from this CA, or if it
+    /// rejects the client's certificate.
     pub async fn connect<S>(&self, socket: S, name: &str) -> io::Result<client::TlsStream<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -213,8 +220,8 @@ impl Tls {
             // A server without TLS closes the connection when it receives a TLS handshake.
             ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => io::Error::new(
                 ErrorKind::ConnectionAborted,
-                "the server closed the connection during the TLS handshake. It may not have a certificate; either \
-                 all servers and clients must use TLS, or none",
+                "the server closed the connection during the TLS handshake. It may not have a \
+                 certificate; either all servers and clients must use TLS, or none",
             ),
             _ => explain_tls_error(error),
         })
@@ -224,7 +231,10 @@ impl Tls {
     ///
     /// # Errors
     /// Returns an error if the client does not use TLS or has no certificate from this CA.
-    pub async fn accept<S>(&self, socket: S) -> io::Result<(server::TlsStream<Socket<S>>, PeerCertificate)>
+    pub async fn accept<S>(
+        &self,
+        socket: S,
+    ) -> io::Result<(server::TlsStream<Socket<S>>, PeerCertificate)>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
@@ -249,7 +259,8 @@ impl Tls {
     /// Like [`accept`](Tls::accept), with options.
     ///
     /// # Errors
-    /// Returns an error if the client does not use TLS, or lacks a required certificate from this CA.
+    /// Returns an error if the client does not use TLS, or lacks a required certificate from this
+    /// CA.
     pub async fn accept_with<S>(
         &self,
         socket: S,
@@ -259,9 +270,12 @@ impl Tls {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let config = self.config();
-        let acceptors =
-            config.acceptors.as_ref().ok_or_else(|| io::Error::other("a server needs a certificate"))?;
-        let acceptor = &acceptors[usize::from(options.http2)][usize::from(options.optional_certificate)];
+        let acceptors = config
+            .acceptors
+            .as_ref()
+            .ok_or_else(|| io::Error::other("a server needs a certificate"))?;
+        let acceptor =
+            &acceptors[usize::from(options.http2)][usize::from(options.optional_certificate)];
         let stream = acceptor.accept(open(socket).await?).await?;
         let certificate = PeerCertificate::of(stream.get_ref().1);
         Ok((stream, certificate))
@@ -271,30 +285,40 @@ impl Tls {
 fn with_certificate<S>(
     (stream, certificate): (S, Option<PeerCertificate>),
 ) -> io::Result<(S, PeerCertificate)> {
-    let missing_error = || io::Error::new(ErrorKind::PermissionDenied, "the client presented no certificate");
+    let missing_error =
+        || io::Error::new(ErrorKind::PermissionDenied, "the client presented no certificate");
     Ok((stream, certificate.ok_or_else(missing_error)?))
 }
 
 impl Config {
-    /// Returns the new configuration, unless other servers would reject its certificate for a reason that does not
-    /// apply to the current one.
+    /// Returns the new configuration, unless other servers would reject its certificate for a
+    /// reason that does not apply to the current one.
     fn replace_with(&self, new: Config, files: &Files) -> Result<Config, TlsError> {
         let Some(certificate) = self.chain.first() else { return Ok(new) };
         let servers = servers(certificate);
         let find_problems = |config: &Config| {
-            config.verifier.find_problems(&config.chain, &servers, &files.authority, UnixTime::now())
+            config.verifier.find_problems(
+                &config.chain,
+                &servers,
+                &files.authority,
+                UnixTime::now(),
+            )
         };
         match find_problems(&new).difference(&find_problems(self)).next() {
-            Some(reason) => Err(TlsError::Unfit { path: files.certificate.clone(), why: reason.clone() }),
+            Some(reason) => {
+                Err(TlsError::Unfit { path: files.certificate.clone(), why: reason.clone() })
+            }
             None => Ok(new),
         }
     }
 }
 
-/// Returns the checksum of each file. Modification times are too coarse to show two changes in quick succession.
+/// Returns the checksum of each file. Modification times are too coarse to show two changes in
+/// quick succession.
 fn checksums(files: &Files) -> [Option<u32>; 3] {
     let Files { authority, certificate, key } = files;
-    [authority, certificate, key].map(|path| std::fs::read(path).ok().map(|bytes| crc32fast::hash(&bytes)))
+    [authority, certificate, key]
+        .map(|path| std::fs::read(path).ok().map(|bytes| crc32fast::hash(&bytes)))
 }
 
 #[allow(deprecated, reason = "ring supports the default TLS versions")]
@@ -306,7 +330,8 @@ fn read<T>(
     path: &Path,
     read: impl FnOnce(&Path) -> Result<T, rustls::pki_types::pem::Error>,
 ) -> Result<T, TlsError> {
-    read(path).map_err(|error| TlsError::Unreadable { path: path.to_owned(), why: error.to_string() })
+    read(path)
+        .map_err(|error| TlsError::Unreadable { path: path.to_owned(), why: error.to_string() })
 }
 
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
@@ -350,13 +375,16 @@ fn configure(files: &Files) -> Result<Config, TlsError> {
         )
     };
 
-    let client_config =
-        client_config.with_client_auth_cert(chain.clone(), key.clone_key()).map_err(certificate_error)?;
+    let client_config = client_config
+        .with_client_auth_cert(chain.clone(), key.clone_key())
+        .map_err(certificate_error)?;
     let server_config = |verifier| {
         ServerConfig::builder_with_provider(provider.clone())
             .with_safe_default_protocol_versions()
             .and_then(|config| {
-                config.with_client_cert_verifier(verifier).with_single_cert(chain.clone(), key.clone_key())
+                config
+                    .with_client_cert_verifier(verifier)
+                    .with_single_cert(chain.clone(), key.clone_key())
             })
             .map_err(certificate_error)
     };
@@ -371,7 +399,8 @@ fn configure(files: &Files) -> Result<Config, TlsError> {
     Ok(Config {
         connector: Arc::new(client_config).into(),
         acceptors: Some(
-            [acceptors, http2_acceptors].map(|configs| configs.map(|config| Arc::new(config).into())),
+            [acceptors, http2_acceptors]
+                .map(|configs| configs.map(|config| Arc::new(config).into())),
         ),
         chain,
         expiry,

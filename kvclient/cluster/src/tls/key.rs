@@ -1,4 +1,5 @@
-//! Private keys in PKCS#8, PKCS#1 or SEC1 form. With ring, rcgen reads only the first, so rustls loads them.
+//! Private keys in PKCS#8, PKCS#1 or SEC1 form. With ring, rcgen reads only the first, so rustls
+//! loads them.
 
 use rcgen::{PublicKeyData, SignatureAlgorithm, SigningKey};
 use rustls::SignatureScheme;
@@ -26,16 +27,19 @@ pub(crate) struct Key {
 
 impl Key {
     pub(crate) fn generate() -> io::Result<Key> {
-        // Not rcgen's default: ring has no fast code for P-384, and a handshake would take ten times as long.
-        let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(io::Error::other)?;
+        // Not rcgen's default: ring has no fast code for P-384, and a handshake would take ten
+        // times as long.
+        let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+            .map_err(io::Error::other)?;
         Key::parse(pair.serialize_pem())
     }
 
     pub(crate) fn read(path: &Path) -> io::Result<Key> {
         // Editors and `openssl pkcs12` put text in any encoding around the key.
         let read = || Key::parse(String::from_utf8_lossy(&std::fs::read(path)?).into_owned());
-        read()
-            .map_err(|error| io::Error::new(error.kind(), format!("cannot read {}: {error}", path.display())))
+        read().map_err(|error| {
+            io::Error::new(error.kind(), format!("cannot read {}: {error}", path.display()))
+        })
     }
 
     pub(crate) fn parse(pem: String) -> io::Result<Key> {
@@ -46,7 +50,8 @@ impl Key {
                 .into_iter()
                 .find_map(|(scheme, algorithm)| Some((key.choose_scheme(&[scheme])?, algorithm)))?;
             let info = key.public_key()?;
-            let public = SubjectPublicKeyInfo::from_der(&info).ok()?.1.subject_public_key.data.to_vec();
+            let public =
+                SubjectPublicKeyInfo::from_der(&info).ok()?.1.subject_public_key.data.to_vec();
             Some(Key { pem: pem.clone(), signer, algorithm, public_key: public })
         };
         load().ok_or_else(|| {

@@ -1,17 +1,18 @@
-//! Mutual TLS for a cluster. Clients need a certificate from the cluster's own certificate authority, or a password.
+//! Mutual TLS for a cluster. Clients need a certificate from the cluster's own certificate
+//! authority, or a password.
 //!
-//! Each server's certificate contains the name `sN.server.raftlab`, which does not depend on its address, so servers
-//! can move. Client certificates contain no such name. [`make`](certificates::make) creates the authority and all
-//! certificates in one step.
+//! Each server's certificate contains the name `sN.server.raftlab`, which does not depend on its
+//! address, so servers can move. Client certificates contain no such name.
+//! [`make`](certificates::make) creates the authority and all certificates in one step.
 //!
 //! Invariants
 //! - Every certificate that is presented must be issued by the cluster's CA.
-//! - Updated certificates, keys and CAs apply to new connections without a restart. Working files are never replaced by
-//!   files that other servers would reject.
+//! - Updated certificates, keys and CAs apply to new connections without a restart. Working files
+//!   are never replaced by files that other servers would reject.
 //! - Once a CA is no longer trusted, the connections that it authenticated end: see [`Trust`].
 //!
-//! Decision: ring provides the cryptography. Rejected: aws-lc, which adds a minute to the build for a post-quantum key
-//! exchange.
+//! Decision: ring provides the cryptography. Rejected: aws-lc, which adds a minute to the build for
+//! a post-quantum key exchange.
 
 mod anchor;
 mod authority;

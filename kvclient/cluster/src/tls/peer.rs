@@ -24,8 +24,8 @@ pub struct KeyId(String);
 
 impl KeyId {
     pub(crate) fn of(certificate: &CertificateDer<'_>) -> KeyId {
-        let key =
-            parse(certificate).map_or(&certificate[..], |parsed| parsed.tbs_certificate.subject_pki.raw);
+        let key = parse(certificate)
+            .map_or(&certificate[..], |parsed| parsed.tbs_certificate.subject_pki.raw);
         KeyId(base64::Engine::encode(&base64::engine::general_purpose::STANDARD, key))
     }
 }
@@ -55,7 +55,8 @@ impl PeerCertificate {
     /// Returns the servers that the certificate is for, such as `s1`.
     pub fn server_names(&self) -> String {
         let names = subject_alt_names(&self.chain[0]);
-        let servers = names.iter().filter_map(|name| name.strip_suffix(ANY_SERVER)?.strip_suffix('.'));
+        let servers =
+            names.iter().filter_map(|name| name.strip_suffix(ANY_SERVER)?.strip_suffix('.'));
         servers.collect::<Vec<_>>().join(", ")
     }
 
@@ -65,8 +66,8 @@ impl PeerCertificate {
     }
 }
 
-/// Follows whether the CA that authenticated a connection is still trusted. A certificate that merely expires does not
-/// end its connection.
+/// Follows whether the CA that authenticated a connection is still trusted. A certificate that
+/// merely expires does not end its connection.
 pub struct Trust {
     tls: Tls,
     certificate: Option<PeerCertificate>,
@@ -84,12 +85,13 @@ impl Trust {
     pub fn holds(&mut self) -> bool {
         let Some(PeerCertificate { chain, verified_at }) = &self.certificate else { return true };
         let config = self.tls.config();
-        let is_valid = self.accepted_by.as_ref().is_some_and(|previous| Arc::ptr_eq(previous, &config))
-            || config
-                .verifier
-                .client_verifier
-                .verify_client_cert(&chain[0], &chain[1..], *verified_at)
-                .is_ok();
+        let is_valid =
+            self.accepted_by.as_ref().is_some_and(|previous| Arc::ptr_eq(previous, &config))
+                || config
+                    .verifier
+                    .client_verifier
+                    .verify_client_cert(&chain[0], &chain[1..], *verified_at)
+                    .is_ok();
         self.accepted_by = is_valid.then_some(config);
         is_valid
     }

@@ -1,4 +1,5 @@
-//! Detects clients that connect without TLS to a server that requires it, and responds with an explanation.
+//! Detects clients that connect without TLS to a server that requires it, and responds with an
+//! explanation.
 
 use portable_tokio::time::Instant;
 use std::cell::RefCell;
@@ -6,7 +7,8 @@ use std::collections::BTreeMap;
 use std::io::{self, Cursor, ErrorKind};
 use std::time::Duration;
 use tokio::io::{
-    AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, Chain, Join, ReadHalf, WriteHalf, join, split,
+    AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, Chain, Join, ReadHalf, WriteHalf, join,
+    split,
 };
 use tokio::time::timeout;
 
@@ -20,8 +22,8 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Minimum interval between identical log messages.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Inspects the first byte of a connection. A plain HTTP request gets an explanatory response, because people often
-/// send one by hand.
+/// Inspects the first byte of a connection. A plain HTTP request gets an explanatory response,
+/// because people often send one by hand.
 pub(crate) async fn open<S: AsyncRead + AsyncWrite>(socket: S) -> io::Result<Socket<S>> {
     let (mut from, mut to) = split(socket);
     let mut first = vec![0];
@@ -29,7 +31,8 @@ pub(crate) async fn open<S: AsyncRead + AsyncWrite>(socket: S) -> io::Result<Soc
     if first[0].is_ascii_uppercase() {
         to.write_all(tls_required_response().as_bytes()).await?;
         to.shutdown().await?;
-        // Closing a socket with unread data can discard the response, and a request may arrive in several pieces.
+        // Closing a socket with unread data can discard the response, and a request may arrive in
+        // several pieces.
         let rest = async { while from.read(&mut [0; 4096]).await.is_ok_and(|count| count > 0) {} };
         let _ = timeout(DRAIN_TIMEOUT, rest).await;
         return Err(rejection_error(
@@ -38,8 +41,8 @@ pub(crate) async fn open<S: AsyncRead + AsyncWrite>(socket: S) -> io::Result<Soc
     }
     if first[0] != TLS_HANDSHAKE_BYTE {
         warn_limited(
-            "rejected a connection without TLS: this server requires it. Enable TLS on all servers and clients, or \
-             on none",
+            "rejected a connection without TLS: this server requires it. Enable TLS on all servers \
+             and clients, or on none",
         );
     }
     Ok(join(Cursor::new(first).chain(from), to))
@@ -51,12 +54,13 @@ fn rejection_error(reason: &'static str) -> io::Error {
 }
 
 fn tls_required_response() -> String {
-    let reason = "this server requires TLS. Use https:// and a certificate issued by the cluster's CA, for example \
-        `curl --cacert ca.pem --cert kv.pem --key kv-key.pem`";
+    let reason = "this server requires TLS. Use https:// and a certificate issued by the cluster's \
+                  CA, for example `curl --cacert ca.pem --cert kv.pem --key kv-key.pem`";
     let body = format!("{{\"success\":false,\"error\":\"{reason}\"}}\n");
     let length = body.len();
     format!(
-        "HTTP/1.1 400 Bad Request\r\ncontent-type: application/json\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{body}"
+        "HTTP/1.1 400 Bad Request\r\ncontent-type: application/json\r\ncontent-length: {length}\r\n\
+         connection: close\r\n\r\n{body}"
     )
 }
 

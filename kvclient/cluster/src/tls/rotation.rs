@@ -4,8 +4,8 @@
 //! - The files say how far the server has got, so every step can be repeated after a crash.
 //! - After every single write, the files work together.
 //!
-//! Decision: a server keeps its old certificate until the operator finishes the rotation. Reason: clients that have only
-//! the old `ca.pem` could not verify the new one.
+//! Decision: a server keeps its old certificate until the operator finishes the rotation. Reason:
+//! clients that have only the old `ca.pem` could not verify the new one.
 
 use crate::tls::certificates::current_year;
 use crate::tls::pem::{Replacement, read_certificates, replace, to_pem};
@@ -35,7 +35,8 @@ pub enum Step {
     Finished,
 }
 
-/// A request about the cluster's CA. `Start` and `Finish` are repeated until the servers have got far enough.
+/// A request about the cluster's CA. `Start` and `Finish` are repeated until the servers have got
+/// far enough.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RotationRequest {
     /// Changes nothing.
@@ -60,17 +61,20 @@ pub struct RotationStatus {
 }
 
 impl RotationStatus {
-    /// Whether a client with these files could no longer connect after the rotation. A server replaces its own
-    /// certificate, and the default ones next to the CA's key.
+    /// Whether a client with these files could no longer connect after the rotation. A server
+    /// replaces its own certificate, and the default ones next to the CA's key.
     pub fn would_lock_out(&self, files: &Files) -> bool {
         let Ok(new_authority) = CertificateDer::from_pem_slice(self.certificate.as_bytes()) else {
             return false;
         };
         let trusted = read_certificates(&files.authority).unwrap_or_default();
-        let authority = Authority::open(&files.authority, &files.authority.with_file_name("ca-key.pem"));
+        let authority =
+            Authority::open(&files.authority, &files.authority.with_file_name("ca-key.pem"));
         let has_key = authority.is_ok_and(|authority| authority.is_own_certificate(&new_authority));
         let is_old = |certificate: &CertificateDer<'_>| {
-            !is_issued_by(certificate, &new_authority) && !Names::of(certificate).is_server() && !has_key
+            !is_issued_by(certificate, &new_authority)
+                && !Names::of(certificate).is_server()
+                && !has_key
         };
         !trusted.iter().any(|certificate| is_issued_by(certificate, &new_authority))
             || read_certificates(&files.certificate).is_ok_and(|chain| is_old(&chain[0]))
@@ -107,7 +111,8 @@ impl IssuerFiles {
         paths.into_iter().try_for_each(|path| Replacement::prepare(path, "").map(drop))
     }
 
-    /// Brings the files to this step of a rotation to `new_authority`. Earlier steps that are missing are taken first.
+    /// Brings the files to this step of a rotation to `new_authority`. Earlier steps that are
+    /// missing are taken first.
     ///
     /// # Errors
     /// Returns an error if a file cannot be read or written.
@@ -123,7 +128,10 @@ impl IssuerFiles {
         if step >= Step::TrustsBoth {
             let trusted = read_certificates(authority)?;
             if !trusted.iter().any(|certificate| new_authority.is_own_certificate(certificate)) {
-                replace(authority, &to_pem([&new_authority.certificate].into_iter().chain(&trusted)))?;
+                replace(
+                    authority,
+                    &to_pem([&new_authority.certificate].into_iter().chain(&trusted)),
+                )?;
             }
             let key = new_authority
                 .shareable_key()
@@ -132,9 +140,11 @@ impl IssuerFiles {
         }
         if step >= Step::Switched {
             reissue(certificate, key)?;
-            // This keeps `kv` working on the server's machine. Any earlier, and some servers might not accept it yet.
+            // This keeps `kv` working on the server's machine. Any earlier, and some servers might
+            // not accept it yet.
             for client in DEFAULT_CLIENTS {
-                let path_with = |suffix| self.authority_key.with_file_name(format!("{client}{suffix}.pem"));
+                let path_with =
+                    |suffix| self.authority_key.with_file_name(format!("{client}{suffix}.pem"));
                 if path_with("").exists() && path_with("-key").exists() {
                     reissue(&path_with(""), &path_with("-key"))?;
                 }

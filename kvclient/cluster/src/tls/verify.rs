@@ -1,6 +1,7 @@
 //! Determines why other servers would reject a certificate.
 //!
-//! Servers both accept and open connections, so a server's certificate must be valid for both roles.
+//! Servers both accept and open connections, so a server's certificate must be valid for both
+//! roles.
 
 use crate::tls::endpoint::provider;
 use crate::tls::plaintext::should_log;
@@ -47,8 +48,8 @@ impl Verifier {
         })
     }
 
-    /// Returns the problems with a certificate and its chain. `authority` is the trusted CA file, which messages refer
-    /// to; `servers` are the names that the certificate must contain.
+    /// Returns the problems with a certificate and its chain. `authority` is the trusted CA file,
+    /// which messages refer to; `servers` are the names that the certificate must contain.
     pub(crate) fn find_problems(
         &self,
         chain: &[CertificateDer<'_>],
@@ -63,14 +64,18 @@ impl Verifier {
             self.server_verifier.verify_server_cert(leaf, intermediates, &name, &[], now).err()
         });
         let client_error = self.client_verifier.verify_client_cert(leaf, intermediates, now).err();
-        server_errors.chain(client_error).map(|error| describe_error(leaf, error, authority)).collect()
+        server_errors
+            .chain(client_error)
+            .map(|error| describe_error(leaf, error, authority))
+            .collect()
     }
 }
 
 /// Returns whether a certificate is valid for this name.
 pub(crate) fn is_valid_for(certificate: &CertificateDer<'_>, name: &str) -> bool {
     let Ok(name) = ServerName::try_from(name) else { return false };
-    ParsedCertificate::try_from(certificate).is_ok_and(|parsed| verify_server_name(&parsed, &name).is_ok())
+    ParsedCertificate::try_from(certificate)
+        .is_ok_and(|parsed| verify_server_name(&parsed, &name).is_ok())
 }
 
 /// Returns the server names in a certificate; empty for a client certificate.
@@ -86,15 +91,18 @@ pub(crate) fn wrong_server_message(certificate: &CertificateDer<'_>, name: &str)
     let names = subject_alt_names(certificate);
     let names = if names.is_empty() { "no names".to_owned() } else { names.join(", ") };
     format!(
-        "the certificate is not for {server}. It must contain the DNS names {} and {ANY_SERVER} as subject \
-         alternative names, but contains {names}",
+        "the certificate is not for {server}. It must contain the DNS names {} and {ANY_SERVER} as \
+         subject alternative names, but contains {names}",
         server_name(server)
     )
 }
 
 /// Returns the error message for a certificate issued by a different CA.
 pub(crate) fn wrong_authority_message(authority: &Path) -> String {
-    format!("the certificate was not issued by the certificate authority in {}", authority.display())
+    format!(
+        "the certificate was not issued by the certificate authority in {}",
+        authority.display()
+    )
 }
 
 /// Replaces a connection error with a clearer one if one side rejected the other's certificate.
@@ -104,9 +112,11 @@ pub fn explain_tls_error(error: io::Error) -> io::Error {
         UnsupportedCertificate,
     };
     let message = match error.get_ref().and_then(|error| error.downcast_ref()) {
-        Some(Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature)) => {
-            "the server's certificate was issued by an unknown certificate authority. Both sides need \
-             the same ca.pem"
+        Some(Error::InvalidCertificate(
+            CertificateError::UnknownIssuer | CertificateError::BadSignature,
+        )) => {
+            "the server's certificate was issued by an unknown certificate authority. Both sides \
+             need the same ca.pem"
         }
         Some(Error::AlertReceived(CertificateExpired)) => {
             "the server rejected the client certificate because it has expired"
@@ -114,34 +124,42 @@ pub fn explain_tls_error(error: io::Error) -> io::Error {
         Some(Error::AlertReceived(
             BadCertificate | CertificateUnknown | DecryptError | UnknownCA | UnsupportedCertificate,
         )) => {
-            "the server rejected the client certificate. It must be currently valid and issued by the cluster's \
-             certificate authority"
+            "the server rejected the client certificate. It must be currently valid and issued by \
+             the cluster's certificate authority"
         }
         _ => return error,
     };
     io::Error::new(error.kind(), message)
 }
 
-/// If a handshake failed because of a certificate, logs the reason. Each reason is logged at most once a minute.
+/// If a handshake failed because of a certificate, logs the reason. Each reason is logged at most
+/// once a minute.
 pub fn log_refused_certificate(client: Option<SocketAddr>, error: &io::Error) {
     use CertificateError::{
         BadSignature, Expired, ExpiredContext, InvalidPurpose, InvalidPurposeContext, NotValidYet,
         NotValidYetContext, UnknownIssuer,
     };
-    let Some(cause) = error.get_ref().and_then(|error| error.downcast_ref::<Error>()) else { return };
+    let Some(cause) = error.get_ref().and_then(|error| error.downcast_ref::<Error>()) else {
+        return;
+    };
     let reason = match cause {
         Error::InvalidCertificate(UnknownIssuer | BadSignature) => {
-            "its certificate was not issued by a trusted CA. Give it one from the cluster's current CA"
+            "its certificate was not issued by a trusted CA. Give it one from the cluster's \
+             current CA"
         }
-        Error::InvalidCertificate(Expired | ExpiredContext { .. }) => "its certificate has expired. Renew it",
+        Error::InvalidCertificate(Expired | ExpiredContext { .. }) => {
+            "its certificate has expired. Renew it"
+        }
         Error::InvalidCertificate(NotValidYet | NotValidYetContext { .. }) => {
             "its certificate is not valid yet. Check the clocks"
         }
         Error::InvalidCertificate(InvalidPurpose | InvalidPurposeContext { .. }) => {
-            "its certificate does not allow client authentication. Issue one with `extendedKeyUsage=clientAuth`"
+            "its certificate does not allow client authentication. Issue one with \
+             `extendedKeyUsage=clientAuth`"
         }
         Error::InvalidCertificate(_) => {
-            "its certificate cannot be used. Issue one in X.509 version 3, with `extendedKeyUsage=clientAuth`"
+            "its certificate cannot be used. Issue one in X.509 version 3, with \
+             `extendedKeyUsage=clientAuth`"
         }
         Error::NoCertificatesPresented => "it sent no certificate. Create one with `kv tls client`",
         _ => return,
@@ -158,7 +176,8 @@ fn describe_error(certificate: &CertificateDer<'_>, error: Error, authority: &Pa
         NotValidYetContext, UnknownIssuer,
     };
     let format_date = |time: UnixTime| {
-        let time = i64::try_from(time.as_secs()).ok().and_then(|time| ASN1Time::from_timestamp(time).ok());
+        let time =
+            i64::try_from(time.as_secs()).ok().and_then(|time| ASN1Time::from_timestamp(time).ok());
         time.map(|time| time.to_string()).unwrap_or_default()
     };
     let Error::InvalidCertificate(error) = error else {
@@ -166,12 +185,16 @@ fn describe_error(certificate: &CertificateDer<'_>, error: Error, authority: &Pa
     };
     match error {
         UnknownIssuer | BadSignature => wrong_authority_message(authority),
-        ExpiredContext { not_after, .. } => format!("the certificate expired on {}", format_date(not_after)),
+        ExpiredContext { not_after, .. } => {
+            format!("the certificate expired on {}", format_date(not_after))
+        }
         Expired => "the certificate has expired, or its validity period is empty".to_owned(),
         NotValidYetContext { not_before, .. } => {
             format!("the certificate is not valid before {}", format_date(not_before))
         }
-        NotValidForNameContext { expected, .. } => wrong_server_message(certificate, &expected.to_str()),
+        NotValidForNameContext { expected, .. } => {
+            wrong_server_message(certificate, &expected.to_str())
+        }
         InvalidPurposeContext { required, .. } => format!(
             "the certificate does not allow {required}. If it restricts its key usage, a server's \
              certificate must allow both server and client authentication"

@@ -18,8 +18,8 @@ pub struct Expiry {
     pub authority: SystemTime,
 }
 
-/// Returns when a certificate and its CA expire. `chain` may include intermediate certificates; `authorities` must not
-/// be empty.
+/// Returns when a certificate and its CA expire. `chain` may include intermediate certificates;
+/// `authorities` must not be empty.
 pub(crate) fn expiry_times(
     chain: &[CertificateDer<'_>],
     authorities: &[CertificateDer<'_>],
@@ -29,7 +29,9 @@ pub(crate) fn expiry_times(
     let chain_expiry = chain.iter().map(expiry_time).min().unwrap_or(UNIX_EPOCH);
     // During CA rotation there are two CAs, usually with the same name.
     let has_signed = |issuer: &&X509Certificate<'_>| {
-        chain.iter().any(|certificate| certificate.verify_signature(Some(issuer.public_key())).is_ok())
+        chain
+            .iter()
+            .any(|certificate| certificate.verify_signature(Some(issuer.public_key())).is_ok())
     };
     let authority = authorities.iter().filter(has_signed).map(expiry_time).max();
     let authority = authority.or_else(|| authorities.iter().map(expiry_time).max());
@@ -57,8 +59,13 @@ pub(crate) fn parse<'a>(certificate: &'a CertificateDer<'_>) -> io::Result<X509C
 }
 
 /// Whether a certificate was signed with the key of `authority`.
-pub(crate) fn is_issued_by(certificate: &CertificateDer<'_>, authority: &CertificateDer<'_>) -> bool {
-    let (Ok(certificate), Ok(authority)) = (parse(certificate), parse(authority)) else { return false };
+pub(crate) fn is_issued_by(
+    certificate: &CertificateDer<'_>,
+    authority: &CertificateDer<'_>,
+) -> bool {
+    let (Ok(certificate), Ok(authority)) = (parse(certificate), parse(authority)) else {
+        return false;
+    };
     certificate.verify_signature(Some(authority.public_key())).is_ok()
 }
 
@@ -76,11 +83,13 @@ pub(crate) fn subject_alt_names(certificate: &CertificateDer<'_>) -> Vec<String>
     let Ok(Some(names)) = certificate.subject_alternative_name() else { return Vec::new() };
     let name = |name: &GeneralName<'_>| match name {
         GeneralName::DNSName(name) => Some((*name).to_owned()),
-        GeneralName::IPAddress(bytes) => match (<[u8; 4]>::try_from(*bytes), <[u8; 16]>::try_from(*bytes)) {
-            (Ok(v4), _) => Some(Ipv4Addr::from(v4).to_string()),
-            (_, Ok(v6)) => Some(Ipv6Addr::from(v6).to_string()),
-            _ => None,
-        },
+        GeneralName::IPAddress(bytes) => {
+            match (<[u8; 4]>::try_from(*bytes), <[u8; 16]>::try_from(*bytes)) {
+                (Ok(v4), _) => Some(Ipv4Addr::from(v4).to_string()),
+                (_, Ok(v6)) => Some(Ipv6Addr::from(v6).to_string()),
+                _ => None,
+            }
+        }
         _ => None,
     };
     names.value.general_names.iter().filter_map(name).collect()

@@ -1,8 +1,8 @@
 //! Groups entries into batches whose writes can run concurrently.
 //!
 //! Invariants
-//! - A key appears at most once per batch, and batches are in file order, so writing them sequentially leaves each key
-//!   with its last value.
+//! - A key appears at most once per batch, and batches are in file order, so writing them
+//!   sequentially leaves each key with its last value.
 //! - Entries that precede an error are delivered before that error.
 
 use crate::transfer::{AnyEntry, Entry, Format, ReadError, read, read_all};
@@ -10,7 +10,8 @@ use std::collections::BTreeMap;
 use std::io::Read;
 use tokio::sync::mpsc::Sender;
 
-/// Keys and their new values. Values may be empty: see [`SkippedKeys`](crate::transfer::SkippedKeys).
+/// Keys and their new values. Values may be empty: see
+/// [`SkippedKeys`](crate::transfer::SkippedKeys).
 pub type Batch = BTreeMap<String, String>;
 /// Keys and values that are binary or intentionally empty: see [`AnyEntry::Other`].
 pub type BinaryBatch = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -18,8 +19,8 @@ pub type BinaryBatch = BTreeMap<Vec<u8>, Vec<u8>>;
 /// Maximum number of keys in a batch, and the size in bytes at which a batch is full.
 const MAX_BATCH: (usize, usize) = (256, 1 << 20);
 
-/// Reads a file and sends its batches, followed by an error if reading fails. Stops when the receiver is dropped. This
-/// blocks, so call it on a separate thread.
+/// Reads a file and sends its batches, followed by an error if reading fails. Stops when the
+/// receiver is dropped. This blocks, so call it on a separate thread.
 pub fn send(input: impl Read, format: Option<Format>, sender: &Sender<Result<Batch, String>>) {
     let read_into =
         |on_entry: &mut EntrySink<'_>| read(input, format, |entry| on_entry(AnyEntry::Text(entry)));
@@ -32,7 +33,11 @@ pub fn send_all(
     format: Option<Format>,
     sender: &Sender<Result<(Batch, BinaryBatch), String>>,
 ) {
-    send_batches(|on_entry| read_all(input, format, on_entry), |texts, binary| (texts, binary), sender);
+    send_batches(
+        |on_entry| read_all(input, format, on_entry),
+        |texts, binary| (texts, binary),
+        sender,
+    );
 }
 
 /// The receiver was dropped.
@@ -53,8 +58,8 @@ fn send_batches<T>(
             AnyEntry::Text(Entry { key, value }) => (key.as_bytes(), key.len() + value.len()),
             AnyEntry::Other(key, value) => (&key[..], key.len() + value.len()),
         };
-        let exists =
-            binary.contains_key(key) || std::str::from_utf8(key).is_ok_and(|key| texts.contains_key(key));
+        let exists = binary.contains_key(key)
+            || std::str::from_utf8(key).is_ok_and(|key| texts.contains_key(key));
         if texts.len() + binary.len() >= MAX_BATCH.0 || bytes >= MAX_BATCH.1 || exists {
             bytes = 0;
             let full_batch = make_batch(std::mem::take(&mut texts), std::mem::take(&mut binary));

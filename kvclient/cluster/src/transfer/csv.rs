@@ -1,12 +1,12 @@
 //! Reads CSV files with one key/value pair per row.
 //!
-//! - A header names the `key` and `value` columns, and may name others. Without a header, there must be exactly two
-//!   columns.
+//! - A header names the `key` and `value` columns, and may name others. Without a header, there
+//!   must be exactly two columns.
 //! - Only these other named columns are ignored. A row with more cells than the header is an error.
-//! - The first line determines the delimiter: comma, semicolon or tab. If it is ambiguous, the user must specify it.
-//!   Guessing was rejected, because part of a value could end up in a key.
-//! - A file that is not declared as CSV must look like CSV (see [`FormatEvidence`]), because many other formats
-//!   also have one comma per line.
+//! - The first line determines the delimiter: comma, semicolon or tab. If it is ambiguous, the user
+//!   must specify it. Guessing was rejected, because part of a value could end up in a key.
+//! - A file that is not declared as CSV must look like CSV (see [`FormatEvidence`]), because many
+//!   other formats also have one comma per line.
 
 use crate::transfer::quotes::QuoteChecker;
 use crate::transfer::{ETCD_EXPORT_HINT, Entry, ReadError};
@@ -20,8 +20,8 @@ pub(crate) enum FormatEvidence {
     Declared,
     /// There is no evidence.
     None,
-    /// Every key is a single word, and no unquoted cell starts with a space. Configuration files, source code and prose
-    /// do not look like this.
+    /// Every key is a single word, and no unquoted cell starts with a space. Configuration files,
+    /// source code and prose do not look like this.
     SingleWordKeys,
 }
 
@@ -37,8 +37,8 @@ impl FormatEvidence {
     }
 }
 
-const MAYBE_NOT_CSV_MESSAGE: &str = "the file may not be CSV. Add the header `key,value`, or specify the delimiter, for \
-    example `--delimiter ,`";
+const MAYBE_NOT_CSV_MESSAGE: &str = "the file may not be CSV. Add the header `key,value`, or \
+                                     specify the delimiter, for example `--delimiter ,`";
 
 const LEADING_SPACE_MESSAGE: &str =
     "the cell starts with a space. Remove the space, or quote the cell to keep it";
@@ -47,12 +47,14 @@ const LEADING_SPACE_MESSAGE: &str =
 #[derive(Debug, thiserror::Error)]
 enum ColumnError {
     #[error(
-        "expected {expected} columns as in the header, but found {found}; quote values that contain {}",
+        "expected {expected} columns as in the header, but found {found}; quote values that \
+         contain {}",
         delimiter_name(*delimiter)
     )]
     MoreThanHeader { expected: usize, found: usize, delimiter: u8 },
     #[error(
-        "expected {expected} columns as in the header, but found {found}; quote values that span several lines"
+        "expected {expected} columns as in the header, but found {found}; quote values that span \
+         several lines"
     )]
     FewerThanHeader { expected: usize, found: usize },
     #[error(
@@ -63,7 +65,8 @@ enum ColumnError {
     #[error("expected 2 columns, a key and a value, but found {found}")]
     FewerThanTwoColumns { found: usize },
     #[error(
-        "expected JSON, or a key and a value separated by a comma, a semicolon or a tab. {ETCD_EXPORT_HINT}"
+        "expected JSON, or a key and a value separated by a comma, a semicolon or a tab. \
+         {ETCD_EXPORT_HINT}"
     )]
     NoDelimiter,
     #[error("the delimiter between key and value is ambiguous. Specify it with --delimiter")]
@@ -86,7 +89,9 @@ pub(crate) fn read<E>(
     };
     if delimiter_line.is_some() {
         first.clear();
-        input.read_until(b'\n', &mut first).map_err(|error| ReadError::Invalid(error.to_string()))?;
+        input
+            .read_until(b'\n', &mut first)
+            .map_err(|error| ReadError::Invalid(error.to_string()))?;
     }
     let delimiter = match delimiter.or(delimiter_line) {
         Some(delimiter) => delimiter,
@@ -133,8 +138,8 @@ pub(crate) fn read<E>(
     Ok(())
 }
 
-/// Returns the indexes of the key and value cells in a row, or an error if data would be lost. `expected` is the number
-/// of columns in the header.
+/// Returns the indexes of the key and value cells in a row, or an error if data would be lost.
+/// `expected` is the number of columns in the header.
 fn key_value_columns(
     row: &ByteRecord,
     header_columns: Option<(usize, usize)>,
@@ -143,7 +148,9 @@ fn key_value_columns(
 ) -> Result<(usize, usize), ColumnError> {
     let found = used_columns(row);
     match header_columns {
-        Some(_) if found > expected => Err(ColumnError::MoreThanHeader { expected, found, delimiter }),
+        Some(_) if found > expected => {
+            Err(ColumnError::MoreThanHeader { expected, found, delimiter })
+        }
         Some((key, value)) if row.len() <= key.max(value) => {
             Err(ColumnError::FewerThanHeader { expected, found: row.len() })
         }
@@ -184,7 +191,8 @@ fn used_columns(row: &ByteRecord) -> usize {
 
 /// Returns the indexes of the key and value columns if this row is a header.
 fn parse_header(row: &ByteRecord) -> Option<(usize, usize)> {
-    let column_of = |title: &[u8]| row.iter().position(|cell| cell.trim_ascii().eq_ignore_ascii_case(title));
+    let column_of =
+        |title: &[u8]| row.iter().position(|cell| cell.trim_ascii().eq_ignore_ascii_case(title));
     Some((column_of(b"key")?, column_of(b"value")?))
 }
 
@@ -200,7 +208,9 @@ fn find_delimiter(line: &[u8]) -> Result<u8, ColumnError> {
     match delimiters().filter(|delimiter| count_columns(delimiter) == 2).collect::<Vec<u8>>()[..] {
         [delimiter] => Ok(delimiter),
         // If there are more columns, parsing the row will return a better error.
-        [] => delimiters().find(|delimiter| count_columns(delimiter) > 2).ok_or(ColumnError::NoDelimiter),
+        [] => delimiters()
+            .find(|delimiter| count_columns(delimiter) > 2)
+            .ok_or(ColumnError::NoDelimiter),
         _ => Err(ColumnError::AmbiguousDelimiter),
     }
 }

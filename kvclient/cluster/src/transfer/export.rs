@@ -1,10 +1,11 @@
 //! Writes an export: `{"index":42,"keys":{"a":"1","b":"2"}}`, with one key per line.
 //!
-//! Binary and empty values follow the keys in etcd's format: `"kvs":[{"key":"Yw==","value":"/w==","mod_revision":7}]`.
-//! Earlier versions cannot store such values and reject the file.
+//! Binary and empty values follow the keys in etcd's format:
+//! `"kvs":[{"key":"Yw==","value":"/w==","mod_revision":7}]`. Earlier versions cannot store such
+//! values and reject the file.
 //!
-//! Decision: a single object that ends after the last key, so a truncated file is invalid JSON and cannot be mistaken
-//! for a complete export.
+//! Decision: a single object that ends after the last key, so a truncated file is invalid JSON and
+//! cannot be mistaken for a complete export.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -34,7 +35,8 @@ impl Export {
         write_json_string(value, out);
     }
 
-    /// Adds a pair whose key is not text, or whose value is binary or empty. No text pairs may be added afterwards.
+    /// Adds a pair whose key is not text, or whose value is binary or empty. No text pairs may be
+    /// added afterwards.
     pub fn add_other(&mut self, key: &[u8], value: &[u8], revision: i64, out: &mut Vec<u8>) {
         out.extend_from_slice(if self.in_binary_section { b",\n" } else { b"\n},\"kvs\":[\n" });
         self.in_binary_section = true;

@@ -1,13 +1,15 @@
-//! Reads JSON: an export, an array of entries, a sequence of entries, or an object that maps keys to values. Exports
-//! from Consul and etcd are supported.
+//! Reads JSON: an export, an array of entries, a sequence of entries, or an object that maps keys
+//! to values. Exports from Consul and etcd are supported.
 //!
-//! Consul and etcd encode values as base64. Their exports are recognized by field names that only they use; other
-//! values that look like base64 are not decoded.
+//! Consul and etcd encode values as base64. Their exports are recognized by field names that only
+//! they use; other values that look like base64 are not decoded.
 //!
-//! An object that maps keys to values is called flat. It must be the only object in the file, because multiple
-//! objects are probably records in some other format. The order of its fields does not matter.
+//! An object that maps keys to values is called flat. It must be the only object in the file,
+//! because multiple objects are probably records in some other format. The order of its fields does
+//! not matter.
 //!
-//! Invariant: only the current entry, and entries whose interpretation is still ambiguous, are kept in memory.
+//! Invariant: only the current entry, and entries whose interpretation is still ambiguous, are kept
+//! in memory.
 
 use crate::transfer::keys_only::KeysOnlyGuard;
 use crate::transfer::{AnyEntry, Entry, EntryError, NotText, ReadError};
@@ -22,8 +24,8 @@ const EXPECTED_SHAPES: &str = r#"an object of key/value pairs ({"a":"1"}), an ex
 
 const AMBIGUOUS_OBJECT_MESSAGE: &str = r#"the object is ambiguous: it resembles one entry, but has other fields than "key" and "value". Remove or correct those, or write {"keys":{…}} to import every field as a key"#;
 
-/// Maximum number of bytes of a flat object to buffer until it is certain that no other object follows. Records in
-/// other formats are smaller than this.
+/// Maximum number of bytes of a flat object to buffer until it is certain that no other object
+/// follows. Records in other formats are smaller than this.
 const MAX_BUFFERED_BYTES: usize = 1 << 20;
 
 /// Why well-formed JSON cannot be imported.
@@ -69,8 +71,10 @@ pub(crate) fn read<E>(
             ImportError::Stopped
         })
     };
-    let read =
-        read_all(input, &mut EntryReceiver { on_entry: &mut on_entry, flat: FlatObjectState::Possible });
+    let read = read_all(
+        input,
+        &mut EntryReceiver { on_entry: &mut on_entry, flat: FlatObjectState::Possible },
+    );
     match (stopped, read) {
         (Some(error), _) => Err(ReadError::Stopped(error)),
         (None, Err(error)) => Err(ReadError::Invalid(error.to_string())),
@@ -83,8 +87,8 @@ fn read_all(input: impl Read, entries: &mut EntryReceiver<'_>) -> serde_json::Re
     // More data follows.
     while json.end().is_err() {
         if let FlatObjectState::Likely { .. } = entries.flat {
-            let records =
-                "the file contains multiple objects, so it may consist of records in an unsupported format";
+            let records = "the file contains multiple objects, so it may consist of records in an \
+                           unsupported format";
             return Err(de::Error::custom(format!("{records}; expected {EXPECTED_SHAPES}")));
         }
         ItemSeed { entries, is_top_level: true }.deserialize(&mut json)?;
@@ -107,8 +111,8 @@ enum FlatObjectState {
     /// Nothing has been read yet.
     Possible,
     Impossible,
-    /// It is a flat object so far. The first `MAX_BUFFERED_BYTES` are buffered, because a second object would change
-    /// the interpretation.
+    /// It is a flat object so far. The first `MAX_BUFFERED_BYTES` are buffered, because a second
+    /// object would change the interpretation.
     Likely {
         buffered: Vec<AnyEntry>,
         bytes: usize,
@@ -172,7 +176,8 @@ struct Fields {
     is_encoded: (bool, bool),
     /// A field specific to Consul or etcd.
     foreign_field: Option<String>,
-    /// All fields and their values, which may turn out to be user keys. `None` once a non-text value is seen.
+    /// All fields and their values, which may turn out to be user keys. `None` once a non-text
+    /// value is seen.
     text_fields: Option<Vec<(String, String)>>,
 }
 
@@ -184,12 +189,16 @@ impl<'de> Visitor<'de> for ItemSeed<'_, '_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut entries: A) -> Result<(), A::Error> {
-        while entries.next_element_seed(ItemSeed { entries: self.entries, is_top_level: false })?.is_some() {}
+        while entries
+            .next_element_seed(ItemSeed { entries: self.entries, is_top_level: false })?
+            .is_some()
+        {}
         Ok(())
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
-        let may_be_keys = self.is_top_level && matches!(self.entries.flat, FlatObjectState::Possible);
+        let may_be_keys =
+            self.is_top_level && matches!(self.entries.flat, FlatObjectState::Possible);
         let mut fields = Fields { text_fields: may_be_keys.then(Vec::new), ..Fields::default() };
         while let Some(name) = map.next_key::<String>()? {
             let text = match name.as_str() {
@@ -212,7 +221,10 @@ impl<'de> Visitor<'de> for ItemSeed<'_, '_> {
                     fields.is_encoded.1 = name == "valueBase64";
                     // Consul writes null for an empty value.
                     fields.value =
-                        Some(map.next_value_seed(StringSeed { subject: "the value", allows_null: true })?);
+                        Some(map.next_value_seed(StringSeed {
+                            subject: "the value",
+                            allows_null: true,
+                        })?);
                     fields.value.clone().flatten()
                 }
                 "Key" => {
@@ -220,7 +232,8 @@ impl<'de> Visitor<'de> for ItemSeed<'_, '_> {
                     fields.key.clone()
                 }
                 "Value" => {
-                    (fields.value, fields.foreign_field) = (Some(map.next_value()?), Some(name.clone()));
+                    (fields.value, fields.foreign_field) =
+                        (Some(map.next_value()?), Some(name.clone()));
                     fields.value.clone().flatten()
                 }
                 "index" => into_string(map.next_value()?),
@@ -232,8 +245,8 @@ impl<'de> Visitor<'de> for ItemSeed<'_, '_> {
                     fields.producer = Producer::Etcd;
                     into_string(map.next_value()?)
                 }
-                "Flags" | "LockIndex" | "Session" | "Namespace" | "Partition" | "namespace" | "partition"
-                | "version" | "lease" | "header" | "count" | "more" => {
+                "Flags" | "LockIndex" | "Session" | "Namespace" | "Partition" | "namespace"
+                | "partition" | "version" | "lease" | "header" | "count" | "more" => {
                     fields.foreign_field = Some(name.clone());
                     into_string(map.next_value()?)
                 }
@@ -269,7 +282,9 @@ impl Fields {
                 Err(ImportError::UnexpectedField(foreign_field.unwrap_or_default()))
             }
             (None, None, true, _) => Ok(()),
-            (Some(key), Some(Some(value)), false, Producer::Other) if is_encoded == (false, false) => {
+            (Some(key), Some(Some(value)), false, Producer::Other)
+                if is_encoded == (false, false) =>
+            {
                 entries.add(AnyEntry::Text(Entry { key, value }), true)
             }
             (Some(key), Some(Some(value)), false, Producer::Other) => {
@@ -280,18 +295,22 @@ impl Fields {
                         Ok(text.into_bytes())
                     }
                 };
-                entries
-                    .add(AnyEntry::from_export(bytes(key, is_encoded.0)?, bytes(value, is_encoded.1)?), true)
+                entries.add(
+                    AnyEntry::from_export(bytes(key, is_encoded.0)?, bytes(value, is_encoded.1)?),
+                    true,
+                )
             }
             (Some(key), Some(value), false, Producer::Consul) => {
-                let value = decode_base64(&value.unwrap_or_default(), || format!("the value of {key:?}"))?;
+                let value =
+                    decode_base64(&value.unwrap_or_default(), || format!("the value of {key:?}"))?;
                 entries.add(AnyEntry::from_export(key.into_bytes(), value), true)
             }
             (Some(key), value, false, Producer::Etcd) => {
                 let bytes = decode_base64(&key, || format!("the key {key:?}"))?;
                 let has_value = value.is_some();
-                let value =
-                    decode_base64(&value.flatten().unwrap_or_default(), || format!("the value of {key:?}"))?;
+                let value = decode_base64(&value.flatten().unwrap_or_default(), || {
+                    format!("the value of {key:?}")
+                })?;
                 entries.add(AnyEntry::from_export(bytes, value), has_value)
             }
             _ => Err(ImportError::Shape),
@@ -300,8 +319,8 @@ impl Fields {
 }
 
 impl EntryReceiver<'_> {
-    /// Reads the rest of a flat object. `name` is a field name that rules out every other format, and `earlier_fields` holds
-    /// the fields that preceded it.
+    /// Reads the rest of a flat object. `name` is a field name that rules out every other format,
+    /// and `earlier_fields` holds the fields that preceded it.
     fn read_flat<'de, A: MapAccess<'de>>(
         &mut self,
         earlier_fields: Vec<(String, String)>,
@@ -328,7 +347,8 @@ impl EntryReceiver<'_> {
     }
 }
 
-/// Whether the fields of an object include `key` and `value`, or one of them and a misspelling of the other.
+/// Whether the fields of an object include `key` and `value`, or one of them and a misspelling of
+/// the other.
 fn resembles_entry(fields: &[AnyEntry]) -> bool {
     let has_column = |name: &str, typos: usize| {
         fields.iter().any(|field| {
@@ -336,7 +356,8 @@ fn resembles_entry(fields: &[AnyEntry]) -> bool {
                 if key.len() <= name.len() + typos && strsim::osa_distance(&key.to_lowercase(), name) <= typos)
         })
     };
-    (has_column("key", 0) && has_column("value", 2)) || (has_column("key", 1) && has_column("value", 0))
+    (has_column("key", 0) && has_column("value", 2))
+        || (has_column("key", 1) && has_column("value", 0))
 }
 
 /// Returns the text if the value is a string.
@@ -357,7 +378,10 @@ struct KeysSeed<'a, 'b> {
 impl<'de> DeserializeSeed<'de> for KeysSeed<'_, '_> {
     type Value = Option<String>;
 
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Option<String>, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(
+        self,
+        deserializer: D,
+    ) -> Result<Option<String>, D::Error> {
         deserializer.deserialize_any(self)
     }
 }
@@ -376,13 +400,16 @@ impl<'de> Visitor<'de> for KeysSeed<'_, '_> {
     fn visit_map<A: MapAccess<'de>>(self, mut keys: A) -> Result<Option<String>, A::Error> {
         while let Some(key) = keys.next_key::<String>()? {
             let value = keys.next_value_seed(StringSeed::new("a value"))?.unwrap_or_default();
-            self.entries.add(AnyEntry::Text(Entry { key, value }), true).map_err(de::Error::custom)?;
+            self.entries
+                .add(AnyEntry::Text(Entry { key, value }), true)
+                .map_err(de::Error::custom)?;
         }
         Ok(None)
     }
 }
 
-/// Deserializes a string, and optionally null. For any other type, the error explains how to fix the input.
+/// Deserializes a string, and optionally null. For any other type, the error explains how to fix
+/// the input.
 struct StringSeed {
     subject: &'static str,
     allows_null: bool,
@@ -397,7 +424,10 @@ impl StringSeed {
 impl<'de> DeserializeSeed<'de> for StringSeed {
     type Value = Option<String>;
 
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Option<String>, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(
+        self,
+        deserializer: D,
+    ) -> Result<Option<String>, D::Error> {
         deserializer.deserialize_any(self)
     }
 }

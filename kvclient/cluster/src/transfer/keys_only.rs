@@ -1,5 +1,5 @@
-//! Rejects files that list keys without values, for example from `etcdctl get --keys-only`. Importing them would clear
-//! every key.
+//! Rejects files that list keys without values, for example from `etcdctl get --keys-only`.
+//! Importing them would clear every key.
 
 use crate::transfer::AnyEntry;
 
@@ -40,7 +40,7 @@ impl KeysOnlyGuard {
 
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the file contains keys without values, like the output of `etcdctl get --keys-only`. Export the values as \
-     well. To set empty values, write {{\"KEY\":\"\"}}"
+    "the file contains keys without values, like the output of `etcdctl get --keys-only`. Export \
+     the values as well. To set empty values, write {{\"KEY\":\"\"}}"
 )]
 pub(crate) struct KeysOnly;

@@ -1,14 +1,15 @@
-//! Import and export formats for a store. Exports are JSON. Imports also accept JSON lines, CSV, and exports from
-//! Consul and etcd.
+//! Import and export formats for a store. Exports are JSON. Imports also accept JSON lines, CSV,
+//! and exports from Consul and etcd.
 //!
 //! Invariants
 //! - Entries are streamed, so a file can be larger than memory.
 //! - [`read`] returns exactly the entries that [`Export`] wrote.
-//! - Data that a store cannot hold causes an error with the line number. Nothing is silently dropped.
-//! - A file is read only if its format is unambiguous. Lines in other formats can look like CSV, and records can look
-//!   like keys and values.
-//! - An empty value is valid, unless no entry has a value: the file then lists only keys, and importing it would clear
-//!   them.
+//! - Data that a store cannot hold causes an error with the line number. Nothing is silently
+//!   dropped.
+//! - A file is read only if its format is unambiguous. Lines in other formats can look like CSV,
+//!   and records can look like keys and values.
+//! - An empty value is valid, unless no entry has a value: the file then lists only keys, and
+//!   importing it would clear them.
 //!
 //! This crate does not access any server. The caller writes the entries, in [batches](send).
 
@@ -65,8 +66,8 @@ impl Entry {
 pub enum AnyEntry {
     /// Text.
     Text(Entry),
-    /// A key and its value, at least one of which is binary or empty, as exported by Consul, etcd or
-    /// [`Export::add_other`].
+    /// A key and its value, at least one of which is binary or empty, as exported by Consul, etcd
+    /// or [`Export::add_other`].
     Other(Vec<u8>, Vec<u8>),
 }
 
@@ -105,7 +106,8 @@ fn bytes(text: Result<String, std::string::FromUtf8Error>) -> Vec<u8> {
 /// A key or value that is not valid UTF-8, as the error message refers to it.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "{0} is not valid UTF-8. This cluster supports only text; remove the entry from the file, or encode the value"
+    "{0} is not valid UTF-8. This cluster supports only text; remove the entry from the file, or \
+     encode the value"
 )]
 struct NotText(String);
 
@@ -126,8 +128,9 @@ pub enum EntryError {
 /// The format of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// An export, including exports from Consul and etcd; an array of entries; a sequence of entries such as
-    /// `{"key":"a","value":"1"}`; or an object that maps keys to values, such as `{"a":"1"}`.
+    /// An export, including exports from Consul and etcd; an array of entries; a sequence of
+    /// entries such as `{"key":"a","value":"1"}`; or an object that maps keys to values, such as
+    /// `{"a":"1"}`.
     Json,
     /// Two columns, with or without a header.
     Csv {
@@ -149,12 +152,13 @@ pub enum ReadError<E> {
     Stopped(E),
 }
 
-/// Reads a file and passes each entry to `on_entry`, including entries with an empty value. If no format is given, the
-/// first character determines it: `{` or `[` means JSON. Anything else must be recognizable as CSV, either by its
-/// header or because every key is a single word.
+/// Reads a file and passes each entry to `on_entry`, including entries with an empty value. If no
+/// format is given, the first character determines it: `{` or `[` means JSON. Anything else must be
+/// recognizable as CSV, either by its header or because every key is a single word.
 ///
 /// # Errors
-/// Returns an error if the file is invalid or `on_entry` fails. Entries already passed to `on_entry` remain valid.
+/// Returns an error if the file is invalid or `on_entry` fails. Entries already passed to
+/// `on_entry` remain valid.
 pub fn read<E>(
     input: impl Read,
     format: Option<Format>,
@@ -168,7 +172,8 @@ pub fn read<E>(
 /// Like [`read`], for a store with revisions, which accepts arbitrary bytes and empty values.
 ///
 /// # Errors
-/// Fails in the same cases as [`read`], and also if no entry has a value, which means that the file lists only keys.
+/// Fails in the same cases as [`read`], and also if no entry has a value, which means that the file
+/// lists only keys.
 pub fn read_all<E>(
     input: impl Read,
     format: Option<Format>,

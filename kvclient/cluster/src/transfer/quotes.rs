@@ -1,11 +1,12 @@
-//! Checks the quotes in CSV. The `csv` crate accepts any input and would drop quotes or truncate values.
+//! Checks the quotes in CSV. The `csv` crate accepts any input and would drop quotes or truncate
+//! values.
 //!
 //! A quoted cell starts and ends with a quote. In any other cell, quotes are ordinary characters.
 
 use std::io::{self, BufRead, Read};
 
-/// Maximum length of a quoted cell. No store accepts a longer value, so a longer cell must be missing its closing
-/// quote.
+/// Maximum length of a quoted cell. No store accepts a longer value, so a longer cell must be
+/// missing its closing quote.
 const MAX_QUOTED_BYTES: usize = 64 << 20;
 
 /// The parser state before the next character.
@@ -23,7 +24,8 @@ enum QuoteState {
     End,
 }
 
-/// Passes text through up to the first invalid quote, where it returns an error with the line number.
+/// Passes text through up to the first invalid quote, where it returns an error with the line
+/// number.
 pub(crate) struct QuoteChecker<R> {
     input: R,
     delimiter: u8,
@@ -34,7 +36,8 @@ pub(crate) struct QuoteChecker<R> {
     /// The length of that cell so far.
     length: usize,
     error: Option<QuoteError>,
-    /// The error to report for an unquoted cell with a leading space, if leading spaces are not allowed.
+    /// The error to report for an unquoted cell with a leading space, if leading spaces are not
+    /// allowed.
     leading_space_error: Option<&'static str>,
 }
 
@@ -43,7 +46,8 @@ enum QuoteError {
     #[error("line {0}: the closing quote is missing")]
     Unterminated(u64),
     #[error(
-        "line {line}: unexpected text after the closing quote{}. Quote the whole cell, and double each quote in it",
+        "line {line}: unexpected text after the closing quote{}. Quote the whole cell, and double \
+         each quote in it",
         if start_line == line { String::new() } else { format!(" of the cell that starts on line {start_line}") }
     )]
     TrailingText { line: u64, start_line: u64 },
@@ -88,7 +92,10 @@ impl<R: BufRead> QuoteChecker<R> {
             (QuoteState::End, b'"') => QuoteState::Quoted,
             (_, _) if ends_cell => QuoteState::Start,
             (QuoteState::End, _) => {
-                return Err(QuoteError::TrailingText { line: self.line, start_line: self.start_line });
+                return Err(QuoteError::TrailingText {
+                    line: self.line,
+                    start_line: self.start_line,
+                });
             }
             (QuoteState::Space, b'"') => {
                 return Err(QuoteError::SpaceBeforeQuote(self.line));

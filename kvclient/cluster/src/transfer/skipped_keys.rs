@@ -6,8 +6,8 @@ use std::fmt;
 /// Maximum number of keys to list by name.
 const MAX_NAMES: usize = 20;
 
-/// Keys with an empty value in the file. The legacy service does not support empty values, and the intent is unclear,
-/// so an import neither sets nor deletes these keys.
+/// Keys with an empty value in the file. The legacy service does not support empty values, and the
+/// intent is unclear, so an import neither sets nor deletes these keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SkippedKeys {
     /// The number of skipped keys.
@@ -37,8 +37,8 @@ impl fmt::Display for SkippedKeys {
         let keys: Vec<_> = self.keys.iter().map(|key| format!("{key:?}")).collect();
         write!(
             f,
-            "skipped {} {noun} with an empty value, which this cluster does not support yet ({verb} neither set \
-             nor deleted): {}",
+            "skipped {} {noun} with an empty value, which this cluster does not support yet \
+             ({verb} neither set nor deleted): {}",
             self.count,
             keys.join(", ")
         )?;

@@ -1,4 +1,5 @@
-//! Certificates that a server replaces by itself: when they are not valid, and when its CA is replaced.
+//! Certificates that a server replaces by itself: when they are not valid, and when its CA is
+//! replaced.
 
 use crate::tls::{handshake, holder, load_tls};
 use kv_cluster::certificates::{current_year, keep_current, make, renew, renew_authority};
@@ -12,7 +13,9 @@ use tokio::time::timeout;
 
 fn create_tls_folder(server: &str, authority_folder: Option<&Path>) -> TempDir {
     let folder = tempfile::tempdir().expect("a directory");
-    for (from, name) in authority_folder.iter().flat_map(|from| [(from, "ca.pem"), (from, "ca-key.pem")]) {
+    for (from, name) in
+        authority_folder.iter().flat_map(|from| [(from, "ca.pem"), (from, "ca-key.pem")])
+    {
         fs::copy(from.join(name), folder.path().join(name)).expect("the file exists");
     }
     make(folder.path(), &[holder(server, true), holder("kv", false)], current_year())
@@ -56,7 +59,8 @@ fn invalid_certificates_are_replaced() {
     let year = current_year();
     let server = [holder("s1", true)];
     let foreign_folder = create_tls_folder("s1", None);
-    let copy = |path: &Path, name| fs::copy(foreign_folder.path().join(name), path.join(name)).map(drop);
+    let copy =
+        |path: &Path, name| fs::copy(foreign_folder.path().join(name), path.join(name)).map(drop);
     type Corruption<'a> = &'a dyn Fn(&Path) -> std::io::Result<()>;
     let corruptions: [(&str, Corruption<'_>); 6] = [
         ("expired", &|path| renew(path, &server, year - 20).map(drop)),
@@ -72,8 +76,12 @@ fn invalid_certificates_are_replaced() {
         let folder = create_tls_folder("s1", None);
         corrupt(folder.path()).expect(name);
         keep_current(folder.path(), &server, year).expect(name);
-        let authority = Authority::open(&folder.path().join("ca.pem"), &folder.path().join("ca-key.pem"));
-        assert!(load_tls(folder.path(), "s1").is_valid() && authority.expect(name).is_valid(), "{name}");
+        let authority =
+            Authority::open(&folder.path().join("ca.pem"), &folder.path().join("ca-key.pem"));
+        assert!(
+            load_tls(folder.path(), "s1").is_valid() && authority.expect(name).is_valid(),
+            "{name}"
+        );
     }
 }
 
@@ -97,7 +105,8 @@ async fn servers_that_are_one_step_apart_accept_each_other() {
             handshake(&load_tls(rotated_folder.path(), "kv"), &s1, ANY_SERVER).await.is_some(),
             "{step:?}"
         );
-        let unchanged_client = handshake(&load_tls(client_folder.path(), "kv"), &s1, ANY_SERVER).await;
+        let unchanged_client =
+            handshake(&load_tls(client_folder.path(), "kv"), &s1, ANY_SERVER).await;
         assert_eq!(unchanged_client.is_some(), step == Step::TrustsBoth, "{step:?}");
         advance(&lagging_folder, "s2", &new_authority, step);
     }

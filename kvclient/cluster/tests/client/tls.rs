@@ -23,7 +23,8 @@ pub(crate) fn load_tls(folder: &Path, name: &str) -> Tls {
         .expect("the certificate files match")
 }
 
-/// Returns whether the server recognized the client as server s1, or `None` if the connection failed.
+/// Returns whether the server recognized the client as server s1, or `None` if the connection
+/// failed.
 pub(crate) async fn handshake(caller: &Tls, server: &Tls, name: &str) -> Option<bool> {
     let (client_socket, server_socket) = duplex(1 << 16);
     let client = async {
@@ -80,8 +81,9 @@ fn unusable_certificates_are_rejected_at_startup() {
         make(folder.path(), &[holder("s1", true), holder("kv", false)], 2026)
             .expect("the certificates are created");
     }
-    let check =
-        |server| load_tls(folder.path(), "s1").check_server(server).map_err(|error| error.to_string());
+    let check = |server| {
+        load_tls(folder.path(), "s1").check_server(server).map_err(|error| error.to_string())
+    };
     assert_eq!(check("s1"), Ok(()));
     assert!(check("s2").is_err_and(|error| error.contains("is not for s2")));
     load_tls(folder.path(), "kv")
@@ -89,7 +91,10 @@ fn unusable_certificates_are_rejected_at_startup() {
         .expect_err("a client certificate is not valid for a server");
     std::fs::copy(other_folder.path().join("ca.pem"), folder.path().join("ca.pem"))
         .expect("the file is replaced");
-    assert!(check("s1").is_err_and(|error| error.contains("was not issued by the certificate authority")));
+    assert!(
+        check("s1")
+            .is_err_and(|error| error.contains("was not issued by the certificate authority"))
+    );
 }
 
 #[test]
@@ -103,11 +108,15 @@ fn certificates_without_server_names_are_rejected() {
         .check_server("s1")
         .expect_err("the certificate contains no server name")
         .to_string();
-    assert!(error.contains("must contain the DNS names s1.server.raftlab and server.raftlab"), "{error}");
+    assert!(
+        error.contains("must contain the DNS names s1.server.raftlab and server.raftlab"),
+        "{error}"
+    );
     assert!(error.ends_with("but contains kv1.company.example, 10.0.0.1"), "{error}");
 }
 
-/// Replaces a server's valid TLS files and waits until it has checked the new ones. Returns whether it loaded them.
+/// Replaces a server's valid TLS files and waits until it has checked the new ones. Returns whether
+/// it loaded them.
 async fn reloads_after(change: impl Fn(&Path)) -> bool {
     let folder = tempfile::tempdir().expect("a temporary directory");
     make(folder.path(), &[holder("s1", true), holder("s2", true)], 2026)
@@ -117,7 +126,11 @@ async fn reloads_after(change: impl Fn(&Path)) -> bool {
     change(folder.path());
     tokio::time::sleep(Duration::from_millis(1_100)).await;
     let after = s1.expiry();
-    assert_eq!(handshake(&s2, &s1, &server_name("s1")).await, Some(false), "the server no longer works");
+    assert_eq!(
+        handshake(&s2, &s1, &server_name("s1")).await,
+        Some(false),
+        "the server no longer works"
+    );
     before != after
 }
 
@@ -134,7 +147,8 @@ async fn invalid_certificates_never_replace_valid_ones() {
         move |folder: &Path| {
             let new_folder = tempfile::tempdir().expect("a temporary directory");
             copy(folder, new_folder.path(), &[("ca.pem", "ca.pem"), ("ca-key.pem", "ca-key.pem")]);
-            make(new_folder.path(), &[holder("s1", true)], year).expect("the certificates are created");
+            make(new_folder.path(), &[holder("s1", true)], year)
+                .expect("the certificates are created");
             copy(new_folder.path(), folder, &files);
         }
     };
@@ -143,11 +157,13 @@ async fn invalid_certificates_never_replace_valid_ones() {
     let install_without_key = |folder: &Path| copy(folder, folder, &[("s2.pem", "s1.pem")]);
     let install_foreign_certificate = |folder: &Path| {
         let other_folder = tempfile::tempdir().expect("a temporary directory");
-        make(other_folder.path(), &[holder("s1", true)], 2026).expect("the certificates are created");
+        make(other_folder.path(), &[holder("s1", true)], 2026)
+            .expect("the certificates are created");
         copy(other_folder.path(), folder, &files);
     };
-    let truncate =
-        |folder: &Path| std::fs::write(folder.join("s1.pem"), "-----BEGIN").expect("the file is replaced");
+    let truncate = |folder: &Path| {
+        std::fs::write(folder.join("s1.pem"), "-----BEGIN").expect("the file is replaced")
+    };
     let reloaded = tokio::join!(
         reloads_after(issue_for_year(2025)),
         reloads_after(issue_for_year(2000)),
@@ -170,7 +186,10 @@ async fn renewal_keeps_key_and_names() {
     let old_key = std::fs::read(&key).expect("a key");
     let old_holders = holders(folder.path()).expect("the directory is readable");
     assert_eq!(old_holders, [holder("kv", false), holder("s1", true)]);
-    assert_eq!(renew(folder.path(), &old_holders, 2026).expect("the certificates are created").len(), 2);
+    assert_eq!(
+        renew(folder.path(), &old_holders, 2026).expect("the certificates are created").len(),
+        2
+    );
     assert_eq!(std::fs::read(&key).expect("a key"), old_key);
     let renewed = load_tls(folder.path(), "s1");
     assert!(renewed.expiry().certificate > s1.expiry().certificate);
@@ -189,16 +208,25 @@ async fn plain_http_clients_get_an_explanation() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     make(folder.path(), &[holder("s1", true)], 2026).expect("the certificates are created");
     let (mut caller, socket) = duplex(1 << 16);
-    caller.write_all(b"GET /kv/a HTTP/1.1\r\nhost: localhost\r\n\r\n").await.expect("the connection is open");
-    let error = load_tls(folder.path(), "s1").accept(socket).await.expect_err("the client does not use TLS");
+    caller
+        .write_all(b"GET /kv/a HTTP/1.1\r\nhost: localhost\r\n\r\n")
+        .await
+        .expect("the connection is open");
+    let error = load_tls(folder.path(), "s1")
+        .accept(socket)
+        .await
+        .expect_err("the client does not use TLS");
     assert!(error.to_string().contains("https://"), "{error}");
     let mut response = String::new();
     caller.read_to_string(&mut response).await.expect("the server responds");
-    assert!(response.starts_with("HTTP/1.1 400 ") && response.contains("Use https://"), "{response}");
+    assert!(
+        response.starts_with("HTTP/1.1 400 ") && response.contains("Use https://"),
+        "{response}"
+    );
 }
 
-/// The client is still sending a request in several pieces when the response arrives. Closing the socket at that point
-/// would discard the response.
+/// The client is still sending a request in several pieces when the response arrives. Closing the
+/// socket at that point would discard the response.
 #[tokio::test]
 async fn response_arrives_while_the_request_is_still_being_sent() {
     let folder = tempfile::tempdir().expect("a temporary directory");
@@ -227,9 +255,10 @@ async fn response_arrives_while_the_request_is_still_being_sent() {
 fn certificate_expiry_is_reported() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let new_folder = tempfile::tempdir().expect("a temporary directory");
-    // Certificates issued in 2020 are valid until 2030, which is 60 years (15 of them leap years) after 1970. There are
-    // two more leap years before 2040.
-    let days_after_epoch = |days: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(days * 24 * 60 * 60);
+    // Certificates issued in 2020 are valid until 2030, which is 60 years (15 of them leap years)
+    // after 1970. There are two more leap years before 2040.
+    let days_after_epoch =
+        |days: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(days * 24 * 60 * 60);
     let start_of_2030 = days_after_epoch(60 * 365 + 15);
     let start_of_2040 = days_after_epoch(70 * 365 + 17);
     make(folder.path(), &[holder("s1", true)], 2020).expect("the certificates are created");
@@ -243,7 +272,8 @@ fn certificate_expiry_is_reported() {
         |folder: &Path| std::fs::read_to_string(folder.join("ca.pem")).expect("the file exists");
     let both_authorities = read_authority(new_folder.path()) + &read_authority(folder.path());
     std::fs::write(folder.path().join("ca.pem"), &both_authorities).expect("the file is replaced");
-    std::fs::write(new_folder.path().join("ca.pem"), both_authorities).expect("the file is replaced");
+    std::fs::write(new_folder.path().join("ca.pem"), both_authorities)
+        .expect("the file is replaced");
     assert_eq!(load_tls(folder.path(), "s2").expiry(), expiry(start_of_2040, start_of_2030));
     assert_eq!(load_tls(new_folder.path(), "s3").expiry(), expiry(start_of_2040, start_of_2040));
 }
@@ -252,11 +282,15 @@ fn certificate_expiry_is_reported() {
 fn existing_authority_is_reused_and_no_file_overwritten() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     assert_eq!(
-        make(folder.path(), &[holder("s1", true)], 2026).expect("the certificates are created").len(),
+        make(folder.path(), &[holder("s1", true)], 2026)
+            .expect("the certificates are created")
+            .len(),
         4
     );
     assert_eq!(
-        make(folder.path(), &[holder("s2", true)], 2026).expect("the certificates are created").len(),
+        make(folder.path(), &[holder("s2", true)], 2026)
+            .expect("the certificates are created")
+            .len(),
         2
     );
     let second_attempt =
@@ -264,8 +298,11 @@ fn existing_authority_is_reused_and_no_file_overwritten() {
     assert!(second_attempt.to_string().contains("s2-key.pem"), "{second_attempt}");
     load_tls(folder.path(), "s1");
     let missing_path = folder.path().join("nobody.pem");
-    let files =
-        Files { authority: missing_path.clone(), certificate: missing_path.clone(), key: missing_path };
+    let files = Files {
+        authority: missing_path.clone(),
+        certificate: missing_path.clone(),
+        key: missing_path,
+    };
     let error = Tls::open(files).expect_err("the file does not exist").to_string();
     assert!(error.contains("nobody.pem") && error.contains("kv tls init"), "{error}");
 }

@@ -12,18 +12,27 @@ pub(crate) fn data_files_are_readable_only_by_the_owner(cluster: &mut Cluster) {
     let subfolder = cluster.folder().join("below");
     for (name, mode) in [("old.json", 0o644), ("shared.json", 0o640)] {
         fs::write(subfolder.join(name), "").expect("the directory is writable");
-        fs::set_permissions(subfolder.join(name), fs::Permissions::from_mode(mode)).expect("the file exists");
+        fs::set_permissions(subfolder.join(name), fs::Permissions::from_mode(mode))
+            .expect("the file exists");
     }
-    for line in
-        ["put a 1", "snapshot", "backup backup", "export new.csv", "export old.json", "export shared.json"]
-    {
+    for line in [
+        "put a 1",
+        "snapshot",
+        "backup backup",
+        "export new.csv",
+        "export old.json",
+        "export shared.json",
+    ] {
         cluster.ok(&line.split(' ').collect::<Vec<_>>());
     }
-    let files =
-        [subfolder, cluster.data(1)].into_iter().flat_map(|folder| folder.read_dir().expect("it exists"));
+    let files = [subfolder, cluster.data(1)]
+        .into_iter()
+        .flat_map(|folder| folder.read_dir().expect("it exists"));
     for path in files.map(|file| file.expect("it is readable").path()).chain([cluster.data(1)]) {
         // The lock is empty, and a temporary file may be gone by now.
-        let Some(metadata) = path.metadata().ok().filter(|metadata| metadata.len() > 0) else { continue };
+        let Some(metadata) = path.metadata().ok().filter(|metadata| metadata.len() > 0) else {
+            continue;
+        };
         let expected = if path.ends_with("shared.json") { 0o040 } else { 0 };
         assert_eq!(metadata.permissions().mode() & 0o077, expected, "{}", path.display());
     }
@@ -57,12 +66,15 @@ pub(crate) fn restoring_a_backup_restores_the_complete_store(cluster: &mut Clust
     let mut restored = Cluster::new(1);
     let settings = restored.settings(1);
     let address = restored.address(1).to_string();
-    let open_backup =
-        || backup::open(File::open(&file).expect("the file exists")).expect("the backup is complete");
+    let open_backup = || {
+        backup::open(File::open(&file).expect("the file exists")).expect("the backup is complete")
+    };
     assert_eq!(restore(&settings, open_backup()).expect("the backup is valid"), 5);
     assert!(restore(&settings, open_backup()).is_err(), "restored into a directory with data");
     restored.start_node(1);
-    let kv = |arguments: &[&str]| run(cluster.folder(), &[arguments, &["--servers", &address]].concat(), "");
+    let kv = |arguments: &[&str]| {
+        run(cluster.folder(), &[arguments, &["--servers", &address]].concat(), "")
+    };
     assert_eq!(kv(&["get", "--raw", "d"]), (0, large_value, String::new()));
     assert_eq!(kv(&["get", "later"]).0, 1);
     // New revisions are higher than any that a client of the old cluster has seen.

@@ -1,4 +1,5 @@
-//! Keys and values with arbitrary bytes, and destinations other than regular files: pipes and standard output.
+//! Keys and values with arbitrary bytes, and destinations other than regular files: pipes and
+//! standard output.
 
 use crate::command::{Kv, negative_result};
 use kv_cluster::backup;
@@ -20,7 +21,12 @@ fn kv(cluster: &Cluster, arguments: &[&[u8]], input: &[u8]) -> Vec<u8> {
     let mut command = cluster.kv_command(&[]);
     command.args(arguments.iter().map(|bytes| std::ffi::OsStr::from_bytes(bytes)));
     let mut process = command.stdin(Stdio::piped()).spawn().expect("kv starts");
-    process.stdin.take().expect("the stream is piped").write_all(input).expect("kv reads its input");
+    process
+        .stdin
+        .take()
+        .expect("the stream is piped")
+        .write_all(input)
+        .expect("kv reads its input");
     let output = process.wait_with_output().expect("kv exits");
     assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
     output.stdout
@@ -35,10 +41,16 @@ pub(crate) fn keys_and_values_can_be_arbitrary_bytes(cluster: &mut Cluster) {
     assert_eq!(kv(cluster, &[b"get", b"--raw", key], b""), value);
     assert_eq!(kv(cluster, &[b"get", b"--raw", b"b/text"], b""), b"\xe4");
     assert_eq!(kv(cluster, &[b"get", b"b/empty"], b""), b"\n");
-    assert!(cluster.ok(&["get", "b/text", "--json"]).starts_with(r#"{"key":"b/text","valueBase64":"5A==","#));
+    assert!(
+        cluster
+            .ok(&["get", "b/text", "--json"])
+            .starts_with(r#"{"key":"b/text","valueBase64":"5A==","#)
+    );
     let listing = cluster.ok(&["list", "b/"]);
     assert!(listing.starts_with("b/empty\t\nb/text\t\\xe4\nb/\\xff\\xfe\t\\u{0}"), "{listing}");
-    assert!(cluster.ok(&["list", "--json"]).contains(r#"{"keyBase64":"Yi///g==","valueBase64":"AAEC"#));
+    assert!(
+        cluster.ok(&["list", "--json"]).contains(r#"{"keyBase64":"Yi///g==","valueBase64":"AAEC"#)
+    );
 
     // An empty value is not a missing key.
     assert_eq!(
@@ -78,9 +90,15 @@ pub(crate) fn large_values_are_listed_watched_exported_and_imported(cluster: &mu
     assert_eq!(cluster.kv(&["import", "all.json"], "").2, "imported 12 keys from all.json\n");
     assert_eq!(cluster.ok(&["get", "--raw", "k00"]), large_value + "y");
 
-    let mut watcher = cluster.start_kv(&["watch", "", "--prefix", "--rev", &first_revision.to_string()]);
+    let mut watcher =
+        cluster.start_kv(&["watch", "", "--prefix", "--rev", &first_revision.to_string()]);
     let mut received = vec![0; 20_000_000];
-    watcher.stdout.take().expect("the stream is piped").read_exact(&mut received).expect("all events arrive");
+    watcher
+        .stdout
+        .take()
+        .expect("the stream is piped")
+        .read_exact(&mut received)
+        .expect("all events arrive");
     watcher.kill().and_then(|()| watcher.wait()).expect("kv is running");
 }
 
@@ -91,7 +109,13 @@ pub(crate) fn special_files_are_written_to_and_never_replaced(cluster: &mut Clus
     assert!(cluster.ok(&["export", "-"]).ends_with("\n\"k\":\"1\"\n}}\n"));
 
     let path_of = |name: &str| cluster.folder().join(name);
-    assert!(Command::new("mkfifo").arg(path_of("pipe")).status().expect("mkfifo is available").success());
+    assert!(
+        Command::new("mkfifo")
+            .arg(path_of("pipe"))
+            .status()
+            .expect("mkfifo is available")
+            .success()
+    );
     for command in ["backup", "export"] {
         let pipe = path_of("pipe");
         let reader = std::thread::spawn(move || fs::read(pipe).expect("the pipe is readable"));

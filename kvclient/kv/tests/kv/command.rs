@@ -14,7 +14,8 @@ pub(crate) type Output = (i32, String, String);
 /// Starts three servers, and lists them for `kv` as `kvserver dev` does.
 pub(crate) fn start_three_servers(configure: fn(&mut Settings)) -> Cluster {
     let cluster = Cluster::start_with(3, move |settings| {
-        // A sync on a busy machine can exceed the default, which would depose a leader or abandon a transfer.
+        // A sync on a busy machine can exceed the default, which would depose a leader or abandon a
+        // transfer.
         settings.election_timeout = Duration::from_secs(1);
         configure(settings);
     });
@@ -77,7 +78,11 @@ pub(crate) fn run(folder: &Path, arguments: &[&str], input: &str) -> Output {
         .expect("kv reads its input");
     let output = process.wait_with_output().expect("kv exits");
     let to_text = |bytes| String::from_utf8(bytes).expect("kv prints text");
-    (output.status.code().expect("kv exits normally"), to_text(output.stdout), to_text(output.stderr))
+    (
+        output.status.code().expect("kv exits normally"),
+        to_text(output.stdout),
+        to_text(output.stderr),
+    )
 }
 
 pub(crate) fn negative_result(message: &str) -> Output {
@@ -87,5 +92,9 @@ pub(crate) fn negative_result(message: &str) -> Output {
 /// Returns the first revision in a JSON response.
 pub(crate) fn revision(stdout: &str) -> i64 {
     let number = stdout.split("\"revision\":").nth(1).expect(stdout);
-    number.split(|c: char| !c.is_ascii_digit()).next().and_then(|digits| digits.parse().ok()).expect(stdout)
+    number
+        .split(|c: char| !c.is_ascii_digit())
+        .next()
+        .and_then(|digits| digits.parse().ok())
+        .expect(stdout)
 }

@@ -35,7 +35,10 @@ pub(crate) fn a_deletion_is_undone_by_importing_the_revision_before_it(cluster: 
         ("0", 2, "the first revision is 1"),
     ] {
         let (exit_code, out, error) = cluster.kv(&["export", "--revision", revision], "");
-        assert!(exit_code == code && out.is_empty() && error.contains(expected_error), "{revision}: {error}");
+        assert!(
+            exit_code == code && out.is_empty() && error.contains(expected_error),
+            "{revision}: {error}"
+        );
     }
 }
 
@@ -50,7 +53,8 @@ pub(crate) fn old_revisions_are_compacted_by_count_or_age(cluster: &mut Cluster)
             cluster.wait_until_ready();
         }
         let last = cluster.revision() + 5;
-        (last - 4..=last).for_each(|revision| drop(cluster.ok(&["put", "a", &revision.to_string()])));
+        (last - 4..=last)
+            .for_each(|revision| drop(cluster.ok(&["put", "a", &revision.to_string()])));
         let read = |revision: i64| cluster.kv(&["get", "a", "--rev", &revision.to_string()], "");
         let oldest = last + 1 - expected;
         wait_until("older revisions are compacted", || read(oldest - 1).2.contains("compacted"));

@@ -23,13 +23,14 @@ pub(crate) fn files_are_exported_and_imported_completely(cluster: &mut Cluster) 
     assert_eq!(code, 2);
     assert_eq!(
         stderr,
-        "error: standard input: line 2: expected 2 columns, a key and a value, but found 1 (1 key imported \
-         before the error; it is safe to rerun the import)\n"
+        "error: standard input: line 2: expected 2 columns, a key and a value, but found 1 (1 key \
+         imported before the error; it is safe to rerun the import)\n"
     );
 }
 
 pub(crate) fn invalid_files_are_not_partially_imported(cluster: &mut Cluster) {
-    let path = cluster.folder().join("keys.csv").to_str().expect("the path is valid UTF-8").to_owned();
+    let path =
+        cluster.folder().join("keys.csv").to_str().expect("the path is valid UTF-8").to_owned();
     let lines: String = (0..1000).map(|n| format!("k{n:04},{n}\n")).collect();
     let expected_error = "expected 2 columns, a key and a value, but found 1";
     fs::write(&path, format!("{lines}b\n")).expect("the file is written");
@@ -46,7 +47,8 @@ pub(crate) fn files_of_other_formats_are_not_imported(cluster: &mut Cluster) {
     let import = |name: &str, content: &str| {
         let path = cluster.folder().join(name);
         fs::write(&path, content).expect("the file is written");
-        let (code, _, stderr) = cluster.kv(&["import", path.to_str().expect("the path is valid UTF-8")], "");
+        let (code, _, stderr) =
+            cluster.kv(&["import", path.to_str().expect("the path is valid UTF-8")], "");
         assert_eq!(code == 0, !stderr.starts_with("error: "), "{stderr}");
         code == 0
     };

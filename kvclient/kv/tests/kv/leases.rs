@@ -28,7 +28,9 @@ pub(crate) fn a_lease_is_kept_alive_until_it_is_revoked(cluster: &mut Cluster) {
         assert_eq!(cluster.ok(&["lease", "list"]).lines().count(), 2);
         cluster.ok(&["put", "a", "1", "--lease", &short_lease]);
         let longer_lease = grant("5");
-        wait_until("a longer lease has expired", || !cluster.ok(&["lease", "list"]).contains(&longer_lease));
+        wait_until("a longer lease has expired", || {
+            !cluster.ok(&["lease", "list"]).contains(&longer_lease)
+        });
         assert_eq!(cluster.ok(&["get", "a"]), "1\n");
         cluster.ok(&["lease", "revoke", &short_lease]);
         let (code, stdout, _) = keep_alive.join().expect("the process exits");
@@ -46,10 +48,15 @@ pub(crate) fn services_are_registered_until_their_lease_expires(cluster: &mut Cl
     // The name of another service may have the same prefix.
     let run = ["service", "run", "we", "here:1", "--", "sh", "-c", "exit 3"];
     assert_eq!(cluster.kv(&run, "").0, 3);
-    assert_eq!(cluster.kv(&["service", "list", "we"], ""), negative_result("we has no registered addresses"));
+    assert_eq!(
+        cluster.kv(&["service", "list", "we"], ""),
+        negative_result("we has no registered addresses")
+    );
     cluster.ok(&["service", "deregister", "web", "10.0.0.1:80"]);
     assert_eq!(cluster.kv(&["service", "deregister", "web", "10.0.0.1:80"], "").0, 1);
-    wait_until("the registration has expired", || cluster.kv(&["service", "list", "mail"], "").0 == 1);
+    wait_until("the registration has expired", || {
+        cluster.kv(&["service", "list", "mail"], "").0 == 1
+    });
     let not_registered_result = negative_result(
         "mail is not registered at [::1]:25, or its registration has expired. Register it again",
     );

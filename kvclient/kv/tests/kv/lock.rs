@@ -28,22 +28,25 @@ fn is_growing(file: &Path) -> bool {
     file_size() > before
 }
 
-/// The command leaves behind a process that runs in its own session and ignores SIGTERM. The command then exits with
-/// its own status.
+/// The command leaves behind a process that runs in its own session and ignores SIGTERM. The
+/// command then exits with its own status.
 #[cfg(target_os = "linux")]
 pub(crate) fn no_process_of_a_command_outlives_its_lock(cluster: &mut Cluster) {
     let script = |name: &str| {
         let file = cluster.folder().join(name);
-        let daemon = format!("trap \"\" TERM; while :; do echo x >> {}; sleep 0.05; done", file.display());
+        let daemon =
+            format!("trap \"\" TERM; while :; do echo x >> {}; sleep 0.05; done", file.display());
         let script = format!(
-            "setsid sh -c '{daemon}' & trap 'echo > {0}.asked; exit 9' TERM; while :; do sleep 0.05; done",
+            "setsid sh -c '{daemon}' & trap 'echo > {0}.asked; exit 9' TERM; while :; do sleep \
+             0.05; done",
             file.display()
         );
         (file, script)
     };
     for (signal_name, code) in [("KILL", None), ("STOP", None), ("TERM", Some(9))] {
         let (file, script) = script(signal_name);
-        let mut kv = cluster.start_kv(&["lock", signal_name, "--ttl", "3", "--", "sh", "-c", &script]);
+        let mut kv =
+            cluster.start_kv(&["lock", signal_name, "--ttl", "3", "--", "sh", "-c", &script]);
         wait_until("the daemon is running", || file.exists());
         signal(&kv, signal_name);
         wait_until("the command has received SIGTERM before SIGKILL", || {
@@ -56,22 +59,25 @@ pub(crate) fn no_process_of_a_command_outlives_its_lock(cluster: &mut Cluster) {
         assert_eq!(kv.wait().expect("the process exits").code(), code);
     }
     let (file, script) = script("left");
-    let command = format!("({script}) & while ! [ -e {} ]; do sleep 0.05; done; exit 5", file.display());
+    let command =
+        format!("({script}) & while ! [ -e {} ]; do sleep 0.05; done; exit 5", file.display());
     assert_eq!(cluster.kv(&["lock", "left", "--", "sh", "-c", &command], "").0, 5);
     assert!(!is_growing(&file), "the lock was released too early");
     assert_eq!(cluster.kv(&["lock", "left", "--", "sh", "-c", "kill -9 $$"], "").0, 128 + 9);
 }
 
-/// The next holder can start as soon as the lease could have expired, so every process must have exited by then. This
-/// must hold when no server responds, and also when `kv` itself is killed.
+/// The next holder can start as soon as the lease could have expired, so every process must have
+/// exited by then. This must hold when no server responds, and also when `kv` itself is killed.
 #[cfg(target_os = "linux")]
 pub(crate) fn commands_ignoring_sigterm_end_before_the_lease_expires(cluster: &mut Cluster) {
     let holders: Vec<_> = ["partitioned", "killed"]
         .into_iter()
         .map(|name| {
             let file = cluster.folder().join(name);
-            let script =
-                format!("trap '' TERM; while :; do echo x >> '{}'; sleep 0.05; done", file.display());
+            let script = format!(
+                "trap '' TERM; while :; do echo x >> '{}'; sleep 0.05; done",
+                file.display()
+            );
             let kv = cluster.start_kv(&["lock", name, "--ttl", "3", "--", "sh", "-c", &script]);
             wait_until("the command is running", || file.exists());
             (kv, file)
@@ -84,9 +90,14 @@ pub(crate) fn commands_ignoring_sigterm_end_before_the_lease_expires(cluster: &m
     signal(&holders[1].0, "KILL");
     for (mut kv, file) in holders {
         wait_until("the command has exited", || !is_growing(&file));
-        let last_write = fs::metadata(&file).and_then(|file| file.modified()).expect("the file exists");
+        let last_write =
+            fs::metadata(&file).and_then(|file| file.modified()).expect("the file exists");
         let overrun = last_write.duration_since(lost_at).unwrap_or_default();
-        assert!(overrun < Duration::from_millis(2700), "{}: ran for {overrun:?} of 3 s", file.display());
+        assert!(
+            overrun < Duration::from_millis(2700),
+            "{}: ran for {overrun:?} of 3 s",
+            file.display()
+        );
         kv.wait().expect("the process exits");
     }
 }
@@ -106,7 +117,9 @@ pub(crate) fn nothing_outlives_a_killed_process_group(cluster: &mut Cluster) {
 }
 
 #[cfg(target_os = "linux")]
-pub(crate) fn a_command_starts_only_after_its_guard_has_left_the_process_group(cluster: &mut Cluster) {
+pub(crate) fn a_command_starts_only_after_its_guard_has_left_the_process_group(
+    cluster: &mut Cluster,
+) {
     // Uses only builtins, to read the guard's session ID as early as possible.
     let script = "read -r pid _ _ _ _ session _ < /proc/$PPID/stat; echo $((session - pid))";
     for _ in 0..20 {
@@ -135,21 +148,28 @@ pub(crate) fn locks_are_mutually_exclusive(cluster: &mut Cluster) {
     let file = cluster.folder().join("count");
     fs::write(&file, "0").expect("the file is written");
     // If two clients are in the critical section at the same time, an increment is lost.
-    let increment_script = format!("n=$(cat {0}); sleep 0.05; echo $((n + 1)) > {0}", file.display());
+    let increment_script =
+        format!("n=$(cat {0}); sleep 0.05; echo $((n + 1)) > {0}", file.display());
     std::thread::scope(|scope| {
         for _ in 0..4 {
             scope.spawn(|| {
-                (0..3).for_each(|_| drop(cluster.ok(&["lock", "count", "sh", "-c", &increment_script])))
+                (0..3).for_each(|_| {
+                    drop(cluster.ok(&["lock", "count", "sh", "-c", &increment_script]))
+                })
             });
         }
     });
     assert_eq!(fs::read_to_string(&file).expect("the file exists").trim(), "12");
     assert_eq!(cluster.kv(&["lock", "count", "sh", "-c", "exit 7"], "").0, 7);
-    assert_eq!(cluster.kv(&["elect", "scheduler"], ""), negative_result("no leader for \"scheduler\""));
+    assert_eq!(
+        cluster.kv(&["elect", "scheduler"], ""),
+        negative_result("no leader for \"scheduler\"")
+    );
 }
 
 pub(crate) fn losing_a_lock_or_leadership_ends_the_command(cluster: &mut Cluster) {
-    for arguments in [&["elect", "boss", "me"][..], &["lock", "boss"], &["lock", "boss", "--", "sleep", "60"]]
+    for arguments in
+        [&["elect", "boss", "me"][..], &["lock", "boss"], &["lock", "boss", "--", "sleep", "60"]]
     {
         let kv = cluster.start_kv(arguments);
         wait_until("the lock is held", || cluster.ok(&["lease", "list"]).lines().count() == 1);
@@ -173,7 +193,10 @@ pub(crate) fn waiter_fails_if_removed_from_the_queue(cluster: &mut Cluster) {
     let mut holder = cluster.start_kv(&["lock", "job"]);
     let list_queue = || {
         let keys = cluster.ok(&["list", "job/", "--json"]);
-        keys.split('"').filter(|text| text.starts_with("job/")).map(str::to_owned).collect::<Vec<_>>()
+        keys.split('"')
+            .filter(|text| text.starts_with("job/"))
+            .map(str::to_owned)
+            .collect::<Vec<_>>()
     };
     wait_until("the lock is held", || list_queue().len() == 1);
     let first_key = list_queue().remove(0);
@@ -182,7 +205,8 @@ pub(crate) fn waiter_fails_if_removed_from_the_queue(cluster: &mut Cluster) {
     {
         let waiter = cluster.start_kv(arguments);
         wait_until("the waiter is in the queue", || list_queue().len() == 2);
-        let key = list_queue().into_iter().find(|key| *key != first_key).expect("there are two keys");
+        let key =
+            list_queue().into_iter().find(|key| *key != first_key).expect("there are two keys");
         // A key with the same name is at the end of the queue.
         signal(&waiter, "STOP");
         cluster.ok(&["delete", &key]);
@@ -209,21 +233,34 @@ pub(crate) fn lock_timeout_differs_from_cluster_failure(cluster: &mut Cluster) {
         (&["elect", "boss", "you", "--timeout", "1ms"], "the leadership of \"boss\"", "boss/"),
         (&["lock", "boss", "--timeout", "1s", "--", "true"], "the lock \"boss\"", "boss/"),
         (&["elect", "boss", "you", "--timeout", "5s"], "the leadership of \"boss\"", "boss/"),
-        (&["lock", "backup", "--timeout", "1s", "--", "true"], "the lock \"backup\"", "backup/last\""),
+        (
+            &["lock", "backup", "--timeout", "1s", "--", "true"],
+            "the lock \"backup\"",
+            "backup/last\"",
+        ),
     ] {
         let (code, _, stderr) = cluster.kv(arguments, "");
-        assert!(code == 1 && stderr.contains(&format!("{subject} is still held")), "{arguments:?}: {stderr}");
+        assert!(
+            code == 1 && stderr.contains(&format!("{subject} is still held")),
+            "{arguments:?}: {stderr}"
+        );
         let waiting_message =
             format!("waiting for {subject}; the next client ahead in the queue has key \"{key}");
         let waited = arguments.iter().any(|time| ["1s", "5s"].contains(time));
-        assert!(!waited || stderr.matches(&waiting_message).count() == 1, "{arguments:?}: {stderr}");
+        assert!(
+            !waited || stderr.matches(&waiting_message).count() == 1,
+            "{arguments:?}: {stderr}"
+        );
     }
     assert_eq!(
         cluster.ok(&["lease", "list"]).lines().count(),
         1,
         "waiting clients did not revoke their leases"
     );
-    assert_eq!(cluster.kv(&["lock", "free", "--timeout", "0s", "--", "sh", "-c", "exit 7"], "").0, 7);
+    assert_eq!(
+        cluster.kv(&["lock", "free", "--timeout", "0s", "--", "sh", "-c", "exit 7"], "").0,
+        7
+    );
     holder.kill().expect("the holder is running");
     holder.wait().expect("the process exits");
 }

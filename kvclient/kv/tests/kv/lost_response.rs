@@ -11,8 +11,8 @@ use std::thread;
 /// The connections whose responses were dropped, or `None` once responses pass through again.
 type StalledConnections = Arc<Mutex<Option<Vec<TcpStream>>>>;
 
-/// Starts a proxy in front of a server and returns the proxy's address. The proxy drops responses to requests that
-/// contain `marker`.
+/// Starts a proxy in front of a server and returns the proxy's address. The proxy drops responses
+/// to requests that contain `marker`.
 fn start_lossy_proxy(server: &str, marker: &'static str, stalled: &StalledConnections) -> String {
     let socket = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = socket.local_addr().expect("the socket is bound").to_string();
@@ -48,7 +48,8 @@ fn clone(stream: &TcpStream) -> TcpStream {
     stream.try_clone().expect("a file descriptor is available")
 }
 
-/// Copies bytes while both sides are connected. `should_forward` inspects them first and may drop them.
+/// Copies bytes while both sides are connected. `should_forward` inspects them first and may drop
+/// them.
 fn relay(mut from: TcpStream, mut to: TcpStream, mut should_forward: impl FnMut(&[u8]) -> bool) {
     let mut bytes = vec![0; 1 << 16];
     while let Ok(count @ 1..) = from.read(&mut bytes) {
@@ -62,8 +63,11 @@ fn relay(mut from: TcpStream, mut to: TcpStream, mut should_forward: impl FnMut(
 
 pub(crate) fn retried_import_does_not_undo_newer_writes(cluster: &mut Cluster) {
     let stalled: StalledConnections = Arc::new(Mutex::new(Some(Vec::new())));
-    let servers: Vec<String> =
-        cluster.members.values().map(|server| start_lossy_proxy(server, "imported", &stalled)).collect();
+    let servers: Vec<String> = cluster
+        .members
+        .values()
+        .map(|server| start_lossy_proxy(server, "imported", &stalled))
+        .collect();
     let servers = servers.join(",");
     thread::scope(|scope| {
         let options = ["import", "-", "--timeout", "60s", "--servers", &servers];
@@ -100,7 +104,9 @@ fn wait_for_first_server(cluster: &Cluster) -> &str {
 
 pub(crate) fn a_write_needs_one_response_after_the_handshake(cluster: &mut Cluster) {
     let first = wait_for_first_server(cluster);
-    for write in [&["put", "k", "b"][..], &["append", "k", "c"], &["cas", "k", "bc", "d"], &["delete", "k"]] {
+    for write in
+        [&["put", "k", "b"][..], &["append", "k", "c"], &["cas", "k", "bc", "d"], &["delete", "k"]]
+    {
         let socket = TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = socket.local_addr().expect("the socket is bound").to_string();
         let server = TcpStream::connect(first).expect("the server is listening");
@@ -126,8 +132,9 @@ pub(crate) fn a_single_write_is_retried_on_another_member_and_applied_once(clust
         let stalled: StalledConnections = Arc::new(Mutex::new(Some(Vec::new())));
         let proxy = start_lossy_proxy(first, "+once", &stalled);
         thread::scope(|scope| {
-            let writer =
-                scope.spawn(|| cluster.ok(&[write, &["--timeout", "60s", "--servers", &proxy]].concat()));
+            let writer = scope.spawn(|| {
+                cluster.ok(&[write, &["--timeout", "60s", "--servers", &proxy]].concat())
+            });
             while cluster.ok(&["get", "k"]) != expected_value {
                 assert!(
                     !writer.is_finished() || cluster.ok(&["get", "k"]) == expected_value,
@@ -135,9 +142,13 @@ pub(crate) fn a_single_write_is_retried_on_another_member_and_applied_once(clust
                 );
             }
             cluster.ok(&["put", "k", "newer"]);
-            // The proxy keeps dropping responses, so only a member that it does not front can confirm the write.
-            let connections =
-                stalled.lock().expect("no thread has panicked").replace(Vec::new()).unwrap_or_default();
+            // The proxy keeps dropping responses, so only a member that it does not front can
+            // confirm the write.
+            let connections = stalled
+                .lock()
+                .expect("no thread has panicked")
+                .replace(Vec::new())
+                .unwrap_or_default();
             assert!(!connections.is_empty(), "no response was dropped");
             connections.iter().for_each(|stream| drop(stream.shutdown(Shutdown::Both)));
         });

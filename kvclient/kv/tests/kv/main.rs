@@ -1,4 +1,5 @@
-//! Runs the `kv` command against real servers in this process. Each test here is a list of checks that share a cluster.
+//! Runs the `kv` command against real servers in this process. Each test here is a list of checks
+//! that share a cluster.
 
 mod backup;
 #[cfg(unix)]
@@ -23,7 +24,8 @@ use command::{Kv, start_three_servers};
 use kv_testing::Cluster;
 use std::fs;
 
-/// Runs checks one after the other. Each finds three ready servers without keys or leases, and `below` empty.
+/// Runs checks one after the other. Each finds three ready servers without keys or leases, and
+/// `below` empty.
 fn run_on_shared_cluster(mut cluster: Cluster, checks: &[fn(&mut Cluster)]) {
     checks[0](&mut cluster);
     for check in &checks[1..] {
@@ -33,7 +35,9 @@ fn run_on_shared_cluster(mut cluster: Cluster, checks: &[fn(&mut Cluster)]) {
             }
         }
         cluster.wait_until_ready();
-        for lease in cluster.ok(&["lease", "list"]).lines().filter_map(|line| line.split('\t').next()) {
+        for lease in
+            cluster.ok(&["lease", "list"]).lines().filter_map(|line| line.split('\t').next())
+        {
             // This fails if the lease has just expired.
             cluster.kv(&["lease", "revoke", lease], "");
         }

@@ -17,17 +17,19 @@ pub(crate) fn servers_are_restarted_one_at_a_time(cluster: &mut Cluster) {
     let (code, out, error) = thread::scope(|scope| {
         let kv = scope.spawn(|| run(&folder, &command, ""));
         wait_until("the restart has finished", || {
-            for server in
-                (1..=3).filter(|server| fs::remove_file(folder.join(format!("s{server}@127.0.0.1"))).is_ok())
-            {
+            for server in (1..=3).filter(|server| {
+                fs::remove_file(folder.join(format!("s{server}@127.0.0.1"))).is_ok()
+            }) {
                 cluster.stop(server);
                 // Gives `kv` time to make the mistake.
                 sleep(Duration::from_millis(300));
                 let requests = folder.read_dir().expect("the directory exists").count();
                 assert_eq!(requests, 0, "the next restart began too early");
                 cluster.start_node(server);
-                order
-                    .push(format!("restarted s{server}, which runs version {}\n", env!("CARGO_PKG_VERSION")));
+                order.push(format!(
+                    "restarted s{server}, which runs version {}\n",
+                    env!("CARGO_PKG_VERSION")
+                ));
             }
             kv.is_finished()
         });

@@ -9,7 +9,8 @@ use std::fs;
 
 /// Gives a server its own copy of the CA in `below/old`, as a join token does.
 fn with_authority_key(settings: &mut Settings) {
-    let subfolder = settings.data.ancestors().nth(2).expect("the cluster's directory").join("below");
+    let subfolder =
+        settings.data.ancestors().nth(2).expect("the cluster's directory").join("below");
     let old = subfolder.join("old");
     let server_folder = subfolder.join(settings.me.to_string());
     let holder = |name: &str, server| Holder { name: name.to_owned(), server, hosts: Vec::new() };
@@ -46,7 +47,12 @@ fn rotation_neither_waits_for_nor_locks_out_down_servers() {
     let mut cluster = start_three_servers(with_authority_key);
     assert_output(&cluster, "--tls old put a 1", 0, "");
     assert_output(&cluster, "--tls old cluster token", 0, "kvjoin");
-    assert_output(&cluster, "--tls s1 cluster rotate-ca --finish", 2, "Run `kv cluster rotate-ca` first");
+    assert_output(
+        &cluster,
+        "--tls s1 cluster rotate-ca --finish",
+        2,
+        "Run `kv cluster rotate-ca` first",
+    );
     cluster.stop(3);
     assert_output(
         &cluster,
@@ -59,7 +65,9 @@ fn rotation_neither_waits_for_nor_locks_out_down_servers() {
     cluster.start_node(3);
     // Until the others have reconnected, the command rightly reports s3 as not responding.
     wait_until("the rotation reaches s3", || {
-        cluster.ok(&["--tls", "s1", "cluster", "rotate-ca"]).contains("both CAs are trusted on s1, s2, s3")
+        cluster
+            .ok(&["--tls", "s1", "cluster", "rotate-ca"])
+            .contains("both CAs are trusted on s1, s2, s3")
     });
     assert_output(&cluster, "--tls old status", 0, "the CA is being replaced");
     assert_output(&cluster, "--tls old cluster rotate-ca --finish", 2, "you would be locked out");
@@ -74,7 +82,12 @@ fn rotation_neither_waits_for_nor_locks_out_down_servers() {
     );
     let subfolder = cluster.folder().join("below");
     fs::copy(subfolder.join("s1/ca.pem"), subfolder.join("old/ca.pem")).expect("the file exists");
-    assert_output(&cluster, "--tls old --timeout 1s get a", 3, "the server rejected the client certificate");
+    assert_output(
+        &cluster,
+        "--tls old --timeout 1s get a",
+        3,
+        "the server rejected the client certificate",
+    );
     cluster.start_node(3);
     let read_authority =
         |server: &str| fs::read(subfolder.join(server).join("ca.pem")).expect("the file exists");
@@ -88,7 +101,12 @@ fn rotation_neither_waits_for_nor_locks_out_down_servers() {
     cluster.start_node_with(2, |settings| settings.authority_key = None);
     cluster.wait_until_ready();
     let before = read_authority("s3");
-    assert_output(&cluster, "--tls s3 cluster rotate-ca", 2, "on s2: it does not have the CA's key");
+    assert_output(
+        &cluster,
+        "--tls s3 cluster rotate-ca",
+        2,
+        "on s2: it does not have the CA's key",
+    );
     assert_eq!(read_authority("s3"), before);
     let s2_address = cluster.address(2).to_string();
     let output = cluster.ok(&["--tls", "s3", "--servers", &s2_address, "cluster", "leave", "s3"]);

@@ -1,4 +1,5 @@
-//! What `kv status` and `kv cluster` report when servers stop, lose their disks or change their addresses.
+//! What `kv status` and `kv cluster` report when servers stop, lose their disks or change their
+//! addresses.
 
 use crate::command::Kv;
 use kv_testing::{Cluster, wait_for, wait_until};
@@ -9,14 +10,19 @@ use std::fs;
 fn healthy_status(cluster: &Cluster) -> String {
     wait_for("the status shows that all servers are available", || {
         let status = cluster.kv(&["status"], "").1;
-        status.ends_with("The cluster accepts writes and tolerates 1 server failure.\n").then_some(status)
+        status
+            .ends_with("The cluster accepts writes and tolerates 1 server failure.\n")
+            .then_some(status)
     })
 }
 
 pub(crate) fn leadership_is_transferred_on_request_and_before_shutdown(cluster: &mut Cluster) {
     cluster.ok(&["put", "k", "v"]);
     for server in ["s1", "s2", "s3"] {
-        assert_eq!(cluster.ok(&["cluster", "transfer", server]), format!("{server} is now the leader\n"));
+        assert_eq!(
+            cluster.ok(&["cluster", "transfer", server]),
+            format!("{server} is now the leader\n")
+        );
     }
     let terms_of = |cluster: &Cluster| [1, 2].map(|server| cluster.status(server).term);
     let before = terms_of(cluster);
@@ -33,12 +39,15 @@ pub(crate) fn status_shows_failed_servers_and_remaining_tolerance(cluster: &mut 
     cluster.ok(&["put", "k", "w"]);
     let status = cluster.ok(&["status"]);
     assert!(status.contains("\ns1      no response from 127.0.0.1:"), "{status}");
-    assert!(status.ends_with("accepts writes but cannot tolerate another server failure.\n"), "{status}");
+    assert!(
+        status.ends_with("accepts writes but cannot tolerate another server failure.\n"),
+        "{status}"
+    );
     cluster.stop(2);
     let (code, _, stderr) = cluster.kv(&["status"], "");
     assert_eq!(code, 3);
-    let expected = "is not accepting writes: 1 of 3 servers are available, but it needs 2, including a leader. \
-        Start s1, s2 ";
+    let expected = "is not accepting writes: 1 of 3 servers are available, but it needs 2, \
+                    including a leader. Start s1, s2 ";
     assert!(stderr.contains(expected) && stderr.contains("`kvserver recover`"), "{stderr}");
     assert_eq!(cluster.ok(&["get", "k", "--consistency", "stale"]), "w\n");
     // A single server may be missing writes, so its export never replaces an existing file.
@@ -64,7 +73,10 @@ pub(crate) fn member_with_a_duplicate_address_is_not_ready(cluster: &mut Cluster
     wait_until("s2 is back", || cluster.kv(&["status"], "").0 == 0);
     let status = cluster.ok(&["status"]);
     let row = status.lines().find(|row| row.starts_with("s3")).expect("s3 is a member");
-    assert!(row.contains("no response") && row.contains("is s2") && !row.contains("yes"), "{status}");
+    assert!(
+        row.contains("no response") && row.contains("is s2") && !row.contains("yes"),
+        "{status}"
+    );
     cluster.stop(2);
 }
 

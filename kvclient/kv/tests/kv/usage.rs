@@ -10,7 +10,8 @@ fn missing_cluster_fails_immediately() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let free = free_addresses(1).expect("a port")[0];
     fs::create_dir(folder.path().join("kv-data")).expect("a temporary directory");
-    fs::write(folder.path().join("kv-data/servers"), free.to_string()).expect("the file is written");
+    fs::write(folder.path().join("kv-data/servers"), free.to_string())
+        .expect("the file is written");
     let (code, _, stderr) = run(folder.path(), &["get", "k"], "");
     assert_eq!(code, 3);
     assert!(stderr.starts_with("error: no cluster is running here. Start one with `"), "{stderr}");
@@ -27,9 +28,13 @@ fn usage_errors_are_reported_before_connecting() {
         assert_eq!(code, 2, "{stderr}");
         stderr
     };
-    assert_eq!(stderr_of(&["put", "", "v", "--servers", &address]), "error: the key must not be empty\n");
+    assert_eq!(
+        stderr_of(&["put", "", "v", "--servers", &address]),
+        "error: the key must not be empty\n"
+    );
     assert_eq!(
         stderr_of(&["get", "k", "--servers", "localhost"]),
-        "error: invalid server address `localhost`; expected host and port, for example 127.0.0.1:7001\n"
+        "error: invalid server address `localhost`; expected host and port, for example \
+         127.0.0.1:7001\n"
     );
 }

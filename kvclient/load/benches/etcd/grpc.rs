@@ -1,8 +1,8 @@
-//! A store accessed through the etcd protocol: Put, Range and Txn over gRPC. It uses HTTP/2 directly, so that the
-//! client has as little overhead as our native client.
+//! A store accessed through the etcd protocol: Put, Range and Txn over gRPC. It uses HTTP/2
+//! directly, so that the client has as little overhead as our native client.
 //!
-//! A gRPC call is a POST request whose body is a message with a five-byte prefix. The `grpc-status` trailer carries the
-//! result.
+//! A gRPC call is a POST request whose body is a message with a five-byte prefix. The `grpc-status`
+//! trailer carries the result.
 
 use crate::proto;
 use h2::client::SendRequest;
@@ -64,8 +64,10 @@ impl Store for Etcd {
 
     async fn connect(&self, clients: Range<usize>) -> anyhow::Result<Vec<EtcdClient>> {
         let connections = || {
-            let connection_to =
-                |server: &String| LazyConnection { server: server.clone(), sender: Mutex::default() };
+            let connection_to = |server: &String| LazyConnection {
+                server: server.clone(),
+                sender: Mutex::default(),
+            };
             Rc::new(self.servers.iter().map(connection_to).collect::<Vec<_>>())
         };
         let mut etcd_clients: Vec<EtcdClient> = Vec::new();
@@ -78,9 +80,17 @@ impl Store for Etcd {
             let at = number % self.servers.len();
             let style = self.style;
             let timeout = self.timeout;
-            let client =
-                EtcdClient { connections, server_index: at, style, timeout, token: self.token.clone() };
-            client.sender().await.map_err(|error| anyhow::anyhow!("cannot connect to a server: {error}"))?;
+            let client = EtcdClient {
+                connections,
+                server_index: at,
+                style,
+                timeout,
+                token: self.token.clone(),
+            };
+            client
+                .sender()
+                .await
+                .map_err(|error| anyhow::anyhow!("cannot connect to a server: {error}"))?;
             etcd_clients.push(client);
         }
         Ok(etcd_clients)
@@ -126,7 +136,8 @@ impl EtcdClient {
         let answer = timeout(limit, exchange(sender, self.request(method), message)).await;
         let answer = answer.unwrap_or_else(|_| Err(OperationError::unknown("request timed out")));
         if answer.is_err() {
-            *self.connections[self.server_index % self.connections.len()].sender.lock().await = None;
+            *self.connections[self.server_index % self.connections.len()].sender.lock().await =
+                None;
             self.server_index += 1;
         }
         answer
@@ -135,7 +146,8 @@ impl EtcdClient {
     /// Builds the request headers for a call.
     pub(crate) fn request(&self, method: &str) -> Request<()> {
         let request = Request::builder().method(Method::POST).uri(format!("http://etcd/{method}"));
-        let mut request = request.header("content-type", "application/grpc").header("te", "trailers");
+        let mut request =
+            request.header("content-type", "application/grpc").header("te", "trailers");
         if let Some(token) = &self.token {
             request = request.header("token", token);
         }
@@ -205,7 +217,10 @@ fn transaction(key: &[u8], value: &[u8]) -> Vec<u8> {
     let mut compare = encode_embedded(&[(3, key)]);
     proto::put_uint(&mut compare, 1, NOT_EQUAL);
     proto::put_uint(&mut compare, 4, 1 << 40);
-    message(&[(1, &compare), (2, &encode_embedded(&[(2, &encode_embedded(&[(1, key), (2, value)]))]))])
+    message(&[
+        (1, &compare),
+        (2, &encode_embedded(&[(2, &encode_embedded(&[(1, key), (2, value)]))])),
+    ])
 }
 
 impl Client for EtcdClient {
@@ -227,9 +242,10 @@ impl Client for EtcdClient {
             KvCall::Get { key } => {
                 let message = match (self.style, key.rsplit_once('/')) {
                     // The character after `/` is `0`.
-                    (RequestStyle::Folder, Some((folder, _))) => {
-                        message(&[(1, format!("{folder}/").as_bytes()), (2, format!("{folder}0").as_bytes())])
-                    }
+                    (RequestStyle::Folder, Some((folder, _))) => message(&[
+                        (1, format!("{folder}/").as_bytes()),
+                        (2, format!("{folder}0").as_bytes()),
+                    ]),
                     _ => message(&[(1, key.as_bytes())]),
                 };
                 let answer = self.call("etcdserverpb.KV/Range", message).await?;
@@ -237,9 +253,9 @@ impl Client for EtcdClient {
                 let value = range.and_then(|pair| proto::bytes(pair, 5)).unwrap_or_default();
                 Ok(KvOutcome::Value { value: String::from_utf8_lossy(value).into_owned() })
             }
-            other => {
-                Err(OperationError::refused(format!("operation not supported by this benchmark: {other}")))
-            }
+            other => Err(OperationError::refused(format!(
+                "operation not supported by this benchmark: {other}"
+            ))),
         }
     }
 }

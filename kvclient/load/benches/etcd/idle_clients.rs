@@ -1,4 +1,5 @@
-//! Many idle clients: watchers of one key, and services that renew their registration every few seconds.
+//! Many idle clients: watchers of one key, and services that renew their registration every few
+//! seconds.
 
 use crate::sides::{RaftlabCluster, Side};
 use anyhow::{Context, bail};
@@ -27,10 +28,12 @@ const CLIENTS_PER_CONNECTION: usize = 50;
 /// The server resources consumed by these clients.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct IdleClientCost {
-    /// The maximum time from the start of a put until the last watcher has received the event, in milliseconds.
+    /// The maximum time from the start of a put until the last watcher has received the event, in
+    /// milliseconds.
     #[serde(rename = "heard_ms")]
     pub(crate) delivery_ms: f64,
-    /// CPU time of all servers per second while the services renew their leases and the watchers wait.
+    /// CPU time of all servers per second while the services renew their leases and the watchers
+    /// wait.
     #[serde(rename = "processors")]
     pub(crate) cpu_usage: Option<f64>,
     /// The highest memory usage of any server during this period.
@@ -50,7 +53,8 @@ fn put(key: &str, lease: LeaseId) -> Command {
 }
 
 async fn execute(cluster: &Cluster, command: Command) -> anyhow::Result<()> {
-    let request = async |node: &kv_cluster::NodeClient| node.execute(context(), command.clone()).await;
+    let request =
+        async |node: &kv_cluster::NodeClient| node.execute(context(), command.clone()).await;
     let answer = cluster.send_once(Instant::now() + Duration::from_secs(10), request).await;
     Ok(answer?.map(drop)?)
 }
@@ -60,7 +64,8 @@ async fn watch(cluster: Rc<Cluster>, index: usize, received: Rc<Cell<usize>>, no
     let nodes = cluster.nodes();
     let mut from = None;
     loop {
-        let request = nodes[index % nodes.len()].1.events(context(), Keys::One("crowd".into()), from, 4_000);
+        let request =
+            nodes[index % nodes.len()].1.events(context(), Keys::One("crowd".into()), from, 4_000);
         let Ok(Ok(Ok(events))) = request.await else { continue };
         from = Some(events.next);
         received.set(received.get() + events.events.len());
@@ -78,8 +83,12 @@ async fn serve(cluster: Rc<Cluster>, number: u32, ready: Rc<Cell<u32>>) -> anyho
     let mut next_renewal = Instant::now() + RENEWAL_INTERVAL * (number % 1_000) / 1_000;
     loop {
         sleep_until(next_renewal).await;
-        let remaining = cluster.request(async |node| node.renew(context(), vec![lease]).await).await;
-        if !matches!(remaining.as_ref().map(|remaining| remaining.as_deref()), Ok(Ok([LEASE_TTL_SECONDS]))) {
+        let remaining =
+            cluster.request(async |node| node.renew(context(), vec![lease]).await).await;
+        if !matches!(
+            remaining.as_ref().map(|remaining| remaining.as_deref()),
+            Ok(Ok([LEASE_TTL_SECONDS]))
+        ) {
             bail!("service {number} failed to renew its lease: {remaining:?}");
         }
         next_renewal += RENEWAL_INTERVAL;
@@ -125,7 +134,8 @@ async fn measure(raftlab: &mut RaftlabCluster) -> anyhow::Result<IdleClientCost>
         }
         delivery_ms = delivery_ms.max(start.elapsed().as_secs_f64() * 1e3);
     }
-    let count_services = Read { only_count: true, ..Read::of(Keys::with_prefix(b"services/crowd/")) };
+    let count_services =
+        Read { only_count: true, ..Read::of(Keys::with_prefix(b"services/crowd/")) };
     let request = async |node: &kv_cluster::NodeClient| {
         node.find(context(), count_services.clone(), Consistency::Strong).await
     };

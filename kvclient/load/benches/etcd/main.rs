@@ -1,13 +1,14 @@
-//! Compares this project's servers with etcd: throughput, latency, the effect of a leader failure, and the cost of a
-//! million keys.
+//! Compares this project's servers with etcd: throughput, latency, the effect of a leader failure,
+//! and the cost of a million keys.
 //!
-//! Run `cargo bench -p kv-load --features etcd`. After the build, it takes about a quarter of an hour, or under a minute
-//! with `-- --quick`.
+//! Run `cargo bench -p kv-load --features etcd`. After the build, it takes about a quarter of an
+//! hour, or under a minute with `-- --quick`.
 //!
-//! Both sides run three processes on this machine, one side at a time, and write to the same disk. The client program
-//! is also the same: a few threads that use the servers round-robin. Both sides are measured over the etcd protocol,
-//! and this project's servers are also measured over their own protocols. Each round starts fresh servers, and the
-//! results are medians over all rounds, because other programs can skew a single round.
+//! Both sides run three processes on this machine, one side at a time, and write to the same disk.
+//! The client program is also the same: a few threads that use the servers round-robin. Both sides
+//! are measured over the etcd protocol, and this project's servers are also measured over their own
+//! protocols. Each round starts fresh servers, and the results are medians over all rounds, because
+//! other programs can skew a single round.
 
 mod grpc;
 mod idle_clients;
@@ -25,7 +26,8 @@ use clap::Parser;
 use idle_clients::{IdleClientCost, measure_idle_clients};
 use kv_load::Workload;
 use measurements::{
-    Failover, LargeStoreCost, ReplacementLatency, failover, measure_large_store, measure_replacement,
+    Failover, LargeStoreCost, ReplacementLatency, failover, measure_large_store,
+    measure_replacement,
 };
 use serde::Serialize;
 use sides::{EtcdCluster, RaftlabCluster, Side};
@@ -53,10 +55,12 @@ struct Options {
     /// Measure only this project's servers.
     #[arg(long)]
     alone: bool,
-    /// Measure only the rows whose name contains this text, for example `gets, 64`. Can be repeated.
+    /// Measure only the rows whose name contains this text, for example `gets, 64`. Can be
+    /// repeated.
     #[arg(long, value_name = "TEXT")]
     only: Vec<String>,
-    /// Enable authentication on this project's servers, and let their clients log in as an ordinary user.
+    /// Enable authentication on this project's servers, and let their clients log in as an ordinary
+    /// user.
     #[arg(long, requires = "alone")]
     auth: bool,
     /// Write the results as JSON.
@@ -137,9 +141,9 @@ fn compare(options: &Options) -> anyhow::Result<()> {
     let etcd_program = if options.alone || options.crowd { None } else { EtcdCluster::program() };
     if etcd_program.is_none() && !options.alone && !options.crowd {
         println!(
-            "etcd was not found, so only this project's servers will be measured. To compare, install it (Debian: \
-             apt install etcd-server; others: github.com/etcd-io/etcd/releases), or set ETCD to the path of the \
-             binary.\n"
+            "etcd was not found, so only this project's servers will be measured. To compare, \
+             install it (Debian: apt install etcd-server; others: \
+             github.com/etcd-io/etcd/releases), or set ETCD to the path of the binary.\n"
         );
     }
     println!("System load before: {}\n", table::machine_load());
@@ -169,11 +173,12 @@ fn compare(options: &Options) -> anyhow::Result<()> {
             measure_idle_clients(&mut RaftlabCluster::start(&raftlab_program, folder)?)
         })?);
     }
-    let keys = options.keys.unwrap_or(if options.quick || options.crowd || !options.measures_failures() {
-        0
-    } else {
-        1_000_000
-    });
+    let keys =
+        options.keys.unwrap_or(if options.quick || options.crowd || !options.measures_failures() {
+            0
+        } else {
+            1_000_000
+        });
     if keys > 0 {
         eprintln!("{keys} keys");
         raftlab.large_store = Some(with_temp_dir(options, |folder| {
@@ -195,15 +200,22 @@ fn compare(options: &Options) -> anyhow::Result<()> {
 }
 
 /// Runs `work` with a temporary directory.
-fn with_temp_dir<T>(options: &Options, work: impl FnOnce(&Path) -> anyhow::Result<T>) -> anyhow::Result<T> {
+fn with_temp_dir<T>(
+    options: &Options,
+    work: impl FnOnce(&Path) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
     let folder = tempfile::tempdir_in(&options.data);
-    let folder =
-        folder.with_context(|| format!("cannot create a directory in {}", options.data.display()))?;
+    let folder = folder
+        .with_context(|| format!("cannot create a directory in {}", options.data.display()))?;
     work(folder.path())
 }
 
 /// Runs one round against one side.
-fn measure<S: Side>(program: &Path, options: &Options, results: &mut Results) -> anyhow::Result<()> {
+fn measure<S: Side>(
+    program: &Path,
+    options: &Options,
+    results: &mut Results,
+) -> anyhow::Result<()> {
     let duration = Duration::from_millis(if options.quick { 1_000 } else { 3_000 });
     let client_counts: &[usize] = if options.quick { &[1, 64] } else { &[1, 16, 64, 256] };
     with_temp_dir(options, |folder| {
@@ -217,7 +229,11 @@ fn measure<S: Side>(program: &Path, options: &Options, results: &mut Results) ->
         let mut cases = Vec::new();
         for task in [Task::Put, Task::Get] {
             for &clients in client_counts {
-                cases.extend(S::PROTOCOLS.iter().map(|&protocol| BenchCase { protocol, task, clients }));
+                cases.extend(S::PROTOCOLS.iter().map(|&protocol| BenchCase {
+                    protocol,
+                    task,
+                    clients,
+                }));
             }
         }
         let other_tasks = [(Task::Transaction, 64), (Task::Range, 16), (Task::Watch, 1_000)];
@@ -227,7 +243,8 @@ fn measure<S: Side>(program: &Path, options: &Options, results: &mut Results) ->
             clients,
         }));
         cases.retain(|case| {
-            options.only.is_empty() || options.only.iter().any(|text| table::name(case).contains(text))
+            options.only.is_empty()
+                || options.only.iter().any(|text| table::name(case).contains(text))
         });
         // The load generator cannot log in over HTTP.
         cases.retain(|case| !options.auth || case.protocol != Protocol::Http);

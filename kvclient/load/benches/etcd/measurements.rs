@@ -30,7 +30,8 @@ pub(crate) fn failover<S: Side>(side: &mut S, folder: &Path) -> anyhow::Result<F
     let path = folder.join(format!("{}-history.jsonl", S::NAME));
     let plan = Plan {
         clients: 64,
-        // Slow enough to check the history quickly, and fast enough to detect when the servers are available again.
+        // Slow enough to check the history quickly, and fast enough to detect when the servers are
+        // available again.
         rate: Some(4_000.0),
         length: Length::Time(Duration::from_secs(6)),
         work: Workload {
@@ -76,10 +77,16 @@ pub(crate) fn measure_replacement(
 ) -> anyhow::Result<ReplacementLatency> {
     let mut measure_max_latency = |replace_leader: bool| {
         let leader = raftlab.leader()?;
-        let victim =
-            if replace_leader { leader } else { (0..3).find(|at| *at != leader).unwrap_or_default() };
-        let work =
-            Workload { prefix: "replaced/".to_owned(), value_bytes: VALUE_BYTES, ..Workload::default() };
+        let victim = if replace_leader {
+            leader
+        } else {
+            (0..3).find(|at| *at != leader).unwrap_or_default()
+        };
+        let work = Workload {
+            prefix: "replaced/".to_owned(),
+            value_bytes: VALUE_BYTES,
+            ..Workload::default()
+        };
         let length = Length::Time(Duration::from_secs(4));
         let rate = Some(4_000.0);
         let plan = Plan { clients: 64, rate, length, work, ..Plan::default() };
@@ -93,7 +100,10 @@ pub(crate) fn measure_replacement(
         }
         Ok(report.latency.max_ms)
     };
-    Ok(ReplacementLatency { follower_ms: measure_max_latency(false)?, leader_ms: measure_max_latency(true)? })
+    Ok(ReplacementLatency {
+        follower_ms: measure_max_latency(false)?,
+        leader_ms: measure_max_latency(true)?,
+    })
 }
 
 /// The cost of storing a large number of keys.
@@ -111,7 +121,10 @@ pub(crate) struct LargeStoreCost {
 }
 
 /// Writes many keys, then kills and restarts all servers.
-pub(crate) fn measure_large_store(side: &mut impl Side, keys: u64) -> anyhow::Result<LargeStoreCost> {
+pub(crate) fn measure_large_store(
+    side: &mut impl Side,
+    keys: u64,
+) -> anyhow::Result<LargeStoreCost> {
     let seconds = write_each(&side.store(), "many/", keys)?;
     let megabytes = side.servers().memory_mb();
     side.servers().stop();

@@ -22,7 +22,10 @@ pub(crate) struct Servers {
 
 impl Servers {
     /// Starts one server for each given command line.
-    pub(crate) fn start(commands: Vec<(PathBuf, Vec<String>)>, folder: &Path) -> io::Result<Servers> {
+    pub(crate) fn start(
+        commands: Vec<(PathBuf, Vec<String>)>,
+        folder: &Path,
+    ) -> io::Result<Servers> {
         let mut servers = Servers { commands, running: Vec::new(), folder: folder.to_owned() };
         servers.start_all()?;
         Ok(servers)
@@ -63,7 +66,8 @@ impl Servers {
         self.running.clear();
     }
 
-    /// Stops servers that were started with `--until-stdin-closes`. Those that take too long are killed.
+    /// Stops servers that were started with `--until-stdin-closes`. Those that take too long are
+    /// killed.
     pub(crate) fn shut_down(&mut self) {
         self.running.iter_mut().for_each(Process::close_stdin);
         let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
@@ -84,21 +88,22 @@ impl Servers {
         Some(format!("server {number} exited: {}", last_lines.join("\n")))
     }
 
-    /// Returns the total CPU time of all servers in seconds, or `None` if the system does not report it.
+    /// Returns the total CPU time of all servers in seconds, or `None` if the system does not
+    /// report it.
     pub(crate) fn cpu_seconds(&self) -> Option<f64> {
         let mut ticks = 0;
         for server in &self.running {
             let stat = fs::read_to_string(format!("/proc/{}/stat", server.id())).ok()?;
-            // The program name in parentheses may contain spaces. Fields 14 and 15 are in ticks, 100 per second on
-            // Linux.
+            // The program name in parentheses may contain spaces. Fields 14 and 15 are in ticks,
+            // 100 per second on Linux.
             let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
             ticks += fields.get(11)?.parse::<u64>().ok()? + fields.get(12)?.parse::<u64>().ok()?;
         }
         Some(ticks as f64 / 100.0)
     }
 
-    /// Returns the highest memory usage of any server in megabytes: resident size with and without file-backed pages.
-    /// Returns `None` if the system does not report it.
+    /// Returns the highest memory usage of any server in megabytes: resident size with and without
+    /// file-backed pages. Returns `None` if the system does not report it.
     pub(crate) fn memory_mb(&self) -> Option<(f64, f64)> {
         let memory_of = |server: &Process| {
             let status = fs::read_to_string(format!("/proc/{}/status", server.id())).ok()?;

@@ -1,6 +1,7 @@
 //! The subset of Protocol Buffers that the etcd messages require.
 //!
-//! A message is a list of fields, each with a number, a type and a value. Unknown fields are skipped.
+//! A message is a list of fields, each with a number, a type and a value. Unknown fields are
+//! skipped.
 
 /// Appends a bytes field. An empty value is the default, so it is omitted.
 pub(crate) fn put_bytes(out: &mut Vec<u8>, field: u8, value: &[u8]) {

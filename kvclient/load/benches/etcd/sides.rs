@@ -1,8 +1,10 @@
-//! The two sides of the comparison: a cluster of this project's servers, and an etcd cluster. Both run three processes
-//! on this machine, store their data in the same directory, and sync every write to disk.
+//! The two sides of the comparison: a cluster of this project's servers, and an etcd cluster. Both
+//! run three processes on this machine, store their data in the same directory, and sync every
+//! write to disk.
 //!
-//! etcd runs with its defaults, except for two settings that keep it running: the storage quota is 8 GB instead of 2
-//! GB, and slow requests are not logged. This project's servers run with their defaults.
+//! etcd runs with its defaults, except for two settings that keep it running: the storage quota is
+//! 8 GB instead of 2 GB, and slow requests are not logged. This project's servers run with their
+//! defaults.
 
 use crate::grpc::{Etcd, RequestStyle, message};
 use crate::processes::{SERVER_COUNT, Servers};
@@ -31,7 +33,8 @@ use std::time::{Duration, Instant};
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for an operation.
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// All clients share one connection to each server, as in etcd's own client. This is faster for both sides.
+/// All clients share one connection to each server, as in etcd's own client. This is faster for
+/// both sides.
 const CLIENTS_PER_CONNECTION: usize = usize::MAX / 8;
 /// The command that starts one of this project's servers.
 const RUN_ARGS: [&str; 2] = ["run", "--until-stdin-closes"];
@@ -45,7 +48,8 @@ pub(crate) trait Side {
     /// The supported protocols.
     const PROTOCOLS: &'static [Protocol];
 
-    /// Starts the servers from `program`, with their data in `folder`, and waits until they are ready.
+    /// Starts the servers from `program`, with their data in `folder`, and waits until they are
+    /// ready.
     fn start(program: &Path, folder: &Path) -> anyhow::Result<Self>
     where
         Self: Sized;
@@ -66,7 +70,12 @@ pub(crate) trait Side {
 /// Writes a key as soon as the cluster accepts writes.
 pub(crate) fn wait_for_first_write(side: &mut impl Side) -> anyhow::Result<()> {
     let deadline = Instant::now() + STARTUP_TIMEOUT;
-    let plan = Plan { clients: 1, length: Length::Operations(1), work: write_workload(), ..Plan::default() };
+    let plan = Plan {
+        clients: 1,
+        length: Length::Operations(1),
+        work: write_workload(),
+        ..Plan::default()
+    };
     loop {
         let reason = match run(&side.store(), &plan, |_| {}) {
             Ok(report) if report.operations == 1 => return Ok(()),
@@ -122,8 +131,8 @@ pub(crate) struct RaftlabCluster {
 }
 
 impl RaftlabCluster {
-    /// Returns the path of `kvserver`: the value of `KVSERVER` if it is set, otherwise a fresh build with the profile
-    /// of the packaged releases.
+    /// Returns the path of `kvserver`: the value of `KVSERVER` if it is set, otherwise a fresh
+    /// build with the profile of the packaged releases.
     pub(crate) fn program() -> anyhow::Result<PathBuf> {
         if let Some(program) = env::var_os("KVSERVER") {
             return Ok(program.into());
@@ -146,7 +155,12 @@ impl RaftlabCluster {
     }
 
     /// Starts a server that replaces another one, and waits until the change is complete.
-    pub(crate) fn replace(&mut self, program: &Path, folder: &Path, replaced: usize) -> anyhow::Result<()> {
+    pub(crate) fn replace(
+        &mut self,
+        program: &Path,
+        folder: &Path,
+        replaced: usize,
+    ) -> anyhow::Result<()> {
         let id = format!("s{}", self.peers.len() + 1);
         let at = allocate_addresses(1)?.remove(0);
         let node = format!("{id}={at}");
@@ -173,8 +187,9 @@ impl RaftlabCluster {
             });
             // The server may not be listening yet.
             if let Ok(status) = result? {
-                let is_member =
-                    |name: &str| status.members.iter().any(|member| member.server.to_string() == name);
+                let is_member = |name: &str| {
+                    status.members.iter().any(|member| member.server.to_string() == name)
+                };
                 if is_member(&id) && !is_member(&replaced) {
                     return Ok(());
                 }
@@ -186,7 +201,8 @@ impl RaftlabCluster {
 }
 
 impl Drop for RaftlabCluster {
-    /// A server that was built for profile-guided optimisation writes its profile only if it exits normally.
+    /// A server that was built for profile-guided optimisation writes its profile only if it exits
+    /// normally.
     fn drop(&mut self) {
         self.servers.shut_down();
     }
@@ -203,7 +219,8 @@ impl Side for RaftlabCluster {
         let http = peers.split_off(SERVER_COUNT);
         let mut settings = "cluster:\n  nodes:\n".to_owned();
         for (number, (peer, http)) in (1..).zip(peers.iter().zip(&http)) {
-            settings += &format!("    - {{id: s{number}, address: \"{peer}\", http: \"{http}\"}}\n");
+            settings +=
+                &format!("    - {{id: s{number}, address: \"{peer}\", http: \"{http}\"}}\n");
         }
         let data = folder.display().to_string().replace('\'', "''");
         settings += &format!("storage:\n  data: '{data}'\n");
@@ -216,8 +233,10 @@ impl Side for RaftlabCluster {
             let options = ["--config", &file, "--id", &id, "--etcd-listen", etcd];
             (program.to_owned(), [arguments(&RUN_ARGS), arguments(&options)].concat())
         };
-        let servers =
-            with_startup_context(Servers::start((1..=SERVER_COUNT).map(command_for).collect(), folder))?;
+        let servers = with_startup_context(Servers::start(
+            (1..=SERVER_COUNT).map(command_for).collect(),
+            folder,
+        ))?;
         let mut raftlab = RaftlabCluster { servers, peers, http, etcd, token: None };
         wait_for_first_write(&mut raftlab)?;
         Ok(raftlab)
@@ -228,18 +247,28 @@ impl Side for RaftlabCluster {
         let password = || Secret("secret".to_owned());
         let mut requests = vec![AuthRequest::Change(AuthChange::AddRole { role: name() })];
         // The workload's keys match the last of several permissions.
-        for keys in
-            ["a", "b", "c", "d"].map(|key| Keys::One(key.into())).into_iter().chain([Keys::From("e".into())])
+        for keys in ["a", "b", "c", "d"]
+            .map(|key| Keys::One(key.into()))
+            .into_iter()
+            .chain([Keys::From("e".into())])
         {
             let permission = Permission { access: Access::ReadWrite, keys };
-            requests.push(AuthRequest::Change(AuthChange::GrantPermission { role: name(), permission }));
+            requests.push(AuthRequest::Change(AuthChange::GrantPermission {
+                role: name(),
+                permission,
+            }));
         }
         for user in [ROOT.to_owned(), name()] {
             requests.push(AuthRequest::AddUser(user.clone(), Some(password())));
-            requests.push(AuthRequest::Change(AuthChange::GrantRole { user: user.clone(), role: user }));
+            requests.push(AuthRequest::Change(AuthChange::GrantRole {
+                user: user.clone(),
+                role: user,
+            }));
         }
-        let options =
-            Options { credentials: Some(Credentials::Password(name(), password())), ..Options::default() };
+        let options = Options {
+            credentials: Some(Credentials::Password(name(), password())),
+            ..Options::default()
+        };
         let configure = async {
             let cluster = Cluster::new(self.peers.clone(), options);
             for request in requests.into_iter().chain([AuthRequest::Enable, AuthRequest::Login]) {
@@ -269,7 +298,10 @@ impl Side for RaftlabCluster {
     fn speed(&mut self, case: BenchCase, time: Duration) -> anyhow::Result<Speed> {
         match case.protocol {
             Protocol::Etcd => {
-                let token = self.token.as_ref().map(|token| token.0.parse().expect("a token is ASCII text"));
+                let token = self
+                    .token
+                    .as_ref()
+                    .map(|token| token.0.parse().expect("a token is ASCII text"));
                 etcd_speed(Etcd { token, ..etcd(&self.etcd) }, &self.servers, case, time)
             }
             Protocol::Own => speed(&self.store(), &self.servers, case, time),
@@ -310,8 +342,9 @@ impl EtcdCluster {
     pub(crate) fn program() -> Option<PathBuf> {
         let from_env = env::var_os("ETCD").map(PathBuf::from);
         let path = env::var_os("PATH").unwrap_or_default();
-        let find_in_path =
-            || env::split_paths(&path).map(|folder| folder.join("etcd")).find(|file| file.is_file());
+        let find_in_path = || {
+            env::split_paths(&path).map(|folder| folder.join("etcd")).find(|file| file.is_file())
+        };
         from_env.or_else(find_in_path)
     }
 }
@@ -345,8 +378,10 @@ impl Side for EtcdCluster {
             ];
             (program.to_owned(), arguments(options.as_flattened()))
         };
-        let servers =
-            with_startup_context(Servers::start((0..SERVER_COUNT).map(command_for).collect(), folder))?;
+        let servers = with_startup_context(Servers::start(
+            (0..SERVER_COUNT).map(command_for).collect(),
+            folder,
+        ))?;
         let mut etcd = EtcdCluster { servers, clients };
         wait_for_first_write(&mut etcd)?;
         Ok(etcd)
@@ -371,7 +406,8 @@ impl Side for EtcdCluster {
             let status = client.call("etcdserverpb.Maintenance/Status", message(&[])).await;
             let status = status.map_err(|error| anyhow!(error.kind))?;
             let status = status.get(5..).unwrap_or_default();
-            // Field 4 is the leader's ID. Field 1 is the header, whose field 2 is the ID of the responding server.
+            // Field 4 is the leader's ID. Field 1 is the header, whose field 2 is the ID of the
+            // responding server.
             let member_id = proto::bytes(status, 1).map_or(0, |header| proto::uint(header, 2));
             anyhow::Ok(member_id == proto::uint(status, 4))
         };

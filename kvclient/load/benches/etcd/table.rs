@@ -58,12 +58,13 @@ pub(crate) fn text(raftlab: &Results, etcd_results: Option<&Results>) -> String 
     }
     for (case, speeds) in &raftlab.speeds {
         // etcd is always measured with its own protocol.
-        let etcd_speeds =
-            etcd_results.and_then(|etcd| etcd.speeds.get(&BenchCase { protocol: Protocol::Etcd, ..*case }));
+        let etcd_speeds = etcd_results
+            .and_then(|etcd| etcd.speeds.get(&BenchCase { protocol: Protocol::Etcd, ..*case }));
         let rate = median(speeds, |speed| speed.per_second);
         let p99_ms = median(speeds, |speed| speed.p99_ms);
-        let etcd_medians = etcd_speeds
-            .map(|rounds| (median(rounds, |speed| speed.per_second), median(rounds, |speed| speed.p99_ms)));
+        let etcd_medians = etcd_speeds.map(|rounds| {
+            (median(rounds, |speed| speed.per_second), median(rounds, |speed| speed.p99_ms))
+        });
         let show = |number: Option<f64>, digits: usize| {
             number.map_or_else(String::new, |number| format!("{number:.digits$}"))
         };
@@ -101,12 +102,13 @@ pub(crate) fn text(raftlab: &Results, etcd_results: Option<&Results>) -> String 
 fn write_other_results(text: &mut String, name: &str, results: &Results) -> std::fmt::Result {
     writeln!(text, "\n{name}")?;
     if let Some(idle_clients) = &results.idle_clients {
-        let used =
-            idle_clients.cpu_usage.map_or("unknown".to_owned(), |used| format!("{:.0} %", used * 100.0));
+        let used = idle_clients
+            .cpu_usage
+            .map_or("unknown".to_owned(), |used| format!("{:.0} %", used * 100.0));
         writeln!(
             text,
-            "  10,000 services renewing every 3 s, and 1,000 watchers on one key: {used} of a CPU across all \
-                 servers; memory {}; maximum time for a put to reach all watchers: {:.0} ms",
+            "  10,000 services renewing every 3 s, and 1,000 watchers on one key: {used} of a CPU \
+             across all servers; memory {}; maximum time for a put to reach all watchers: {:.0} ms",
             format_memory(idle_clients.megabytes),
             idle_clients.delivery_ms
         )?;
@@ -122,7 +124,8 @@ fn write_other_results(text: &mut String, name: &str, results: &Results) -> std:
         verdicts.join(", ")
     )?;
     if !results.replacements.is_empty() {
-        let median_of = |field: fn(&ReplacementLatency) -> f64| median(&results.replacements, field);
+        let median_of =
+            |field: fn(&ReplacementLatency) -> f64| median(&results.replacements, field);
         writeln!(
             text,
             "  server replaced: maximum latency {:.0} ms for a follower, {:.0} ms for the leader",
@@ -133,8 +136,8 @@ fn write_other_results(text: &mut String, name: &str, results: &Results) -> std:
     if let Some(large_store) = &results.large_store {
         writeln!(
             text,
-            "  {} keys: written in {:.0} s; memory {}\n  all servers killed: {:.0} ms from restart to \
-                 the first write; memory {}",
+            "  {} keys: written in {:.0} s; memory {}\n  all servers killed: {:.0} ms from restart \
+             to the first write; memory {}",
             large_store.keys,
             large_store.seconds,
             format_memory(large_store.megabytes),
@@ -191,7 +194,6 @@ pub(crate) fn json(raftlab: &Results, etcd: Option<&Results>) -> String {
             "crowd": results.idle_clients,
         })
     };
-    let report =
-        json!({ "load": machine_load(), "raftlab": side_json(raftlab), "etcd": etcd.map(side_json) });
+    let report = json!({ "load": machine_load(), "raftlab": side_json(raftlab), "etcd": etcd.map(side_json) });
     format!("{report:#}\n")
 }

@@ -44,7 +44,8 @@ pub(crate) fn speed(
 ) -> anyhow::Result<Speed> {
     let clients = case.clients;
     let kind = if matches!(case.task, Task::Get | Task::Range) { Kind::Get } else { Kind::Put };
-    let mut work = Workload { mix: Mix::only(kind), value_bytes: VALUE_BYTES, ..Workload::default() };
+    let mut work =
+        Workload { mix: Mix::only(kind), value_bytes: VALUE_BYTES, ..Workload::default() };
     if case.task == Task::Range {
         work.prefix = RANGE_PREFIX.to_owned();
     }
@@ -55,9 +56,18 @@ pub(crate) fn speed(
     let report = run(store, &plan, |_| {})?;
     // Include the warm-up operations.
     let operations = report.operations as f64 * 1.2;
-    let cpu_us = servers.cpu_seconds().zip(before).map(|(after, before)| (after - before) * 1e6 / operations);
+    let cpu_us = servers
+        .cpu_seconds()
+        .zip(before)
+        .map(|(after, before)| (after - before) * 1e6 / operations);
     let Report { per_second, latency, failed, .. } = report;
-    Ok(Speed { per_second, p50_ms: latency.p50_ms, p99_ms: latency.p99_ms, failed, servers_us: cpu_us })
+    Ok(Speed {
+        per_second,
+        p50_ms: latency.p50_ms,
+        p99_ms: latency.p99_ms,
+        failed,
+        servers_us: cpu_us,
+    })
 }
 
 /// Writes `keys` distinct keys, once each. Returns the elapsed time in seconds.
@@ -65,8 +75,14 @@ pub(crate) fn write_each(store: &impl Store, prefix: &str, keys: u64) -> anyhow:
     let mix = Mix::only(Kind::Put);
     let distribution = KeyDistribution::Each;
     let prefix = prefix.to_owned();
-    let work =
-        Workload { mix, choice: distribution, prefix, keys, value_bytes: VALUE_BYTES, ..Workload::default() };
+    let work = Workload {
+        mix,
+        choice: distribution,
+        prefix,
+        keys,
+        value_bytes: VALUE_BYTES,
+        ..Workload::default()
+    };
     let plan = Plan { clients: 256, length: Length::Operations(keys), work, ..Plan::default() };
     let report = run(store, &plan, |_| {})?;
     if report.failed > 0 {

@@ -1,4 +1,5 @@
-//! Watchers on a single key, set up the way etcd's client does it: many per stream, and several streams per server.
+//! Watchers on a single key, set up the way etcd's client does it: many per stream, and several
+//! streams per server.
 
 use crate::grpc::{Etcd, Sender, encode_embedded, message};
 use crate::processes::Servers;
@@ -56,8 +57,8 @@ async fn watch(
     Ok(())
 }
 
-/// Puts the key repeatedly, waiting each time until all watchers have received the event. Counts the events, and
-/// measures the time from each put until the last watcher is notified.
+/// Puts the key repeatedly, waiting each time until all watchers have received the event. Counts
+/// the events, and measures the time from each put until the last watcher is notified.
 pub(crate) async fn watchers(
     store: Etcd,
     servers: &Servers,
@@ -70,7 +71,11 @@ pub(crate) async fn watchers(
     let store = Etcd { share: 1, ..store };
     for client in store.connect(0..watchers / WATCHERS_PER_STREAM).await? {
         let sender = client.sender().await?;
-        streams.spawn_local(watch(sender, client.request("etcdserverpb.Watch/Watch"), received.clone()));
+        streams.spawn_local(watch(
+            sender,
+            client.request("etcdserverpb.Watch/Watch"),
+            received.clone(),
+        ));
     }
     let has_reached = |count: &Cell<usize>, expected| count.get() >= expected;
     let max_wait = Duration::from_secs(20);
@@ -79,7 +84,9 @@ pub(crate) async fn watchers(
             received.notify.notified().await;
         }
     };
-    timeout(max_wait, wait_for_creation).await.map_err(|_| anyhow!("some watchers were not created"))?;
+    timeout(max_wait, wait_for_creation)
+        .await
+        .map_err(|_| anyhow!("some watchers were not created"))?;
     let mut writer = store.connect(0..1).await?.pop().context("no client")?;
     let cpu_before = servers.cpu_seconds();
     let start = Instant::now();
@@ -88,7 +95,8 @@ pub(crate) async fn watchers(
     while start.elapsed() < time {
         let start = Instant::now();
         let expected = before + (latencies.len() + 1) * watchers;
-        let put = writer.operate(KvCall::Put { key: KEY.to_owned(), value: latencies.len().to_string() });
+        let put =
+            writer.operate(KvCall::Put { key: KEY.to_owned(), value: latencies.len().to_string() });
         put.await.map_err(|error| anyhow!(error.kind))?;
         let wait_for_events = async {
             while !has_reached(&received.events, expected) {

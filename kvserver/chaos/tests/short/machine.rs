@@ -13,7 +13,8 @@ pub(crate) fn partitioned_hosts_are_unreachable_until_the_fault_ends() {
     let host = |number| network.host(number).expect("a host");
     let address = network.servers[0];
     let _listener = host(0).run(|| TcpListener::bind(address)).expect("it has the port to itself");
-    let connect = || host(1).run(|| TcpStream::connect_timeout(&address, Duration::from_millis(500)));
+    let connect =
+        || host(1).run(|| TcpStream::connect_timeout(&address, Duration::from_millis(500)));
     connect().expect("the server is reachable");
     let cut = Conditions { cut: true, ..Conditions::default() };
     network.begin(1, vec![(0, 1)], cut).expect("rules can be set");

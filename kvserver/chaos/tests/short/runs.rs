@@ -12,10 +12,12 @@ use testkit::wait_until;
 
 const SERVERS: u8 = 3;
 
-/// Returns the path to the `kvserver` binary. `cargo test` builds it, but testing only this package does not.
+/// Returns the path to the `kvserver` binary. `cargo test` builds it, but testing only this package
+/// does not.
 fn kvserver() -> PathBuf {
     let test = env::current_exe().expect("this test has a path");
-    let program = test.parent().and_then(Path::parent).expect("it is in a build folder").join("kvserver");
+    let program =
+        test.parent().and_then(Path::parent).expect("it is in a build folder").join("kvserver");
     assert!(
         program.is_file(),
         "{} does not exist; build it with `cargo build -p raftlab-kvserver`",
@@ -50,16 +52,19 @@ fn run(seed: u64, time: Duration, faults: &[Kind]) {
         program: kvserver(),
         traced: true,
     };
-    let report = play(&plan, &AtomicBool::new(false), |_, _, _| {}).expect("the run can be performed");
+    let report =
+        play(&plan, &AtomicBool::new(false), |_, _, _| {}).expect("the run can be performed");
     let problem_of = |finding: &Finding| match finding {
         Finding::Passed { .. } => None,
-        // Limits in real time can be missed on a busy machine. Servers that never recover also fail the other checks.
+        // Limits in real time can be missed on a busy machine. Servers that never recover also fail
+        // the other checks.
         Finding::TimedOut { .. } => None,
         Finding::Inconclusive { message } => Some(format!("inconclusive: {message}")),
         Finding::Failed { message, proof } => Some(format!("{message}\n{proof}")),
     };
     let mut problems: Vec<String> = report.findings.iter().filter_map(problem_of).collect();
-    let omitted_kinds = faults.iter().filter(|kind| !report.faults.iter().any(|fault| fault.kind == **kind));
+    let omitted_kinds =
+        faults.iter().filter(|kind| !report.faults.iter().any(|fault| fault.kind == **kind));
     problems.extend(omitted_kinds.map(|kind| format!("the fault `{kind}` was not injected")));
     if !report.timings.iter().any(|(_, _, succeeded)| *succeeded) {
         problems.push("no operation succeeded".to_owned());
@@ -91,10 +96,11 @@ pub(crate) fn assert_survives(kind: Kind) {
 fn processes(folder: &Path, excluded: u32) -> Vec<String> {
     let folder_name = folder.to_string_lossy().into_owned();
     let entries = fs::read_dir("/proc").expect("processes can be listed").flatten();
-    let commands = entries.filter(|entry| entry.file_name() != *excluded.to_string()).filter_map(|entry| {
-        let command = fs::read(entry.path().join("cmdline")).ok()?;
-        Some(String::from_utf8_lossy(&command).replace('\0', " "))
-    });
+    let commands =
+        entries.filter(|entry| entry.file_name() != *excluded.to_string()).filter_map(|entry| {
+            let command = fs::read(entry.path().join("cmdline")).ok()?;
+            Some(String::from_utf8_lossy(&command).replace('\0', " "))
+        });
     commands.filter(|command| command.contains(&folder_name)).collect()
 }
 
@@ -113,8 +119,10 @@ pub(crate) fn no_server_outlives_a_run_that_is_stopped_or_killed() {
         wait_until("three servers are running", || processes(folder.path(), run.id()).len() == 3);
         // Wait long enough for one of the servers to be paused.
         thread::sleep(Duration::from_secs(3));
-        let status =
-            Command::new("kill").args([signal, &run.id().to_string()]).status().expect("`kill` is installed");
+        let status = Command::new("kill")
+            .args([signal, &run.id().to_string()])
+            .status()
+            .expect("`kill` is installed");
         assert!(status.success());
         let status = run.wait().expect("the run exits");
         if signal == "-INT" {
@@ -122,8 +130,7 @@ pub(crate) fn no_server_outlives_a_run_that_is_stopped_or_killed() {
             assert_eq!(
                 processes(folder.path(), 0),
                 Vec::<String>::new(),
-                "the run exited before its \
-                servers"
+                "the run exited before its servers"
             );
         }
         wait_until("no server is running", || processes(folder.path(), 0).is_empty());

@@ -1,4 +1,5 @@
-//! The metrics that etcd's dashboards and alerts use, under etcd's names. They are served only to etcd clients.
+//! The metrics that etcd's dashboards and alerts use, under etcd's names. They are served only to
+//! etcd clients.
 
 use crate::metrics::format::to_legacy_format;
 use kv_cluster::protocol::NodeStatus;
@@ -110,19 +111,43 @@ impl EtcdMetrics {
     }
 
     pub(super) fn record_round_trip(&self, server: Server, duration: Duration) {
-        self.round_trips.get_or_create(&member_labels("To", server)).observe(duration.as_secs_f64());
+        self.round_trips
+            .get_or_create(&member_labels("To", server))
+            .observe(duration.as_secs_f64());
     }
 
     /// Returns these metrics and the ones in `registry` as text.
-    pub(super) fn render(&self, mut registry: Registry, status: &NodeStatus, store: &Store) -> String {
-        let is_learner = status.members.iter().any(|member| member.server == status.server && !member.votes);
+    pub(super) fn render(
+        &self,
+        mut registry: Registry,
+        status: &NodeStatus,
+        store: &Store,
+    ) -> String {
+        let is_learner =
+            status.members.iter().any(|member| member.server == status.server && !member.votes);
         let revision = |revision: i64| revision.unsigned_abs();
         let gauges = [
-            ("server_has_leader", "Whether this server knows the leader", status.leader.is_some().into()),
-            ("server_is_leader", "Whether this server is the leader", (status.role == Role::Leader).into()),
+            (
+                "server_has_leader",
+                "Whether this server knows the leader",
+                status.leader.is_some().into(),
+            ),
+            (
+                "server_is_leader",
+                "Whether this server is the leader",
+                (status.role == Role::Leader).into(),
+            ),
             ("server_is_learner", "Whether this server is a learner", is_learner.into()),
-            ("server_proposals_committed_total", "Index of the last committed entry", status.commit_index),
-            ("server_proposals_applied_total", "Index of the last applied entry", status.applied_index),
+            (
+                "server_proposals_committed_total",
+                "Index of the last committed entry",
+                status.commit_index,
+            ),
+            (
+                "server_proposals_applied_total",
+                "Index of the last applied entry",
+                status.applied_index,
+            ),
             (
                 "server_proposals_pending",
                 "Entries not yet committed",
@@ -133,8 +158,16 @@ impl EtcdMetrics {
                 "Size of the data plus free disk space",
                 store.bytes() + status.disk.free_bytes,
             ),
-            ("mvcc_db_total_size_in_bytes", "Size of the data, including its history", store.bytes()),
-            ("mvcc_db_total_size_in_use_in_bytes", "Size of the data, including its history", store.bytes()),
+            (
+                "mvcc_db_total_size_in_bytes",
+                "Size of the data, including its history",
+                store.bytes(),
+            ),
+            (
+                "mvcc_db_total_size_in_use_in_bytes",
+                "Size of the data, including its history",
+                store.bytes(),
+            ),
             ("debugging_mvcc_keys_total", "Number of keys", store.count()),
             ("debugging_mvcc_current_revision", "Current revision", revision(store.revision())),
             (
@@ -157,28 +190,44 @@ impl EtcdMetrics {
                 "Writes that found no leader or have an unknown outcome",
                 &self.proposals_failed,
             ),
-            ("etcd_network_client_grpc_sent_bytes", "Bytes sent to etcd clients", &self.clients.sent),
+            (
+                "etcd_network_client_grpc_sent_bytes",
+                "Bytes sent to etcd clients",
+                &self.clients.sent,
+            ),
             (
                 "etcd_network_client_grpc_received_bytes",
                 "Bytes received from etcd clients",
                 &self.clients.received,
             ),
         ];
-        counters.into_iter().for_each(|(name, help, counter)| registry.register(name, help, counter.clone()));
+        counters
+            .into_iter()
+            .for_each(|(name, help, counter)| registry.register(name, help, counter.clone()));
         let families = [
             ("grpc_server_started", "Calls started", &self.calls_started),
             ("grpc_server_handled", "Calls completed", &self.calls_handled),
             ("etcd_network_peer_sent_bytes", "Bytes sent to other servers", &self.peer_sent),
-            ("etcd_network_peer_received_bytes", "Bytes received from other servers", &self.peer_received),
+            (
+                "etcd_network_peer_received_bytes",
+                "Bytes received from other servers",
+                &self.peer_received,
+            ),
             (
                 "etcd_network_peer_sent_failures",
                 "Failed attempts to reach other servers",
                 &self.peer_failures,
             ),
         ];
-        families.into_iter().for_each(|(name, help, family)| registry.register(name, help, family.clone()));
+        families
+            .into_iter()
+            .for_each(|(name, help, family)| registry.register(name, help, family.clone()));
         let help = "Round-trip time from the leader to another server";
-        registry.register("etcd_network_peer_round_trip_time_seconds", help, self.round_trips.clone());
+        registry.register(
+            "etcd_network_peer_round_trip_time_seconds",
+            help,
+            self.round_trips.clone(),
+        );
         let mut text = String::new();
         // Writing to a string cannot fail.
         let _ = encode(&mut text, &registry);

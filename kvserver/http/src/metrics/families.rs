@@ -156,22 +156,42 @@ impl Gauges {
             ("raft_state", "Role of the server: 0 follower, 1 candidate, 2 leader", &gauges.state),
             ("raft_is_leader", "Whether this server is the leader", &gauges.is_leader),
             ("raft_has_leader", "Whether this server knows the leader", &gauges.has_leader),
-            ("raft_ready", "Whether this server can serve requests that need a quorum", &gauges.ready),
+            (
+                "raft_ready",
+                "Whether this server can serve requests that need a quorum",
+                &gauges.ready,
+            ),
             ("raft_last_index", "Index of the last log entry", &gauges.last_index),
             ("raft_commit_index", "Highest log index known to be committed", &gauges.commit_index),
             ("raft_applied_index", "Index of the last applied log entry", &gauges.applied_index),
-            ("raft_snapshot_index", "Last log index covered by the latest snapshot", &gauges.snapshot_index),
-            ("raft_log_bytes", "Size in bytes of the log since the last snapshot", &gauges.log_bytes),
+            (
+                "raft_snapshot_index",
+                "Last log index covered by the latest snapshot",
+                &gauges.snapshot_index,
+            ),
+            (
+                "raft_log_bytes",
+                "Size in bytes of the log since the last snapshot",
+                &gauges.log_bytes,
+            ),
             ("kv_keys", "Number of keys in the store", &gauges.keys),
             ("kv_disk_free_bytes", "Free disk space in bytes", &gauges.free_bytes),
-            ("kv_disk_low", "Whether writes are rejected because the disk is nearly full", &gauges.disk_low),
+            (
+                "kv_disk_low",
+                "Whether writes are rejected because the disk is nearly full",
+                &gauges.disk_low,
+            ),
             ("process_resident_memory_bytes", "Resident memory size in bytes", &gauges.memory),
             ("kv_up_seconds", "Server uptime in seconds", &gauges.up_seconds),
         ];
         for (name, help, gauge) in definitions {
             registry.register(name, help, gauge.clone());
         }
-        registry.register("raft_peers_total", "Number of servers in the cluster", gauges.peers.clone());
+        registry.register(
+            "raft_peers_total",
+            "Number of servers in the cluster",
+            gauges.peers.clone(),
+        );
         let help = "Number of log entries after the latest snapshot";
         registry.register("raft_log_entries_total", help, gauges.entries.clone());
         // The library appends `_total`.
@@ -181,7 +201,11 @@ impl Gauges {
             gauges.commits.clone(),
         );
         let help = "Expiry time of the server certificate and the CA certificate";
-        registry.register("kv_certificate_expiry_timestamp_seconds", help, gauges.certificates.clone());
+        registry.register(
+            "kv_certificate_expiry_timestamp_seconds",
+            help,
+            gauges.certificates.clone(),
+        );
         registry.register(
             "kv_server_info",
             "Identity of the server and its cluster",

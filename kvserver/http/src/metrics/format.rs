@@ -1,7 +1,7 @@
 //! The two formats in which metrics can be requested.
 //!
-//! The library writes OpenMetrics. The older text format, which is read by people and many tools, differs in a few
-//! lines.
+//! The library writes OpenMetrics. The older text format, which is read by people and many tools,
+//! differs in a few lines.
 
 /// A metrics format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +21,8 @@ impl Format {
         }
     }
 
-    /// Returns the format preferred by an `Accept` header. The default is text, for people who use curl.
+    /// Returns the format preferred by an `Accept` header. The default is text, for people who use
+    /// curl.
     pub fn from_accept_header(accept: &str) -> Format {
         let weight = |media_type: &str| {
             let media_ranges = accept.split(',').map(|range| range.split(';').map(str::trim));
@@ -42,8 +43,8 @@ impl Format {
     }
 }
 
-/// Converts OpenMetrics to the older format, where the `TYPE` line contains a counter's full name and there is no end
-/// marker.
+/// Converts OpenMetrics to the older format, where the `TYPE` line contains a counter's full name
+/// and there is no end marker.
 pub(crate) fn to_legacy_format(text: &str) -> String {
     let mut legacy = String::with_capacity(text.len());
     let mut help = None;

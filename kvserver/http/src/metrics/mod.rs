@@ -1,9 +1,10 @@
 //! Prometheus metrics for a production server.
 //!
-//! Counters and durations are recorded as events occur. Values that are part of the server's status are read at scrape
-//! time.
+//! Counters and durations are recorded as events occur. Values that are part of the server's status
+//! are read at scrape time.
 //!
-//! Invariant: once released, a metric name keeps its meaning, because dashboards and alerts depend on it.
+//! Invariant: once released, a metric name keeps its meaning, because dashboards and alerts depend
+//! on it.
 
 mod etcd;
 mod families;
@@ -36,12 +37,13 @@ pub struct Metrics {
     applied: ByCommand,
     /// The metrics for etcd's dashboards.
     pub etcd: EtcdMetrics,
-    /// 1 while authentication is enabled. The listeners then accept clients without a certificate, who must log in.
+    /// 1 while authentication is enabled. The listeners then accept clients without a certificate,
+    /// who must log in.
     pub auth_enabled: Gauge,
     /// Elections started by this server.
     pub elections: Counter,
-    /// Number of servers that can fail, in any combination, before the cluster can no longer write. Only the leader
-    /// knows it.
+    /// Number of servers that can fail, in any combination, before the cluster can no longer write.
+    /// Only the leader knows it.
     pub failure_tolerance: Gauge,
     /// Leader changes seen by this server.
     pub leader_changes: Counter,
@@ -74,7 +76,8 @@ pub enum RequestOutcome {
     Unknown,
 }
 
-/// Creates a histogram that starts at 0.1 ms, because fast disks and networks take less than a millisecond.
+/// Creates a histogram that starts at 0.1 ms, because fast disks and networks take less than a
+/// millisecond.
 fn latency_histogram() -> Histogram {
     Histogram::new(exponential_buckets(0.000_1, 2.0, 16))
 }
@@ -110,7 +113,11 @@ impl Default for Metrics {
 impl Metrics {
     fn register(mut self) -> Self {
         let registry = &mut self.registry;
-        registry.register("kv_auth_enabled", "Whether authentication is enabled", self.auth_enabled.clone());
+        registry.register(
+            "kv_auth_enabled",
+            "Whether authentication is enabled",
+            self.auth_enabled.clone(),
+        );
         // The library appends `_total` to the names of counters.
         registry.register("raft_apply", "Commands applied, by kind", self.applied.clone());
         registry.register(
@@ -120,8 +127,8 @@ impl Metrics {
         );
         registry.register(
             "raft_failure_tolerance",
-            "Number of servers that can fail, in any combination, before the cluster can no longer write; 0 \
-             except on the leader",
+            "Number of servers that can fail, in any combination, before the cluster can no longer \
+             write; 0 except on the leader",
             self.failure_tolerance.clone(),
         );
         registry.register(
@@ -131,13 +138,21 @@ impl Metrics {
         );
         registry.register("raft_snapshot", "Snapshots taken", self.snapshots.clone());
         registry.register("raft_restore", "Snapshots restored", self.restores.clone());
-        registry.register("raft_apply_duration_seconds", "Time to apply a command", self.apply.clone());
+        registry.register(
+            "raft_apply_duration_seconds",
+            "Time to apply a command",
+            self.apply.clone(),
+        );
         registry.register(
             "raft_commit_duration_seconds",
             "Time from appending an entry to the leader's log until the leader applies it",
             self.commit.clone(),
         );
-        registry.register("raft_snapshot_duration_seconds", "Time to take a snapshot", self.snapshot.clone());
+        registry.register(
+            "raft_snapshot_duration_seconds",
+            "Time to take a snapshot",
+            self.snapshot.clone(),
+        );
         registry.register(
             "raft_fsync_duration_seconds",
             "Time to sync a batch of log entries to disk",
@@ -148,7 +163,11 @@ impl Metrics {
             "Round-trip time from the leader to another server, sampled",
             self.round_trips.clone(),
         );
-        registry.register("kv_requests", "Client requests, by kind and outcome", self.requests.clone());
+        registry.register(
+            "kv_requests",
+            "Client requests, by kind and outcome",
+            self.requests.clone(),
+        );
         let [read, write] = self.request.clone();
         registry.register("kv_read_duration_seconds", "Latency of client reads", read);
         registry.register("kv_write_duration_seconds", "Latency of client writes", write);
@@ -217,7 +236,11 @@ impl Metrics {
             self.fsync.clone(),
         );
         let help = "Time to apply a command to the store, which is in memory";
-        shared_registry.register("etcd_disk_backend_commit_duration_seconds", help, self.apply.clone());
+        shared_registry.register(
+            "etcd_disk_backend_commit_duration_seconds",
+            help,
+            self.apply.clone(),
+        );
         self.etcd.render(shared_registry, status, store) + &self.render_as(Format::Text, status)
     }
 

@@ -10,7 +10,8 @@ use testkit::{TIMEOUT, wait_until};
 /// The client sends nothing.
 const EMPTY_REQUEST: &str = "";
 const PARTIAL_HEADER: &str = "GET /kv/k HTTP/1.1\r\nho";
-const PARTIAL_BODY: &str = "PUT /kv/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 100\r\n\r\nhalf";
+const PARTIAL_BODY: &str =
+    "PUT /kv/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 100\r\n\r\nhalf";
 const COMPLETE_REQUEST: &str = "GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n";
 
 fn store(connections: usize) -> Store {
@@ -48,7 +49,8 @@ fn is_served(stream: &TcpStream) -> bool {
 fn connect_busy(store: &Store) -> TcpStream {
     let mut stream = connect(
         store,
-        "PUT /kv/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 100\r\nexpect: 100-continue\r\n\r\n",
+        "PUT /kv/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 100\r\nexpect: 100-continue\r\n\
+         \r\n",
     );
     // The server sends this when it starts to read the body.
     let mut response = [0; 25];
@@ -83,7 +85,9 @@ fn health_checks_work_with_clients_that_do_not_read() {
     assert_eq!(store.send("PUT", "/kv/k", &[], &"x".repeat(1_000_000)).status, 200);
     let requests = "GET /kv/k HTTP/1.1\r\nhost: localhost\r\n\r\n".repeat(20);
     let clients: Vec<_> = (0..100).map(|_| connect(&store, &requests)).collect();
-    wait_until("all slots are taken", || clients.iter().filter(|client| is_served(client)).count() >= 10);
+    wait_until("all slots are taken", || {
+        clients.iter().filter(|client| is_served(client)).count() >= 10
+    });
     assert_eq!(store.get("/livez").status, 200);
     assert_eq!(store.get("/readyz").status, 200);
     drop(clients);
@@ -127,5 +131,8 @@ fn requests_beyond_the_limit_wait() {
     queued.set_read_timeout(Some(TIMEOUT)).expect("the socket is valid");
     let mut response = String::new();
     queued.read_to_string(&mut response).expect("the server responds");
-    assert!(response.starts_with("HTTP/1.0 404") || response.starts_with("HTTP/1.1 404"), "{response}");
+    assert!(
+        response.starts_with("HTTP/1.0 404") || response.starts_with("HTTP/1.1 404"),
+        "{response}"
+    );
 }

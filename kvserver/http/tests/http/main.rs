@@ -45,7 +45,10 @@ fn a_body_is_json_or_a_raw_value() {
         assert_eq!(put.status, 200, "{}", put.body);
         store.get("/kv/k").json()["value"].as_str().expect("a value").to_owned()
     };
-    assert_eq!(round_trip("hello = world\n", "application/x-www-form-urlencoded"), "hello = world\n");
+    assert_eq!(
+        round_trip("hello = world\n", "application/x-www-form-urlencoded"),
+        "hello = world\n"
+    );
     assert_eq!(round_trip(r#"{"a":1}"#, "text/plain"), r#"{"a":1}"#);
     assert_eq!(round_trip("\u{feff}{\"value\":\"é\"}", "application/json"), "é");
     assert_eq!(round_trip(r#"{"append":"!"}"#, "application/json; charset=utf-8"), "é!");
@@ -60,7 +63,10 @@ fn conditional_writes_compare_the_current_value() {
     assert_eq!(store.send_form("PUT", "/kv/lock", r#"{"value":"me","if":null}"#).status, 200);
     let conflict = store.send_form("PUT", "/kv/lock", r#"{"value":"you","if":null}"#);
     assert_eq!(conflict.status, 409);
-    assert_eq!(conflict.json()["error"], "the key's current value does not match `if`; nothing was changed");
+    assert_eq!(
+        conflict.json()["error"],
+        "the key's current value does not match `if`; nothing was changed"
+    );
     assert_eq!(store.get("/kv/lock").json()["value"], "me");
 }
 
@@ -101,15 +107,22 @@ fn a_condition_is_never_ignored() {
 #[test]
 fn keys_can_be_arbitrary_text() {
     let store = Store::open();
-    for (path, key) in
-        [("a/b//c", "a/b//c"), ("a%2Fb%20c", "a/b c"), ("%C3%BC", "ü"), ("/x", "/x"), ("a+b", "a+b")]
-    {
+    for (path, key) in [
+        ("a/b//c", "a/b//c"),
+        ("a%2Fb%20c", "a/b c"),
+        ("%C3%BC", "ü"),
+        ("/x", "/x"),
+        ("a+b", "a+b"),
+    ] {
         assert_eq!(store.send_form("PUT", &format!("/kv/{path}"), key).status, 200, "{path}");
     }
     let page = store.get("/kv?prefix=a&limit=2").json();
     assert_eq!(page["keys"], json!({"a+b": "a+b", "a/b c": "a/b c"}));
     assert_eq!(page["more"], true);
-    assert_eq!(store.get("/kv/?prefix=a&after=a/b%20c").json()["keys"], json!({"a/b//c": "a/b//c"}));
+    assert_eq!(
+        store.get("/kv/?prefix=a&after=a/b%20c").json()["keys"],
+        json!({"a/b//c": "a/b//c"})
+    );
 }
 
 #[test]
@@ -126,16 +139,27 @@ fn keys_and_values_can_be_arbitrary_bytes() {
     let page = store.get("/kv?prefix=b&limit=1").json();
     assert_eq!((&page["keys"], &page["more"]), (&json!({"b/empty": ""}), &json!(true)));
     let next = store.get(page["next"].as_str().expect("there is another page")).json();
-    assert_eq!((&next["keys"], &next["more"], &next["next"]), (&json!({}), &json!(false), &Value::Null));
+    assert_eq!(
+        (&next["keys"], &next["more"], &next["next"]),
+        (&json!({}), &json!(false), &Value::Null)
+    );
     assert_eq!(next["others"][0]["keyBase64"], "Yv8=");
 
     let other = Store::open();
-    assert_eq!(other.send_form("POST", "/import", &store.get("/export").body).json()["imported"], 3);
+    assert_eq!(
+        other.send_form("POST", "/import", &store.get("/export").body).json()["imported"],
+        3
+    );
     for key in ["b%FF", "b/empty", "%00"].map(|key| format!("/kv/{key}?raw")) {
-        assert_eq!((other.get(&key).status, other.get(&key).bytes), (200, store.get(&key).bytes), "{key}");
+        assert_eq!(
+            (other.get(&key).status, other.get(&key).bytes),
+            (200, store.get(&key).bytes),
+            "{key}"
+        );
     }
 
-    // Binary values can also be compared and appended, and an empty value differs from a missing key.
+    // Binary values can also be compared and appended, and an empty value differs from a missing
+    // key.
     let write = |key: &str, body: &str| store.send_form("PUT", key, body).status;
     assert_eq!(write("/kv/b%FF", r#"{"valueBase64":"/w==","if":"AB"}"#), 409);
     assert_eq!(write("/kv/b%FF", r#"{"valueBase64":"/w==","ifBase64":"//5BQnRleHQ="}"#), 200);
@@ -170,10 +194,10 @@ fn errors_are_json_with_a_message() {
     };
     assert_eq!(
         error_of(store.send_form("PUT", "/kv/k", r#"{"valeu":"x"}"#), 400),
-        "expected {\"value\":\"new\"}, with \"if\":\"old\" to compare first, or {\"append\":\"more\"}: \
-         unknown field `valeu`, expected one of `value`, `valueBase64`, `append`, `appendBase64`, `if`, \
-         `ifBase64` at line 1 column 8; to store this text as the value, send it with Content-Type: \
-         text/plain"
+        "expected {\"value\":\"new\"}, with \"if\":\"old\" to compare first, or \
+         {\"append\":\"more\"}: unknown field `valeu`, expected one of `value`, `valueBase64`, \
+         `append`, `appendBase64`, `if`, `ifBase64` at line 1 column 8; to store this text as the \
+         value, send it with Content-Type: text/plain"
     );
     assert_eq!(
         error_of(store.send_form("PUT", "/kv/", ""), 405),
@@ -193,7 +217,9 @@ fn errors_are_json_with_a_message() {
         "/kv/k does not support PATCH. GET / lists the supported methods"
     );
     let large_value = "x".repeat(kv_cluster::protocol::MAX_REQUEST_BYTES);
-    assert!(error_of(store.send_form("PUT", "/kv/k", &large_value), 413).ends_with("Split the value"));
+    assert!(
+        error_of(store.send_form("PUT", "/kv/k", &large_value), 413).ends_with("Split the value")
+    );
 }
 
 #[test]
@@ -235,23 +261,34 @@ fn configured_host_names_are_accepted() {
     assert_eq!(status_with("sub.kv.example", "https://kv.example"), 421);
 }
 
-/// On Linux, every address in 127.0.0.0/8 is local, so this name can resolve to an address other than the socket's.
+/// On Linux, every address in 127.0.0.0/8 is local, so this name can resolve to an address other
+/// than the socket's.
 #[cfg(target_os = "linux")]
 #[test]
 fn server_listens_on_new_addresses_of_its_name() {
     let socket = TcpListener::bind("127.0.0.2:0").expect("a free port");
     let port = socket.local_addr().expect("the socket is bound").port();
-    let listen_address = ListenAddress { address: format!("localhost:{port}"), loopback_only: true };
+    let listen_address =
+        ListenAddress { address: format!("localhost:{port}"), loopback_only: true };
     let server = HttpServer::open_early(
         socket,
         ServerOptions { listen_address: Some(listen_address), ..ServerOptions::default() },
     )
     .expect("a thread");
-    testkit::wait_until("the server listens there", || TcpStream::connect(("127.0.0.1", port)).is_ok());
-    assert!(TcpStream::connect(("127.0.0.2", port)).is_ok(), "the first address is no longer served");
+    testkit::wait_until("the server listens there", || {
+        TcpStream::connect(("127.0.0.1", port)).is_ok()
+    });
+    assert!(
+        TcpStream::connect(("127.0.0.2", port)).is_ok(),
+        "the first address is no longer served"
+    );
     server.stop();
-    let external_address = ListenAddress { address: "192.0.2.1:80".to_owned(), loopback_only: true };
-    assert_eq!(external_address.resolve().map_err(|error| error.kind()), Err(ErrorKind::PermissionDenied));
+    let external_address =
+        ListenAddress { address: "192.0.2.1:80".to_owned(), loopback_only: true };
+    assert_eq!(
+        external_address.resolve().map_err(|error| error.kind()),
+        Err(ErrorKind::PermissionDenied)
+    );
 }
 
 #[test]
@@ -259,7 +296,8 @@ fn exports_can_be_imported_unchanged() {
     let store = Store::open();
     // More than one page, with every key appearing twice. The second value wins.
     let line = |n: usize, value: &str| json!({"key": format!("k{n}"), "value": value}).to_string();
-    let lines = (0..25_000).map(|n| line(n, "old")).chain((0..25_000).map(|n| line(n, "\u{1}new\"")));
+    let lines =
+        (0..25_000).map(|n| line(n, "old")).chain((0..25_000).map(|n| line(n, "\u{1}new\"")));
     let response = store.send_form("POST", "/import", &lines.collect::<Vec<_>>().join("\n"));
     assert_eq!((response.status, &response.json()["imported"]), (200, &json!(50_000)));
     let export = store.get("/export").body;
@@ -267,7 +305,8 @@ fn exports_can_be_imported_unchanged() {
     for _ in 0..2 {
         assert_eq!(other.send_form("POST", "/import", &export).json()["imported"], 25_000);
     }
-    let keys_of = |export: &str| serde_json::from_str::<Value>(export).expect("JSON")["keys"].clone();
+    let keys_of =
+        |export: &str| serde_json::from_str::<Value>(export).expect("JSON")["keys"].clone();
     assert_eq!(keys_of(&other.get("/export").body), keys_of(&export));
     assert_eq!(keys_of(&export)["k24999"], "\u{1}new\"");
     assert_eq!(store.get("/export?prefix=k123").body.lines().count(), 1 + 111 + 1);
@@ -297,7 +336,8 @@ fn a_server_without_a_leader_is_alive_but_not_ready() {
     assert_eq!(store.get("/cluster/leader").json()["http"], "127.0.0.1:8081");
     let metrics = store.get("/metrics").body;
     assert!(metrics.contains("\nraft_is_leader 0\n") && !metrics.contains("# EOF"), "{metrics}");
-    let open_metrics = store.send("GET", "/metrics", &[("accept", "application/openmetrics-text")], "");
+    let open_metrics =
+        store.send("GET", "/metrics", &[("accept", "application/openmetrics-text")], "");
     assert!(
         open_metrics
             .header("content-type")
@@ -310,7 +350,11 @@ fn a_server_without_a_leader_is_alive_but_not_ready() {
     assert_eq!(ready.status, 503);
     assert!(ready.body.starts_with("[-] leader: there is no leader"), "{}", ready.body);
     // A warning does not make the server unavailable.
-    assert!(ready.body.contains("[+] certificate: the certificate ends in 3 days"), "{}", ready.body);
+    assert!(
+        ready.body.contains("[+] certificate: the certificate ends in 3 days"),
+        "{}",
+        ready.body
+    );
     let put = store.send_form("PUT", "/kv/k", "x");
     assert_eq!((put.status, put.header("retry-after")), (503, Some("1")));
     assert_eq!(store.get("/cluster/leader").status, 503);
@@ -328,8 +372,11 @@ fn servers_join_leave_and_transfer_leadership() {
     let store = Store::open();
     let join_body = r#"{"node_id":"node4","address":"10.0.1.11:7000"}"#;
     assert_eq!(store.send_form("POST", "/cluster/join", join_body).json()["done"], true);
-    let pending =
-        store.send_form("POST", "/admin/nodes", r#"{"id":"5","address":"10.0.1.12:7000","instead_of":"s3"}"#);
+    let pending = store.send_form(
+        "POST",
+        "/admin/nodes",
+        r#"{"id":"5","address":"10.0.1.12:7000","instead_of":"s3"}"#,
+    );
     assert_eq!((pending.status, pending.json()["done"].as_bool()), (202, Some(false)));
     assert_eq!(store.send_form("DELETE", "/cluster/leave/s4", "").status, 200);
     assert_eq!(store.send_form("DELETE", "/cluster/leave/node-4", "").status, 200);
@@ -341,11 +388,17 @@ fn servers_join_leave_and_transfer_leadership() {
     );
     let unknown = store.send_form("DELETE", "/cluster/leave/s9", "");
     assert_eq!((unknown.status, &unknown.json()["success"]), (400, &false.into()));
-    assert_eq!(store.send_form("POST", "/cluster/transfer", r#"{"to":"s3"}"#).json()["leader"], "s3");
+    assert_eq!(
+        store.send_form("POST", "/cluster/transfer", r#"{"to":"s3"}"#).json()["leader"],
+        "s3"
+    );
     assert_eq!(store.send_form("POST", "/cluster/transfer", "").json()["leader"], "s2");
-    for body in
-        ["", r#"{"address":"10.0.1.11:7000"}"#, r#"{"node_id":"four"}"#, r#"{"node_id":"s4","port":1}"#]
-    {
+    for body in [
+        "",
+        r#"{"address":"10.0.1.11:7000"}"#,
+        r#"{"node_id":"four"}"#,
+        r#"{"node_id":"s4","port":1}"#,
+    ] {
         assert_eq!(store.send_form("POST", "/cluster/join", body).status, 400, "{body}");
     }
 }

@@ -86,25 +86,32 @@ fn accept_header_selects_the_format() {
 #[test]
 fn dashboard_and_alerts_use_existing_metrics() {
     let text = render_sample();
-    let existing: BTreeSet<&str> = text.lines().filter_map(|line| line.split(['{', ' ']).next()).collect();
+    let existing: BTreeSet<&str> =
+        text.lines().filter_map(|line| line.split(['{', ' ']).next()).collect();
     for file in [
         include_str!("../../../metrics/grafana/dashboard.json"),
         include_str!("../../../metrics/grafana/alerts.yaml"),
     ] {
-        let words = file.split(|character: char| !character.is_ascii_alphanumeric() && character != '_');
-        let referenced =
-            words.filter(|word| ["raft_", "kv_", "process_"].iter().any(|prefix| word.starts_with(prefix)));
+        let words =
+            file.split(|character: char| !character.is_ascii_alphanumeric() && character != '_');
+        let referenced = words.filter(|word| {
+            ["raft_", "kv_", "process_"].iter().any(|prefix| word.starts_with(prefix))
+        });
         let missing: BTreeSet<&str> = referenced.filter(|name| !existing.contains(name)).collect();
         assert!(missing.is_empty(), "these metrics do not exist: {missing:?}");
     }
-    serde_json::from_str::<serde_json::Value>(include_str!("../../../metrics/grafana/dashboard.json"))
-        .expect("the dashboard is valid JSON");
+    serde_json::from_str::<serde_json::Value>(include_str!(
+        "../../../metrics/grafana/dashboard.json"
+    ))
+    .expect("the dashboard is valid JSON");
 }
 
 #[test]
 fn leader_reports_the_lag_of_followers() {
     let text = render_sample();
-    for line in ["raft_replication_lag{peer=\"s2\"} 3", "raft_state 2", "raft_log_entries_total 6", "# EOF"] {
+    for line in
+        ["raft_replication_lag{peer=\"s2\"} 3", "raft_state 2", "raft_log_entries_total 6", "# EOF"]
+    {
         assert!(text.contains(line), "missing {line} in:\n{text}");
     }
 }

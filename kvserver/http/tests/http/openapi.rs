@@ -6,7 +6,8 @@ use serde_json::Value;
 /// Resolves a reference within the description.
 pub(crate) fn resolve<'a>(api: &'a Value, part: &'a Value) -> &'a Value {
     let Some(reference) = part["$ref"].as_str() else { return part };
-    api.pointer(reference.trim_start_matches('#')).unwrap_or_else(|| panic!("{reference} does not exist"))
+    api.pointer(reference.trim_start_matches('#'))
+        .unwrap_or_else(|| panic!("{reference} does not exist"))
 }
 
 /// Panics if a value does not match a schema.
@@ -21,7 +22,10 @@ fn check(api: &Value, schema: &Value, value: &Value, location: &str) {
         Value::Object(_) => "object",
     };
     let types = schema["type"].as_array().cloned().unwrap_or_else(|| vec![schema["type"].clone()]);
-    assert!(types.iter().any(|kind| kind == actual_type), "{location} is {value}, not one of {types:?}");
+    assert!(
+        types.iter().any(|kind| kind == actual_type),
+        "{location} is {value}, not one of {types:?}"
+    );
     if let Some(allowed) = schema["enum"].as_array() {
         assert!(allowed.contains(value), "unexpected value of {location}: {value}");
     }
@@ -76,7 +80,8 @@ fn openapi_examples_work() {
                 }
                 continue;
             }
-            let headers: &[_] = if body.is_empty() { &[] } else { &[("content-type", "application/json")] };
+            let headers: &[_] =
+                if body.is_empty() { &[] } else { &[("content-type", "application/json")] };
             let reply = store.send(&method.to_uppercase(), &url, headers, &body);
             assert!(reply.status < 300, "{method} {url}: {} {}", reply.status, reply.body);
             let description = &responses[reply.status.to_string()];
@@ -106,7 +111,10 @@ fn every_route_is_described() {
             .filter(|method| handlers.contains(&format!("{method}(")))
         {
             let is_described = api["paths"][&path].get(method).is_some();
-            assert!(is_described || undocumented_paths.contains(&&*path), "{method} {path} is not described");
+            assert!(
+                is_described || undocumented_paths.contains(&&*path),
+                "{method} {path} is not described"
+            );
             count += usize::from(is_described);
         }
     }

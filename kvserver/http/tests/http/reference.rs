@@ -1,4 +1,5 @@
-//! Generates the manual's references for the HTTP API and the metrics, and checks that they are current.
+//! Generates the manual's references for the HTTP API and the metrics, and checks that they are
+//! current.
 
 use crate::metrics::{sample_metrics, status};
 use crate::openapi::resolve;
@@ -41,7 +42,8 @@ fn describe_operation(api: &Value, operation: &Value) -> String {
         let values: String = values.map(|value| format!(" `{}`", text(value))).collect();
         let name = text(&parameter["name"]);
         let location = text(&parameter["in"]);
-        items += format!("- `{name}` ({location}){values} {}", text(&parameter["description"])).trim_end();
+        items += format!("- `{name}` ({location}){values} {}", text(&parameter["description"]))
+            .trim_end();
         items += "\n";
     }
     let body = &resolve(api, &operation["requestBody"])["content"]["application/json"];
@@ -59,7 +61,8 @@ fn describe_operation(api: &Value, operation: &Value) -> String {
 
 #[test]
 fn the_http_page_is_current() {
-    let api: Value = serde_json::from_str(include_str!("../../src/openapi.json")).expect("it is JSON");
+    let api: Value =
+        serde_json::from_str(include_str!("../../src/openapi.json")).expect("it is JSON");
     let paths: BTreeMap<_, _> = api["paths"].as_object().expect("there are paths").iter().collect();
     let mut page = HTTP_PAGE_INTRO.to_owned();
     for (path, operations) in paths {
@@ -72,7 +75,8 @@ fn the_http_page_is_current() {
             );
         }
     }
-    // Elsewhere in the manual, a code span that starts with a slash is a file, whose existence is checked.
+    // Elsewhere in the manual, a code span that starts with a slash is a file, whose existence is
+    // checked.
     let format_span = |(index, text): (usize, &str)| match index % 2 {
         0 => text.to_owned(),
         _ if text.starts_with('/') => format!("<code>{text}</code>"),
@@ -96,10 +100,13 @@ fn the_metrics_page_is_current() {
         let mut lines = family.lines();
         let (name, help) = lines.next().and_then(|line| line.split_once(' ')).expect("a HELP line");
         let kind = lines.next().and_then(|line| line.rsplit(' ').next()).expect("a TYPE line");
-        let labels = lines.flat_map(|line| line.split(['{', ',']).filter_map(|pair| pair.split_once('=')));
-        let labels: BTreeSet<_> = labels.map(|(label, _)| label).filter(|label| *label != "le").collect();
+        let labels =
+            lines.flat_map(|line| line.split(['{', ',']).filter_map(|pair| pair.split_once('=')));
+        let labels: BTreeSet<_> =
+            labels.map(|(label, _)| label).filter(|label| *label != "le").collect();
         let labels: Vec<_> = labels.into_iter().map(|label| format!("`{label}`")).collect();
-        // Names are composed at run time, so the check that code spans occur in the sources cannot apply.
+        // Names are composed at run time, so the check that code spans occur in the sources cannot
+        // apply.
         format!("| <code>{name}</code> | {kind} | {} | {help} |\n", labels.join(", "))
     });
     let rows: String = rows.collect::<BTreeSet<_>>().into_iter().collect();

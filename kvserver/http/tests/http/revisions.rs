@@ -13,7 +13,12 @@ fn transactions_are_atomic() {
     let first = txn(
         r#"{"if":[{"key":"a","exists":false}],"then":[{"put":{"key":"a","value":"1"}},{"put":{"key":"b","valueBase64":"/w=="}}]}"#,
     );
-    assert_eq!((first.status, first.json()["succeeded"].clone()), (200, json!(true)), "{}", first.body);
+    assert_eq!(
+        (first.status, first.json()["succeeded"].clone()),
+        (200, json!(true)),
+        "{}",
+        first.body
+    );
     let second = txn(
         r#"{"if":[{"key":"a","value":"2"}],"then":[{"delete":{"prefix":""}}],"else":[{"get":{"key":"a"}}]}"#,
     );
@@ -24,7 +29,11 @@ fn transactions_are_atomic() {
     );
     assert_eq!(txn(r#"{"then":[{"put":{"key":"a"}}]}"#).status, 400);
     let duplicate = txn(r#"{"then":[{"put":{"key":"a","value":"1"}},{"delete":{"key":"a"}}]}"#);
-    assert!(duplicate.status == 400 && duplicate.body.contains("changes a key twice"), "{}", duplicate.body);
+    assert!(
+        duplicate.status == 400 && duplicate.body.contains("changes a key twice"),
+        "{}",
+        duplicate.body
+    );
     let page = store.get("/pairs").json();
     assert_eq!((&page["count"], &page["pairs"][1]["valueBase64"]), (&json!(2), &json!("/w==")));
 }
@@ -44,12 +53,15 @@ fn old_revisions_can_be_read_and_watched() {
     assert_eq!(store.get("/pairs?key=a&revision=9").status, 400);
     assert_eq!(store.get("/pairs?key=a&revison=3").status, 400);
     let events = first_lines(store.address(), "/watch?prefix=a&revision=3", 2);
-    assert_eq!((&events[0]["event"], &events[0]["previous"]["value"]), (&json!("put"), &json!("1")));
+    assert_eq!(
+        (&events[0]["event"], &events[0]["previous"]["value"]),
+        (&json!("put"), &json!("1"))
+    );
     assert_eq!((&events[1]["event"], &events[1]["revision"]), (&json!("delete"), &json!(4)));
 }
 
-/// nginx uses HTTP/1.0, buffers a response unless told otherwise, and closes the connection if a server is silent for a
-/// minute.
+/// nginx uses HTTP/1.0, buffers a response unless told otherwise, and closes the connection if a
+/// server is silent for a minute.
 #[test]
 fn a_watch_passes_through_proxies() {
     let store = Store::open();

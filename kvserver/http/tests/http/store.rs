@@ -3,7 +3,8 @@
 use kv_cluster::auth::{AuthRequest, AuthResponse, Overview};
 use kv_cluster::join::JoinToken;
 use kv_cluster::protocol::{
-    Check, Consistency, Disk, Events, Member, NodeRpcRequest, NodeRpcResponse, OperationResult, ReadInfo,
+    Check, Consistency, Disk, Events, Member, NodeRpcRequest, NodeRpcResponse, OperationResult,
+    ReadInfo,
 };
 use kv_cluster::protocol::{NodeError, NodeStatus, Pairs};
 use kv_http::{Backend, Forwarder, HttpServer, ServerOptions};
@@ -37,7 +38,12 @@ impl FakeNode {
                 let more = pairs.len() > limit as usize;
                 pairs.truncate(limit as usize);
                 let revision = self.machine.store.revision();
-                NodeRpcResponse::Pairs(Ok(Pairs { pairs, more, revision, how: self.read_info(consistency) }))
+                NodeRpcResponse::Pairs(Ok(Pairs {
+                    pairs,
+                    more,
+                    revision,
+                    how: self.read_info(consistency),
+                }))
             }
             NodeRpcRequest::Status {} => NodeRpcResponse::Status(self.status()),
             NodeRpcRequest::Snapshot {} => NodeRpcResponse::Snapshot(Ok(self.index)),
@@ -46,9 +52,13 @@ impl FakeNode {
             | NodeRpcRequest::OperateReserved { .. } => {
                 unreachable!("HTTP clients need no ID")
             }
-            NodeRpcRequest::Transfer { to } => NodeRpcResponse::Transfer(Ok(to.unwrap_or(Server(2)))),
+            NodeRpcRequest::Transfer { to } => {
+                NodeRpcResponse::Transfer(Ok(to.unwrap_or(Server(2))))
+            }
             // Adding s5 takes longer.
-            NodeRpcRequest::Join { server: Server(5), .. } => NodeRpcResponse::Join(Err(NodeError::UnderWay)),
+            NodeRpcRequest::Join { server: Server(5), .. } => {
+                NodeRpcResponse::Join(Err(NodeError::UnderWay))
+            }
             NodeRpcRequest::Join { .. } => NodeRpcResponse::Join(Ok(())),
             NodeRpcRequest::Leave { server } if server.0 > 5 => NodeRpcResponse::Leave(Err(
                 NodeError::Invalid(format!("{server} is not a member of this cluster")),
@@ -57,8 +67,11 @@ impl FakeNode {
             NodeRpcRequest::Checks {} => {
                 let leader_problem = self.leaderless.then(|| "there is no leader".to_owned());
                 let expiry_problem = Some("the certificate ends in 3 days".to_owned());
-                let check =
-                    |name: &str, problem, harmless| Check { name: name.to_owned(), problem, harmless };
+                let check = |name: &str, problem, harmless| Check {
+                    name: name.to_owned(),
+                    problem,
+                    harmless,
+                };
                 NodeRpcResponse::Checks(vec![
                     check("leader", leader_problem, false),
                     check("certificate", expiry_problem, true),
@@ -73,7 +86,9 @@ impl FakeNode {
             | NodeRpcRequest::Backup { .. } => {
                 unreachable!("the HTTP API does not use this call")
             }
-            NodeRpcRequest::Find { read, .. } => NodeRpcResponse::Find(Ok(self.machine.store.read(&read))),
+            NodeRpcRequest::Find { read, .. } => {
+                NodeRpcResponse::Find(Ok(self.machine.store.read(&read)))
+            }
             NodeRpcRequest::Execute { command } => {
                 self.index += 1;
                 match self.machine.execute_entry(1, Entry::Command(command)) {
@@ -82,12 +97,16 @@ impl FakeNode {
                 }
             }
             NodeRpcRequest::Events { keys, from, .. } => {
-                let events =
-                    self.machine.store.events(&keys, from.unwrap_or(self.machine.store.revision() + 1), 1);
+                let events = self.machine.store.events(
+                    &keys,
+                    from.unwrap_or(self.machine.store.revision() + 1),
+                    1,
+                );
                 NodeRpcResponse::Events(Ok(events.map(|(events, next)| Events { events, next })))
             }
             NodeRpcRequest::Renew { leases } => {
-                let ttls = leases.iter().map(|lease| self.machine.store.lease_ttl(*lease).unwrap_or(0));
+                let ttls =
+                    leases.iter().map(|lease| self.machine.store.lease_ttl(*lease).unwrap_or(0));
                 NodeRpcResponse::Renew(Ok(ttls.collect()))
             }
             NodeRpcRequest::KnownCommands {}
@@ -106,7 +125,9 @@ impl FakeNode {
                     serde_json::from_str(r#"{"subject":[],"public_key":[]}"#).expect("valid JSON");
                 NodeRpcResponse::JoinToken(Ok(JoinToken { secret: Default::default(), authority }))
             }
-            NodeRpcRequest::Leases {} => NodeRpcResponse::Leases(Ok(self.machine.store.leases().collect())),
+            NodeRpcRequest::Leases {} => {
+                NodeRpcResponse::Leases(Ok(self.machine.store.leases().collect()))
+            }
             NodeRpcRequest::Remaining { lease } => NodeRpcResponse::Remaining(Ok(self
                 .machine
                 .store
@@ -210,7 +231,13 @@ impl Store {
         self.send(method, path, &[("content-type", "application/x-www-form-urlencoded")], body)
     }
 
-    pub(crate) fn send(&self, method: &str, path: &str, headers: &[(&str, &str)], body: &str) -> Response {
+    pub(crate) fn send(
+        &self,
+        method: &str,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: &str,
+    ) -> Response {
         self.send_bytes(method, path, headers, body.as_bytes())
     }
 
@@ -227,9 +254,10 @@ impl Store {
 
     /// Sends requests sequentially over one connection, and returns the number of responses.
     pub(crate) fn send_on_one_connection(&self, count: usize) -> usize {
-        let mut stream = TcpStream::connect(self.server.address()).expect("the server is listening");
-        // Each request is sent in two writes. Without this, the second would be delayed until the first is
-        // acknowledged.
+        let mut stream =
+            TcpStream::connect(self.server.address()).expect("the server is listening");
+        // Each request is sent in two writes. Without this, the second would be delayed until the
+        // first is acknowledged.
         stream.set_nodelay(true).expect("the socket is valid");
         let mut reader = BufReader::new(stream.try_clone().expect("the socket can be cloned"));
         let successes = (0..count).filter(|n| {
@@ -257,5 +285,8 @@ pub(crate) fn first_lines(address: SocketAddr, path: &str, count: usize) -> Vec<
     let (_, body) = http::Request::new("GET", path).open(address).expect("the server responds");
     let lines = body.lines().map(|line| line.expect("the stream continues"));
     let events = lines.filter(|line| line.starts_with('{'));
-    events.take(count).map(|line| serde_json::from_str(&line).expect("every line is valid JSON")).collect()
+    events
+        .take(count)
+        .map(|line| serde_json::from_str(&line).expect("every line is valid JSON"))
+        .collect()
 }

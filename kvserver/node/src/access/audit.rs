@@ -30,7 +30,12 @@ fn reason(error: &impl ToString) -> String {
     error.to_string().split(". ").next().unwrap_or_default().to_owned()
 }
 
-pub(super) fn record<T>(client: &Client, caller: &Caller, action: &str, result: &Result<T, NodeError>) {
+pub(super) fn record<T>(
+    client: &Client,
+    caller: &Caller,
+    action: &str,
+    result: &Result<T, NodeError>,
+) {
     match result {
         Ok(_) => write(client, &caller_name(client, caller), action, "ok"),
         // The client repeats the request until it is complete.
@@ -39,7 +44,8 @@ pub(super) fn record<T>(client: &Client, caller: &Caller, action: &str, result: 
     }
 }
 
-/// Runs a write. If its client gives up and the write is dropped, it may still be executed, so that is recorded too.
+/// Runs a write. If its client gives up and the write is dropped, it may still be executed, so that
+/// is recorded too.
 pub(super) async fn unless_cancelled<T>(
     client: &Client,
     caller: &Caller,
@@ -138,7 +144,9 @@ pub(super) fn record_command(
 }
 
 fn describe(keys: &Keys) -> String {
-    let parts = describe_keys(keys).into_iter().map(|(name, key)| format!("{name} '{}'", key.escape_ascii()));
+    let parts = describe_keys(keys)
+        .into_iter()
+        .map(|(name, key)| format!("{name} '{}'", key.escape_ascii()));
     parts.collect::<Vec<_>>().join(" ")
 }
 
@@ -180,7 +188,9 @@ fn describe_operation(operation: &Operation, done: Option<&Done>) -> String {
 
 pub(super) fn describe_command(command: &Command, done: Option<&Done>) -> String {
     match command {
-        Command::Do(operation) | Command::DoOverlapping(operation) => describe_operation(operation, done),
+        Command::Do(operation) | Command::DoOverlapping(operation) => {
+            describe_operation(operation, done)
+        }
         Command::Compact(revision) => format!("compact to revision {revision}"),
         Command::Grant { lease, .. } | Command::GrantNegative { lease, .. } => {
             format!("grant lease {lease:x}")
@@ -206,6 +216,8 @@ pub(super) fn describe_change(change: &AuthChange) -> String {
             let access = format!("{:?}", permission.access).to_lowercase();
             format!("grant {access} on {} to role {role}", describe(&permission.keys))
         }
-        AuthChange::RevokePermission { role, keys } => format!("revoke {} from role {role}", describe(keys)),
+        AuthChange::RevokePermission { role, keys } => {
+            format!("revoke {} from role {role}", describe(keys))
+        }
     }
 }

@@ -2,10 +2,12 @@
 //!
 //! Invariants
 //! - bcrypt never runs on the server's thread.
-//! - Attempts for one user from one address are checked one at a time, with growing pauses after failures. Other
-//!   addresses are not affected, so nobody can lock a user out from elsewhere.
-//! - Repeating a wrong password is not a guess. It neither waits for its turn nor delays other attempts.
-//! - A correct password does not shorten the pauses of somebody who is guessing from the same address.
+//! - Attempts for one user from one address are checked one at a time, with growing pauses after
+//!   failures. Other addresses are not affected, so nobody can lock a user out from elsewhere.
+//! - Repeating a wrong password is not a guess. It neither waits for its turn nor delays other
+//!   attempts.
+//! - A correct password does not shorten the pauses of somebody who is guessing from the same
+//!   address.
 
 use crate::access::tokens::{self, Tokens};
 use crate::secrets::random_bytes;
@@ -25,7 +27,8 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 const BCRYPT_COST: u32 = 10;
 /// bcrypt ignores anything beyond this length.
 const MAX_PASSWORD_BYTES: usize = 72;
-/// The number of hashes that are computed at a time. Logins must not starve the threads that serve requests.
+/// The number of hashes that are computed at a time. Logins must not starve the threads that serve
+/// requests.
 const MAX_CONCURRENT_HASHES: usize = 2;
 /// The number of failures that cause no pause.
 const FAILURES_BEFORE_BACKOFF: u32 = 2;
@@ -69,7 +72,8 @@ pub(super) struct Claim {
 }
 
 impl Claim {
-    /// Returns the ways to read a login. Clients split `name:password` at the first colon, which may be part of the name.
+    /// Returns the ways to read a login. Clients split `name:password` at the first colon, which
+    /// may be part of the name.
     pub(super) fn candidates(auth: &Auth, name: &str, password: &str) -> Vec<Claim> {
         let login_text = format!("{name}:{password}");
         let claim_at = |colon: usize| {
@@ -80,10 +84,14 @@ impl Claim {
                 user: auth.users.get(name).cloned(),
             }
         };
-        let colons =
-            login_text.match_indices(':').map(|(colon, _)| colon).filter(|colon| *colon >= name.len());
-        let claims: Vec<Claim> =
-            colons.filter(|colon| auth.users.contains_key(&login_text[..*colon])).map(claim_at).collect();
+        let colons = login_text
+            .match_indices(':')
+            .map(|(colon, _)| colon)
+            .filter(|colon| *colon >= name.len());
+        let claims: Vec<Claim> = colons
+            .filter(|colon| auth.users.contains_key(&login_text[..*colon]))
+            .map(claim_at)
+            .collect();
         if claims.is_empty() { vec![claim_at(name.len())] } else { claims }
     }
 }
@@ -111,7 +119,8 @@ impl Default for Logins {
 }
 
 fn hash(password: &str) -> Secret<Bytes> {
-    let parts = bcrypt::hash_with_salt(password, BCRYPT_COST, random_bytes()).expect("the cost is valid");
+    let parts =
+        bcrypt::hash_with_salt(password, BCRYPT_COST, random_bytes()).expect("the cost is valid");
     Secret(parts.format_for_version(bcrypt::Version::TwoA).as_str().into())
 }
 
@@ -125,7 +134,10 @@ impl Logins {
     }
 
     /// Hashes a new password.
-    pub(super) async fn hash(&self, Secret(password): Secret<String>) -> Result<Secret<Bytes>, AuthError> {
+    pub(super) async fn hash(
+        &self,
+        Secret(password): Secret<String>,
+    ) -> Result<Secret<Bytes>, AuthError> {
         if password.len() > MAX_PASSWORD_BYTES {
             return Err(AuthError::PasswordTooLong);
         }
@@ -149,13 +161,20 @@ impl Logins {
         result
     }
 
-    async fn verify_password(&self, address: Option<IpAddr>, claim: &Claim) -> Result<Caller, AuthError> {
+    async fn verify_password(
+        &self,
+        address: Option<IpAddr>,
+        claim: &Claim,
+    ) -> Result<Caller, AuthError> {
         let Claim { name, password, user } = claim;
-        let stored_hash =
-            user.as_ref().map(|user| user.password.clone().ok_or(AuthError::NoPassword)).transpose()?;
+        let stored_hash = user
+            .as_ref()
+            .map(|user| user.password.clone().ok_or(AuthError::NoPassword))
+            .transpose()?;
         let stored_hash = stored_hash.map(|Secret(hash)| hash);
         let attempts = self.attempts((address, user.is_some().then(|| name.clone())));
-        let fingerprint = HMAC::mac(labrpc::encode(&(&stored_hash, name, password)), self.fingerprint_key);
+        let fingerprint =
+            HMAC::mac(labrpc::encode(&(&stored_hash, name, password)), self.fingerprint_key);
         let is_repeated = || attempts.wrong_passwords.borrow().contains(&fingerprint);
         let attempt_guard = if is_repeated() {
             None
@@ -174,7 +193,10 @@ impl Logins {
         let previous = attempts.failures.get();
         let count = if previous.last.elapsed() < QUIET_PERIOD { previous.count } else { 0 };
         if let Some(doublings) = count.checked_sub(FAILURES_BEFORE_BACKOFF + 1) {
-            sleep_until(previous.last + MAX_BACKOFF.min(INITIAL_BACKOFF * (1 << doublings.min(16)))).await;
+            sleep_until(
+                previous.last + MAX_BACKOFF.min(INITIAL_BACKOFF * (1 << doublings.min(16))),
+            )
+            .await;
         }
         // The failure is counted first, because the client may hang up instead of waiting for it.
         attempts.failures.set(Failures { count: count.saturating_add(1), last: Instant::now() });
@@ -182,7 +204,8 @@ impl Logins {
             let password = password.clone();
             let is_match = self.run_off_thread(move || match stored_hash {
                 Some(stored_hash) => {
-                    bcrypt::verify(password, &String::from_utf8_lossy(&stored_hash)).unwrap_or(false)
+                    bcrypt::verify(password, &String::from_utf8_lossy(&stored_hash))
+                        .unwrap_or(false)
                 }
                 // An unknown user takes as long as a wrong password.
                 None => std::hint::black_box(hash(&password)).0.is_empty(),

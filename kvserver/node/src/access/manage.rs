@@ -11,7 +11,8 @@ use kv_store::{Command, Requirement};
 /// The longest name of a new user or role. It must fit into a handshake and into a header.
 const MAX_NAME_BYTES: usize = 255;
 
-/// Checks a new name. The store accepts any, because logs and snapshots from earlier versions may contain it.
+/// Checks a new name. The store accepts any, because logs and snapshots from earlier versions may
+/// contain it.
 fn check_name(name: &str) -> Result<(), NodeError> {
     let cause = if name.len() > MAX_NAME_BYTES {
         format!("is longer than {MAX_NAME_BYTES} bytes")
@@ -47,9 +48,13 @@ impl Session {
                     caller.name().filter(|_| self.is_auth_enabled()).map(str::to_owned),
                 ));
             }
-            AuthRequest::Login if !self.is_auth_enabled() => return Err(AuthError::NotEnabled.into()),
+            AuthRequest::Login if !self.is_auth_enabled() => {
+                return Err(AuthError::NotEnabled.into());
+            }
             // A token that could be exchanged for a new one would never expire.
-            AuthRequest::Login if !matches!(self.client.credentials, Some(Credentials::Password(..))) => {
+            AuthRequest::Login
+                if !matches!(self.client.credentials, Some(Credentials::Password(..))) =>
+            {
                 return Err(NodeError::Invalid(
                     "cannot create a token: specify a user name and a password".to_owned(),
                 ));
@@ -59,7 +64,8 @@ impl Session {
                 return Ok(AuthResponse::Token(token.unwrap_or_default()));
             }
             AuthRequest::Overview => {
-                let user_filter = self.permits(&caller, Requirement::Root).is_err().then_some(&caller);
+                let user_filter =
+                    self.permits(&caller, Requirement::Root).is_err().then_some(&caller);
                 let overview = self.with_store(|store| overview(store.auth(), user_filter));
                 return Ok(AuthResponse::Overview(overview.unwrap_or_default()));
             }
@@ -87,12 +93,15 @@ impl Session {
 
 /// Returns all users and roles, or only those of `user_filter`.
 fn overview(auth: &Auth, user_filter: Option<&Caller>) -> Overview {
-    let users =
-        auth.users.iter().filter(|(name, _)| user_filter.is_none_or(|caller| caller.name() == Some(name)));
+    let users = auth
+        .users
+        .iter()
+        .filter(|(name, _)| user_filter.is_none_or(|caller| caller.name() == Some(name)));
     let users = users.map(|(name, user)| {
         (name.clone(), UserInfo { roles: user.roles.clone(), password: user.password.is_some() })
     });
-    let mut overview = Overview { enabled: auth.enabled, users: users.collect(), roles: auth.roles.clone() };
+    let mut overview =
+        Overview { enabled: auth.enabled, users: users.collect(), roles: auth.roles.clone() };
     overview.roles.retain(|role, _| {
         user_filter.is_none() || overview.users.values().any(|user| user.roles.contains(role))
     });

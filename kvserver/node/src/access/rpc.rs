@@ -2,7 +2,8 @@
 //!
 //! Status and health checks need none, because they are needed most when logins cannot be verified.
 //!
-//! Large futures are boxed, because every call takes the space of the largest one, and is copied several times.
+//! Large futures are boxed, because every call takes the space of the largest one, and is copied
+//! several times.
 
 use crate::access::audit;
 use crate::access::session::Session;
@@ -10,8 +11,8 @@ use crate::replication::required_access;
 use kv_cluster::auth::{AuthRequest, AuthResponse, Channel, keys_with_prefix};
 use kv_cluster::join::JoinToken;
 use kv_cluster::protocol::{
-    BackupPart, Check, ClientIdLease, Consistency, Events, NodeError, NodeRpc, NodeStatus, OperationResult,
-    Page, Pairs, ReadValue, StoreResult,
+    BackupPart, Check, ClientIdLease, Consistency, Events, NodeError, NodeRpc, NodeStatus,
+    OperationResult, Page, Pairs, ReadValue, StoreResult,
 };
 use kv_cluster::tls::rotation::{RotationRequest, RotationStatus};
 use kv_store::auth::{Access, AuthError, Caller};
@@ -41,13 +42,18 @@ impl Session {
         result
     }
 
-    /// Whether an administrator has asked for a server that cannot prove who it is, because the cluster does not use TLS:
-    /// with `etcdctl member add`, or by listing it in the settings of a cluster that is being restored.
+    /// Whether an administrator has asked for a server that cannot prove who it is, because the
+    /// cluster does not use TLS: with `etcdctl member add`, or by listing it in the settings of a
+    /// cluster that is being restored.
     fn is_expected(&self, server: Server, address: &str) -> bool {
         let node = &self.node;
-        let is_listed =
-            node.settings.members.get(&server).is_some_and(|listed_address| listed_address == address);
-        let is_restored = is_listed && !node.admission.address_book.initial_members.contains(&server);
+        let is_listed = node
+            .settings
+            .members
+            .get(&server)
+            .is_some_and(|listed_address| listed_address == address);
+        let is_restored =
+            is_listed && !node.admission.address_book.initial_members.contains(&server);
         node.admission.tls.is_none()
             && (is_restored || node.members.announcements().added_at(address) == Some(server))
     }
@@ -67,7 +73,11 @@ impl Session {
 
     /// Reports a denial in the same way, whether the server or the store has noticed it.
     pub(super) fn normalize_auth_error<T>(&self, result: StoreResult<T>) -> StoreResult<T> {
-        if let Ok(Err(CommandError::Auth(error))) = result { Err(self.error(error)) } else { result }
+        if let Ok(Err(CommandError::Auth(error))) = result {
+            Err(self.error(error))
+        } else {
+            result
+        }
     }
 }
 
@@ -77,14 +87,19 @@ impl NodeRpc for Session {
         let requirement = Requirement::Keys(required_access(&call), &key);
         if call.is_get() {
             let caller = self.authorize(requirement).await?;
-            return self.guard_read(requirement, Box::pin(self.node.router.operate_as(&caller, call))).await;
+            return self
+                .guard_read(requirement, Box::pin(self.node.router.operate_as(&caller, call)))
+                .await;
         }
         let caller = self.authorize_write(requirement).await?;
         let action = self.describe_if_audited(|| audit::describe_call(&call));
         let result = match Box::pin(self.node.router.operate_as(&caller, call)).await {
-            Ok(OperationResult { outcome: KvOutcome::Failed {}, .. }) if !key.first().is_empty() => {
-                Err(self
-                    .error(self.permits(&caller, requirement).err().unwrap_or(AuthError::PermissionDenied)))
+            Ok(OperationResult { outcome: KvOutcome::Failed {}, .. })
+                if !key.first().is_empty() =>
+            {
+                Err(self.error(
+                    self.permits(&caller, requirement).err().unwrap_or(AuthError::PermissionDenied),
+                ))
             }
             result => result,
         };
@@ -142,11 +157,14 @@ impl NodeRpc for Session {
         if !is_get {
             return self.guard_read(read_access(&prefix_keys), read).await;
         }
-        // Clients read a single key as the first one with that prefix, so the permission for that key is enough.
+        // Clients read a single key as the first one with that prefix, so the permission for that
+        // key is enough.
         let key = Keys::One(prefix);
         let mut page = self.guard_read(read_access(&key), read).await?;
         if self.is_auth_enabled()
-            && self.permits(&self.authorize(read_access(&key)).await?, read_access(&prefix_keys)).is_err()
+            && self
+                .permits(&self.authorize(read_access(&key)).await?, read_access(&prefix_keys))
+                .is_err()
         {
             page.pairs.retain(|pair| key.contains(&pair.key));
             page.more = false;
@@ -166,13 +184,24 @@ impl NodeRpc for Session {
             // The read itself does not need the leader.
             self.catch_up().await?;
         }
-        self.guard_read(read_access(&keys), Box::pin(self.node().pairs_at(context, prefix, after, revision)))
-            .await
+        self.guard_read(
+            read_access(&keys),
+            Box::pin(self.node().pairs_at(context, prefix, after, revision)),
+        )
+        .await
     }
 
-    async fn find(self, context: Context, read: Read, consistency: Consistency) -> StoreResult<Answer> {
-        self.guard_read(read_access(&read.keys.clone()), pin!(self.node().find(context, read, consistency)))
-            .await
+    async fn find(
+        self,
+        context: Context,
+        read: Read,
+        consistency: Consistency,
+    ) -> StoreResult<Answer> {
+        self.guard_read(
+            read_access(&read.keys.clone()),
+            pin!(self.node().find(context, read, consistency)),
+        )
+        .await
     }
 
     async fn execute(self, context: Context, command: Command) -> StoreResult<Answer> {
@@ -213,7 +242,8 @@ impl NodeRpc for Session {
         let from = Some(Box::pin(self.node.router.watch_start(from)).await?);
         loop {
             let may_retry = self.has_unused_credentials(&caller);
-            let events = Box::pin(self.node.router.events_as(caller, keys.clone(), from, within_ms)).await;
+            let events =
+                Box::pin(self.node.router.events_as(caller, keys.clone(), from, within_ms)).await;
             let is_denied = matches!(events, Ok(Err(CommandError::Auth(_))));
             if !(is_denied && may_retry || self.is_former_member()) {
                 return self.normalize_auth_error(events);
@@ -231,7 +261,11 @@ impl NodeRpc for Session {
         Box::pin(self.node().renew(context, leases)).await
     }
 
-    async fn remaining(self, context: Context, lease: LeaseId) -> Result<Option<(i64, i64)>, NodeError> {
+    async fn remaining(
+        self,
+        context: Context,
+        lease: LeaseId,
+    ) -> Result<Option<(i64, i64)>, NodeError> {
         self.guard_read(Requirement::Login, Box::pin(self.node().remaining(context, lease))).await
     }
 
@@ -247,7 +281,8 @@ impl NodeRpc for Session {
         context: Context,
         next: Option<(u64, u64)>,
     ) -> Result<Option<BackupPart>, NodeError> {
-        let part = self.guard_read(Requirement::Root, Box::pin(self.node().backup(context, next))).await;
+        let part =
+            self.guard_read(Requirement::Root, Box::pin(self.node().backup(context, next))).await;
         if next.is_none() {
             audit::record(
                 &self.client,
@@ -265,7 +300,8 @@ impl NodeRpc for Session {
     }
 
     async fn transfer(self, context: Context, to: Option<Server>) -> Result<Server, NodeError> {
-        self.as_root("transfer leadership".to_owned(), Box::pin(self.node().transfer(context, to))).await
+        self.as_root("transfer leadership".to_owned(), Box::pin(self.node().transfer(context, to)))
+            .await
     }
 
     async fn join(
@@ -284,7 +320,9 @@ impl NodeRpc for Session {
         };
         let admission = &self.node.admission;
         match &self.client.channel {
-            Channel::ServerCertificate(certificate) if admission.accept_applicant(server, certificate) => {
+            Channel::ServerCertificate(certificate)
+                if admission.accept_applicant(server, certificate) =>
+            {
                 let result = join.await;
                 if result.is_ok() {
                     admission.forget_applicants(|applicant| applicant == server);
@@ -297,7 +335,11 @@ impl NodeRpc for Session {
     }
 
     async fn leave(self, context: Context, server: Server) -> Result<(), NodeError> {
-        self.as_root(format!("remove server {server}"), Box::pin(self.node().leave(context, server))).await
+        self.as_root(
+            format!("remove server {server}"),
+            Box::pin(self.node().leave(context, server)),
+        )
+        .await
     }
 
     async fn may_stop(self, context: Context, server: Server) -> Result<Option<String>, NodeError> {
@@ -316,17 +358,27 @@ impl NodeRpc for Session {
     }
 
     async fn join_token(self, context: Context, seconds: u64) -> Result<JoinToken, NodeError> {
-        self.as_root("create a join token".to_owned(), Box::pin(self.node().join_token(context, seconds)))
-            .await
+        self.as_root(
+            "create a join token".to_owned(),
+            Box::pin(self.node().join_token(context, seconds)),
+        )
+        .await
     }
 
-    async fn rotation(self, context: Context, request: RotationRequest) -> Result<RotationStatus, NodeError> {
+    async fn rotation(
+        self,
+        context: Context,
+        request: RotationRequest,
+    ) -> Result<RotationStatus, NodeError> {
         if request == RotationRequest::Status {
             self.authorize(Requirement::Root).await?;
             return Box::pin(self.node().rotation(context, request)).await;
         }
-        let action =
-            if request == RotationRequest::Start { "trust a new CA" } else { "finish replacing the CA" };
+        let action = if request == RotationRequest::Start {
+            "trust a new CA"
+        } else {
+            "finish replacing the CA"
+        };
         self.as_root(action.to_owned(), Box::pin(self.node().rotation(context, request))).await
     }
 
@@ -376,7 +428,8 @@ impl NodeRpc for Session {
     }
 }
 
-/// This protocol is the labs', and has no error for a denial. The operation fails, and the client can ask why.
+/// This protocol is the labs', and has no error for a denial. The operation fails, and the client
+/// can ask why.
 impl Handlers for Session {
     async fn request(&self, request: Request) -> Response {
         let server = &self.node.router.engine;

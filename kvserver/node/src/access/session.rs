@@ -76,18 +76,31 @@ impl Session {
     }
 
     /// Redeems a join token.
-    pub(crate) async fn enroll(&self, request: &EnrollmentRequest) -> Result<Enrollment, NodeError> {
+    pub(crate) async fn enroll(
+        &self,
+        request: &EnrollmentRequest,
+    ) -> Result<Enrollment, NodeError> {
         let enrollment = self.node.issuer.redeem(request).await;
-        let server =
-            enrollment.as_ref().map(|enrollment| format!(" for {}", enrollment.server)).unwrap_or_default();
-        audit::record(&self.client, &Caller::Anonymous, &format!("use a join token{server}"), &enrollment);
+        let server = enrollment
+            .as_ref()
+            .map(|enrollment| format!(" for {}", enrollment.server))
+            .unwrap_or_default();
+        audit::record(
+            &self.client,
+            &Caller::Anonymous,
+            &format!("use a join token{server}"),
+            &enrollment,
+        );
         enrollment
     }
 
     /// Reserves a client ID, unless the client is better off with another server.
     pub(crate) fn reserve(&self) -> Option<Reservation> {
         let status = self.node.health.status();
-        if !status.ready || status.removed || self.node.admission.address_book.stage() == Stage::Excluded {
+        if !status.ready
+            || status.removed
+            || self.node.admission.address_book.stage() == Stage::Excluded
+        {
             return None;
         }
         let reservation = Reservation { lease: self.node.router.client_ids.lease(), status };
@@ -125,7 +138,9 @@ impl Session {
         let engine = &self.node.router.engine;
         match engine.backend {
             Backend::Lab(_) => Ok(()),
-            Backend::Store(_) if engine.raft().state().leader_id.is_none() => Err(NodeError::NoLeader),
+            Backend::Store(_) if engine.raft().state().leader_id.is_none() => {
+                Err(NodeError::NoLeader)
+            }
             Backend::Store(_) => self.catch_up().await,
         }
     }
@@ -160,13 +175,16 @@ impl Session {
                 .with_auth(|auth| logins.verify_token(auth, &token.0))
                 .unwrap_or(Err(AuthError::InvalidToken))?,
             Credentials::Password(name, password) => {
-                let claims =
-                    self.with_auth(|auth| Claim::candidates(auth, name, &password.0)).unwrap_or_default();
+                let claims = self
+                    .with_auth(|auth| Claim::candidates(auth, name, &password.0))
+                    .unwrap_or_default();
                 // An unknown name may be a password that was typed into the wrong field.
                 let known_claim = claims.iter().find(|claim| claim.user.is_some());
                 let logged_name = known_claim.map_or("(unknown)", |claim| &claim.name);
-                let result = logins.verify_any(client.address.map(|address| address.ip()), &claims).await;
-                result.inspect_err(|error| audit::record_failed_login(client, logged_name, *error))?
+                let result =
+                    logins.verify_any(client.address.map(|address| address.ip()), &claims).await;
+                result
+                    .inspect_err(|error| audit::record_failed_login(client, logged_name, *error))?
             }
         };
         Ok(login.get_or_init(|| caller).clone())
@@ -175,7 +193,8 @@ impl Session {
     async fn identify_server(&self, certificate: &PeerCertificate) -> Result<Caller, AuthError> {
         let admission = &self.node.admission;
         if !admission.is_own_certificate(certificate) {
-            // The server may have just been removed. Its status requests must work without a leader.
+            // The server may have just been removed. Its status requests must work without a
+            // leader.
             let _ = self.refresh().await;
         }
         if !admission.is_member(certificate).await {
@@ -192,28 +211,42 @@ impl Session {
             if self.was_member.get() && !self.node.admission.is_known_member(certificate))
     }
 
-    /// Whether the client has credentials that were not verified for `caller`, because authentication was disabled. If it
-    /// has been enabled since, a denied request deserves a second attempt.
+    /// Whether the client has credentials that were not verified for `caller`, because
+    /// authentication was disabled. If it has been enabled since, a denied request deserves a
+    /// second attempt.
     pub(super) fn has_unused_credentials(&self, caller: &Caller) -> bool {
         self.client.credentials.is_some() && self.login.get() != Some(caller)
     }
 
-    /// Returns a function that tells whether a stream that starts now has lost the identity with which it started.
+    /// Returns a function that tells whether a stream that starts now has lost the identity with
+    /// which it started.
     pub(crate) fn watch_identity(&self) -> impl Fn() -> bool {
         let was_enabled = self.is_auth_enabled();
         let keeps_identity = || match &self.client.channel {
-            Channel::Certificate(name) => self.with_auth(|auth| auth.users.contains_key(name)) == Some(true),
+            Channel::Certificate(name) => {
+                self.with_auth(|auth| auth.users.contains_key(name)) == Some(true)
+            }
             channel => matches!(channel, Channel::Server | Channel::ServerCertificate(_)),
         };
-        move || self.is_former_member() || (!was_enabled && self.is_auth_enabled() && !keeps_identity())
+        move || {
+            self.is_former_member() || (!was_enabled && self.is_auth_enabled() && !keeps_identity())
+        }
     }
 
-    pub(super) fn permits(&self, caller: &Caller, requirement: Requirement<'_>) -> Result<(), AuthError> {
+    pub(super) fn permits(
+        &self,
+        caller: &Caller,
+        requirement: Requirement<'_>,
+    ) -> Result<(), AuthError> {
         self.with_store(|store| store.authorize(caller, requirement)).unwrap_or(Ok(()))
     }
 
-    /// Returns the caller if it meets a requirement. A refusal is always based on the latest state of the cluster.
-    pub(crate) async fn authorize(&self, requirement: Requirement<'_>) -> Result<Caller, NodeError> {
+    /// Returns the caller if it meets a requirement. A refusal is always based on the latest state
+    /// of the cluster.
+    pub(crate) async fn authorize(
+        &self,
+        requirement: Requirement<'_>,
+    ) -> Result<Caller, NodeError> {
         match self.known_caller() {
             Some(caller) if self.permits(&caller, requirement).is_ok() => Ok(caller),
             // Boxed, because every request would otherwise carry its state.
@@ -258,9 +291,12 @@ impl Session {
         Ok(caller)
     }
 
-    /// Like [`authorize`](Self::authorize), for requests that are not checked again later: a success is also based on the
-    /// latest state.
-    pub(crate) async fn authorize_latest(&self, requirement: Requirement<'_>) -> Result<Caller, NodeError> {
+    /// Like [`authorize`](Self::authorize), for requests that are not checked again later: a
+    /// success is also based on the latest state.
+    pub(crate) async fn authorize_latest(
+        &self,
+        requirement: Requirement<'_>,
+    ) -> Result<Caller, NodeError> {
         if !matches!(self.client.channel, Channel::Server | Channel::ServerCertificate(_))
             || self.client.credentials.is_some()
         {
@@ -269,9 +305,13 @@ impl Session {
         self.authorize_write(requirement).await
     }
 
-    /// Like [`authorize`](Self::authorize), for a request that waits for a leader. The log checks users again, but not
-    /// whether a server's certificate still belongs to a member, so a leader must confirm that first.
-    pub(super) async fn authorize_write(&self, requirement: Requirement<'_>) -> Result<Caller, NodeError> {
+    /// Like [`authorize`](Self::authorize), for a request that waits for a leader. The log checks
+    /// users again, but not whether a server's certificate still belongs to a member, so a leader
+    /// must confirm that first.
+    pub(super) async fn authorize_write(
+        &self,
+        requirement: Requirement<'_>,
+    ) -> Result<Caller, NodeError> {
         if let Channel::ServerCertificate(certificate) = &self.client.channel
             && !self.node.admission.is_own_certificate(certificate)
         {

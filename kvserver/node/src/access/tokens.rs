@@ -1,7 +1,8 @@
-//! Login tokens. They are signed with a replicated key, so every server accepts them, and a login is not a write.
+//! Login tokens. They are signed with a replicated key, so every server accepts them, and a login
+//! is not a write.
 //!
-//! A token is valid for an hour. After that, a server keeps accepting it as long as it is in use there, because some etcd
-//! clients rely on that and never log in again.
+//! A token is valid for an hour. After that, a server keeps accepting it as long as it is in use
+//! there, because some etcd clients rely on that and never log in again.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -31,8 +32,14 @@ pub(super) fn issue(auth: &Auth, caller: &Caller, now: Duration) -> Secret<Strin
 }
 
 impl Tokens {
-    /// Returns the caller to whom a token was issued. The store checks whether that login is still valid.
-    pub(super) fn verify(&mut self, auth: &Auth, token: &str, now: Duration) -> Result<Caller, AuthError> {
+    /// Returns the caller to whom a token was issued. The store checks whether that login is still
+    /// valid.
+    pub(super) fn verify(
+        &mut self,
+        auth: &Auth,
+        token: &str,
+        now: Duration,
+    ) -> Result<Caller, AuthError> {
         let is_recent = |last_use: Duration| now.saturating_sub(last_use) < IDLE_TIMEOUT;
         if self.key != auth.token_key {
             *self = Tokens { key: auth.token_key.clone(), ..Tokens::default() };
@@ -49,9 +56,11 @@ impl Tokens {
         }
         let bytes = URL_SAFE_NO_PAD.decode(token).unwrap_or_default();
         let mac_and_claims = bytes.split_first_chunk();
-        let mac_and_claims = mac_and_claims
-            .filter(|(mac, claims)| !self.key.0.is_empty() && HMAC::verify(claims, &self.key.0, mac));
-        let claims: Option<(Caller, u64)> = mac_and_claims.and_then(|(_, claims)| decode(claims).ok());
+        let mac_and_claims = mac_and_claims.filter(|(mac, claims)| {
+            !self.key.0.is_empty() && HMAC::verify(claims, &self.key.0, mac)
+        });
+        let claims: Option<(Caller, u64)> =
+            mac_and_claims.and_then(|(_, claims)| decode(claims).ok());
         let (caller, _) =
             claims.filter(|(_, expiry)| now.as_secs() < *expiry).ok_or(AuthError::InvalidToken)?;
         self.in_use.insert(token.to_owned(), (caller.clone(), now));
@@ -92,9 +101,10 @@ mod tests {
         let Secret(token) = issue(&auth, &test_caller(), now);
         for index in 0..token.len() {
             let replacement = if &token[index..=index] == "A" { "B" } else { "A" };
-            for tampered in
-                [token[..index].to_owned(), [&token[..index], replacement, &token[index + 1..]].concat()]
-            {
+            for tampered in [
+                token[..index].to_owned(),
+                [&token[..index], replacement, &token[index + 1..]].concat(),
+            ] {
                 assert!(tokens.verify(&auth, &tampered, now).is_err(), "{tampered}");
             }
         }

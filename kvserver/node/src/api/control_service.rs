@@ -21,7 +21,8 @@ impl ControlRpc for NodeService {
     async fn view(self, _: Context) -> ClusterView {
         let Admission { address_book, disks, .. } = &*self.admission;
         let members = self.router.engine.raft().members().all();
-        let entries = address_book.entries().into_iter().filter(|(server, _)| members.contains(server));
+        let entries =
+            address_book.entries().into_iter().filter(|(server, _)| members.contains(server));
         ClusterView {
             created: !matches!(address_book.stage(), Stage::New | Stage::Joining),
             initial_members: address_book.initial_members.clone(),

@@ -17,7 +17,8 @@ use tokio::time::Instant;
 
 /// How long a follower can be missing committed entries before it counts as lagging.
 const MAX_LAG_TIME: Duration = Duration::from_secs(10);
-/// The interval between checks, and the number of consecutive failures after which a problem is logged.
+/// The interval between checks, and the number of consecutive failures after which a problem is
+/// logged.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const FAILURES_BEFORE_LOG: u32 = 5;
 /// How long a server may be silent before it counts as missing, in milliseconds.
@@ -78,7 +79,8 @@ impl Health {
             ready: Handlers::status(server).ready(),
             last_index: state.last_index,
             commit_index: state.commit_index,
-            // Committed entries are executed immediately, and a leader's internal entries need no execution.
+            // Committed entries are executed immediately, and a leader's internal entries need no
+            // execution.
             applied_index: state.commit_index,
             snapshot_index: raft.snapshot_index(),
             log_bytes: raft.live_bytes(),
@@ -92,8 +94,11 @@ impl Health {
     }
 
     pub(crate) fn checks(&self) -> Vec<Check> {
-        let check =
-            |name: &str, problem: Option<String>| Check { name: name.to_owned(), problem, harmless: false };
+        let check = |name: &str, problem: Option<String>| Check {
+            name: name.to_owned(),
+            problem,
+            harmless: false,
+        };
         let mut checks = vec![
             check("cluster", self.membership_problem()),
             check("leader", self.leader_problem()),
@@ -102,8 +107,8 @@ impl Health {
         ];
         checks.extend(self.check_certificate());
         if self.issuer.is_rotating() && self.peers.raft.state().role == Role::Leader {
-            let problem = "the CA is being replaced, and the old one is still trusted. Give all clients new \
-                certificates, then run `kv cluster rotate-ca --finish`";
+            let problem = "the CA is being replaced, and the old one is still trusted. Give all \
+                           clients new certificates, then run `kv cluster rotate-ca --finish`";
             checks.push(Check { harmless: true, ..check("authority", Some(problem.to_owned())) });
         }
         checks
@@ -114,7 +119,8 @@ impl Health {
         let mut failure_counts = BTreeMap::new();
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
-            let checks = self.checks().into_iter().filter_map(|check| Some((check.name, check.problem?)));
+            let checks =
+                self.checks().into_iter().filter_map(|check| Some((check.name, check.problem?)));
             let problems: BTreeMap<String, String> = checks.collect();
             failure_counts.retain(|name, _| problems.contains_key(name));
             for (name, problem) in problems {
@@ -135,8 +141,8 @@ impl Health {
             Stage::Checking | Stage::Returning => Some(JUST_STARTED_REASON.to_owned()),
             Stage::Excluded => Some(address_book.exclusion_reason.borrow().clone()),
             Stage::Member if *address_book.removed.borrow() => Some(format!(
-                "{0} has been removed from the cluster; stop it and delete its data, or add it again with \
-                 `kv cluster join {0}`",
+                "{0} has been removed from the cluster; stop it and delete its data, or add it \
+                 again with `kv cluster join {0}`",
                 address_book.me()
             )),
             Stage::Member => None,
@@ -153,21 +159,27 @@ impl Health {
         }
         let members = raft.members();
         let refusals = self.peers.refusals.borrow();
-        let is_responsive =
-            |voter: &Server| self.router.last_contact_ms(*voter).is_some_and(|ms| ms <= MAX_SILENCE_MS);
+        let is_responsive = |voter: &Server| {
+            self.router.last_contact_ms(*voter).is_some_and(|ms| ms <= MAX_SILENCE_MS)
+        };
         let others = members.voters().iter().filter(|voter| **voter != self.peers.me);
-        let missing: Vec<Server> =
-            others.copied().filter(|peer| refusals.contains_key(peer) || !is_responsive(peer)).collect();
+        let missing: Vec<Server> = others
+            .copied()
+            .filter(|peer| refusals.contains_key(peer) || !is_responsive(peer))
+            .collect();
         let mut message = "there is no leader".to_owned();
         for (peer, refusal) in missing.iter().filter_map(|peer| Some((peer, refusals.get(peer)?))) {
-            message +=
-                &format!(". {} and {peer} are refusing each other's connections: {refusal}", self.peers.me);
+            message += &format!(
+                ". {} and {peer} are refusing each other's connections: {refusal}",
+                self.peers.me
+            );
         }
         if missing.len() * 2 >= members.voters().len() {
             message += &format!(
-                ". There is no quorum without {}. Start the missing servers with the data directories they last \
-                 used. If those are lost for good, use `kvserver recover` to create a new cluster from this \
-                 server's data, or `kv --consistency stale export` to export its keys",
+                ". There is no quorum without {}. Start the missing servers with the data \
+                 directories they last used. If those are lost for good, use `kvserver recover` to \
+                 create a new cluster from this server's data, or `kv --consistency stale export` \
+                 to export its keys",
                 format_servers(&missing)
             );
         }
@@ -184,16 +196,17 @@ impl Health {
             return Some("this server has not caught up since it started".to_owned());
         }
         let lag = engine.meter.caught_up_at.get().unwrap_or(self.started_at).elapsed();
-        (lag > MAX_LAG_TIME)
-            .then(|| format!("this server has been lagging behind the commit index for {} s", lag.as_secs()))
+        (lag > MAX_LAG_TIME).then(|| {
+            format!("this server has been lagging behind the commit index for {} s", lag.as_secs())
+        })
     }
 
     fn disk_problem(&self) -> Option<String> {
         let wal = &self.router.engine.wal;
         wal.space().low.then(|| {
             format!(
-                "the disk is nearly full: {} will accept writes again once another {} is free. Delete keys \
-                 and run `kv compact`, or free disk space",
+                "the disk is nearly full: {} will accept writes again once another {} is free. \
+                 Delete keys and run `kv compact`, or free disk space",
                 self.peers.me,
                 ByteSize(wal.missing_bytes()).display().iec()
             )

@@ -14,8 +14,8 @@ use crate::storage::disk_machine::DiskMachine;
 use kv_cluster::auth::{AuthRequest, AuthResponse};
 use kv_cluster::join::JoinToken;
 use kv_cluster::protocol::{
-    BackupPart, Check, ClientIdLease, Consistency, Events, NodeError, NodeRpc, NodeStatus, OperationResult,
-    Page, Pairs, ReadInfo, ReadValue, StoreResult,
+    BackupPart, Check, ClientIdLease, Consistency, Events, NodeError, NodeRpc, NodeStatus,
+    OperationResult, Page, Pairs, ReadInfo, ReadValue, StoreResult,
 };
 use kv_cluster::tls::rotation::{RotationRequest, RotationStatus};
 use kv_store::auth::Caller;
@@ -62,10 +62,18 @@ impl NodeRpc for NodeService {
         self.router.operate_as(&Caller::Server, call).await
     }
 
-    async fn read(self, _: Context, key: String, consistency: Consistency) -> Result<ReadValue, NodeError> {
-        let read_local =
-            |machine: &dyn DataView, read_info| ReadValue { value: machine.value(&key), how: read_info };
-        let read_remote = async |peer: &Peer| peer.node.read(context(), key.clone(), consistency).await;
+    async fn read(
+        self,
+        _: Context,
+        key: String,
+        consistency: Consistency,
+    ) -> Result<ReadValue, NodeError> {
+        let read_local = |machine: &dyn DataView, read_info| ReadValue {
+            value: machine.value(&key),
+            how: read_info,
+        };
+        let read_remote =
+            async |peer: &Peer| peer.node.read(context(), key.clone(), consistency).await;
         self.router.route_read(consistency, read_local, read_remote).await
     }
 
@@ -77,8 +85,9 @@ impl NodeRpc for NodeService {
         limit: u32,
         consistency: Consistency,
     ) -> Result<Page, NodeError> {
-        let read_local =
-            |machine: &dyn DataView, read_info| page(machine, &prefix, after.as_deref(), limit, read_info);
+        let read_local = |machine: &dyn DataView, read_info| {
+            page(machine, &prefix, after.as_deref(), limit, read_info)
+        };
         let read_remote = async |peer: &Peer| {
             peer.node.list(context(), prefix.clone(), after.clone(), limit, consistency).await
         };
@@ -93,14 +102,20 @@ impl NodeRpc for NodeService {
         limit: u32,
         consistency: Consistency,
     ) -> Result<Pairs, NodeError> {
-        let read_local =
-            |machine: &dyn DataView, read_info| pairs(machine, &prefix, after.as_deref(), limit, read_info);
-        // With the lab service, the leader serves the read. That service stores only text, and its leader may be
-        // running an earlier version.
+        let read_local = |machine: &dyn DataView, read_info| {
+            pairs(machine, &prefix, after.as_deref(), limit, read_info)
+        };
+        // With the lab service, the leader serves the read. That service stores only text, and its
+        // leader may be running an earlier version.
         let read_remote = async |peer: &Peer| {
             let to_text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
-            let page =
-                peer.node.list(context(), to_text(&prefix), after.as_ref().map(to_text), limit, consistency);
+            let page = peer.node.list(
+                context(),
+                to_text(&prefix),
+                after.as_ref().map(to_text),
+                limit,
+                consistency,
+            );
             Ok(page.await?.map(Pairs::from))
         };
         self.router.route_read(consistency, read_local, read_remote).await
@@ -114,7 +129,8 @@ impl NodeRpc for NodeService {
         revision: Revision,
     ) -> StoreResult<Pairs> {
         let store = self.router.store()?;
-        // The revision's data never changes, so only a server that does not have it yet needs the leader.
+        // The revision's data never changes, so only a server that does not have it yet needs the
+        // leader.
         if store.with_store(Store::revision) < revision {
             self.router.caught_up_store().await?;
         }
@@ -123,7 +139,8 @@ impl NodeRpc for NodeService {
             index: self.router.engine.applied_index(),
             age_ms: Some(0),
         };
-        Ok(store.with_store(|store| pairs_at(store, &prefix, after.as_deref(), revision, read_info)))
+        Ok(store
+            .with_store(|store| pairs_at(store, &prefix, after.as_deref(), revision, read_info)))
     }
 
     async fn status(self, _: Context) -> NodeStatus {
@@ -184,7 +201,8 @@ impl NodeRpc for NodeService {
         {
             return Ok(log.machine.store.read(&read));
         }
-        // `Leader` is treated like `Strong`: the results could differ only until a deposed leader steps down.
+        // `Leader` is treated like `Strong`: the results could differ only until a deposed leader
+        // steps down.
         if consistency != Consistency::Stale {
             self.router.caught_up_store().await?;
         }
@@ -210,7 +228,11 @@ impl NodeRpc for NodeService {
         store.leases.renew(leases, self.router.deadline()).await.map_err(|_| NodeError::NoLeader)
     }
 
-    async fn backup(self, _: Context, next: Option<(u64, u64)>) -> Result<Option<BackupPart>, NodeError> {
+    async fn backup(
+        self,
+        _: Context,
+        next: Option<(u64, u64)>,
+    ) -> Result<Option<BackupPart>, NodeError> {
         let store = self.router.store()?;
         let (backup_id, parts_received) = match next {
             Some(next) => next,
@@ -237,7 +259,11 @@ impl NodeRpc for NodeService {
         self.issuer.create_join_token(seconds).await
     }
 
-    async fn rotation(self, _: Context, request: RotationRequest) -> Result<RotationStatus, NodeError> {
+    async fn rotation(
+        self,
+        _: Context,
+        request: RotationRequest,
+    ) -> Result<RotationStatus, NodeError> {
         self.issuer.rotate(request).await
     }
 

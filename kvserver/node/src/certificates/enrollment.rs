@@ -1,6 +1,7 @@
 //! Creates and redeems [join tokens](kv_cluster::join).
 //!
-//! Invariant: a token admits one machine, whichever servers it is presented to. The cluster stores only its hash.
+//! Invariant: a token admits one machine, whichever servers it is presented to. The cluster stores
+//! only its hash.
 
 use crate::certificates::issuer::Issuer;
 use crate::error::invalid;
@@ -28,27 +29,28 @@ fn refusal_error(reason: &str) -> NodeError {
 impl Issuer {
     /// Returns the CA and its key, which a new machine receives.
     fn shared_authority(&self) -> Result<(Authority, Secret<String>), NodeError> {
-        let unavailable_error = |cause: &str| NodeError::Invalid(format!("cannot use join tokens: {cause}"));
+        let unavailable_error =
+            |cause: &str| NodeError::Invalid(format!("cannot use join tokens: {cause}"));
         let files = self.issuer_files().ok_or_else(|| {
             unavailable_error(&format!(
-                "{} does not have the key of the cluster's certificate authority. Create the cluster with \
-                 --security-auto, or set --security-authority-key",
+                "{} does not have the key of the cluster's certificate authority. Create the \
+                 cluster with --security-auto, or set --security-authority-key",
                 self.settings.me
             ))
         })?;
         let authority = files.authority().map_err(|error| unavailable_error(&error.to_string()))?;
         let key = authority.shareable_key().ok_or_else(|| {
             unavailable_error(
-                "a token hands out the CA's key, and raftlab did not generate this one. Give the new server a \
-                 certificate from that CA, and start it without a token",
+                "a token hands out the CA's key, and raftlab did not generate this one. Give the \
+                 new server a certificate from that CA, and start it without a token",
             )
         })?;
         Ok((authority, key))
     }
 
     fn check_not_rotating(&self) -> Result<(), NodeError> {
-        let reason =
-            "cannot use join tokens: the CA is being replaced. Run `kv cluster rotate-ca --finish` first";
+        let reason = "cannot use join tokens: the CA is being replaced. Run `kv cluster rotate-ca \
+                      --finish` first";
         if self.is_rotating() { Err(NodeError::Invalid(reason.to_owned())) } else { Ok(()) }
     }
 
@@ -78,8 +80,12 @@ impl Issuer {
         Ok(token)
     }
 
-    /// Redeems a token. [`NodeError::Invalid`] is final; after any other error the machine can try again.
-    pub(crate) async fn redeem(&self, request: &EnrollmentRequest) -> Result<Enrollment, NodeError> {
+    /// Redeems a token. [`NodeError::Invalid`] is final; after any other error the machine can try
+    /// again.
+    pub(crate) async fn redeem(
+        &self,
+        request: &EnrollmentRequest,
+    ) -> Result<Enrollment, NodeError> {
         // Read the files first, so that a failure does not use up the token.
         let (authority, authority_key) = self.shared_authority()?;
         let authority = authority.certificate_pem();
@@ -88,13 +94,18 @@ impl Issuer {
         let redeem = |announcements: &mut Announcements| {
             self.check_not_rotating()?;
             let next_id = match request.server {
-                Some(server) if server == self.settings.me || self.peers.admission.is_used(server) => {
+                Some(server)
+                    if server == self.settings.me || self.peers.admission.is_used(server) =>
+                {
                     Err(NodeError::Invalid(format!(
-                        "ID {server} has already been used. Remove the ID, and the cluster assigns one"
+                        "ID {server} has already been used. Remove the ID, and the cluster assigns \
+                         one"
                     )))
                 }
                 Some(server) => Ok(server),
-                None => announcements.next_id(self.peers.admission.address_book.servers()).map_err(invalid),
+                None => announcements
+                    .next_id(self.peers.admission.address_book.servers())
+                    .map_err(invalid),
             };
             let invitation = announcements
                 .invitations
@@ -104,7 +115,9 @@ impl Issuer {
                 Some((server, used_by)) if *used_by != attempt => {
                     Err(refusal_error(&format!("has already been used by {server}")))
                 }
-                _ if unix_time().as_secs() >= invitation.expiry => Err(refusal_error("has expired")),
+                _ if unix_time().as_secs() >= invitation.expiry => {
+                    Err(refusal_error("has expired"))
+                }
                 Some((server, _)) => Ok(*server),
                 None => Ok(invitation.used.insert((next_id?, attempt.clone())).0),
             }

@@ -1,4 +1,5 @@
-//! The server as the holder of the CA's key. It admits new machines (`enrollment`) and replaces the CA (`rotation`).
+//! The server as the holder of the CA's key. It admits new machines (`enrollment`) and replaces the
+//! CA (`rotation`).
 
 use crate::peers::connections::Peers;
 use crate::requests::router::Router;

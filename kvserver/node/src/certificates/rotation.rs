@@ -1,5 +1,6 @@
-//! Replaces the cluster's certificate authority (CA). The replicated state says which [`Step`] the servers should reach.
-//! Each server moves its own files there and reports back, so a server that was down catches up by itself.
+//! Replaces the cluster's certificate authority (CA). The replicated state says which [`Step`] the
+//! servers should reach. Each server moves its own files there and reports back, so a server that
+//! was down catches up by itself.
 //!
 //! Invariants
 //! - No server presents a certificate from the new CA until all members trust it.
@@ -47,7 +48,8 @@ impl Metadata for Option<Rotation> {
 impl Rotation {
     fn step(&self, server: Server) -> Step {
         // A server that has joined since the end has never known the old CA.
-        let default_step = if self.target == Step::Finished { Step::Finished } else { Step::NotStarted };
+        let default_step =
+            if self.target == Step::Finished { Step::Finished } else { Step::NotStarted };
         self.steps.get(&server).copied().unwrap_or(default_step)
     }
 
@@ -81,13 +83,19 @@ impl Issuer {
         change: impl Fn(&mut Rotation),
     ) -> Result<(), NodeError> {
         let update = |state: &mut Option<Rotation>| {
-            state.iter_mut().filter(|state| state.certificate == rotation.certificate).for_each(&change);
+            state
+                .iter_mut()
+                .filter(|state| state.certificate == rotation.certificate)
+                .for_each(&change);
             Ok(())
         };
         self.router.update_metadata(update).await
     }
 
-    pub(crate) async fn rotate(&self, request: RotationRequest) -> Result<RotationStatus, NodeError> {
+    pub(crate) async fn rotate(
+        &self,
+        request: RotationRequest,
+    ) -> Result<RotationStatus, NodeError> {
         let members = self.peers.raft.members().all();
         let mut status =
             RotationStatus { has_key: self.issuer_files().is_some(), ..RotationStatus::default() };
@@ -107,14 +115,15 @@ impl Issuer {
     }
 
     async fn unresponsive_servers(&self, servers: &BTreeSet<Server>) -> BTreeSet<Server> {
-        let probes = servers.iter().filter(|server| **server != self.settings.me).map(async |server| {
-            if self.peers.status(*server).await.is_some() {
-                return None;
-            }
-            // The connection to a server that has just restarted may still be backing off.
-            sleep(MAX_BACKOFF).await;
-            self.peers.status(*server).await.is_none().then_some(*server)
-        });
+        let probes =
+            servers.iter().filter(|server| **server != self.settings.me).map(async |server| {
+                if self.peers.status(*server).await.is_some() {
+                    return None;
+                }
+                // The connection to a server that has just restarted may still be backing off.
+                sleep(MAX_BACKOFF).await;
+                self.peers.status(*server).await.is_none().then_some(*server)
+            });
         join_all(probes).await.into_iter().flatten().collect()
     }
 
@@ -133,8 +142,10 @@ impl Issuer {
     ) -> Result<(), NodeError> {
         let current = self.latest_rotation().await?;
         if let Some(state) = current.as_ref().filter(|state| state.target < Step::Finished) {
-            // Start over only if the key is lost with the few servers that have it. No client has been told about it then.
-            let is_established = 2 * state.lagging_servers(members, Step::TrustsBoth).len() < members.len();
+            // Start over only if the key is lost with the few servers that have it. No client has
+            // been told about it then.
+            let is_established =
+                2 * state.lagging_servers(members, Step::TrustsBoth).len() < members.len();
             if is_established || self.obtain_authority(state).await.is_some() {
                 return Ok(());
             }
@@ -143,15 +154,16 @@ impl Issuer {
             let blocker = match self.peers.get(*server) {
                 Ok(peer) => peer.control.cannot_rotate(context()).await.map_err(|_| {
                     invalid(format!(
-                        "cannot replace the CA: {server} runs an earlier version. Upgrade all servers"
+                        "cannot replace the CA: {server} runs an earlier version. Upgrade all \
+                         servers"
                     ))
                 })?,
                 Err(_) => self.rotation_blocker(),
             };
             if let Some(cause) = blocker {
                 return Err(invalid(format!(
-                    "cannot replace the CA on {server}: {cause}. Replace the files yourself, as described under \
-                     \"Replace the CA\" in the manual"
+                    "cannot replace the CA on {server}: {cause}. Replace the files yourself, as \
+                     described under \"Replace the CA\" in the manual"
                 )));
             }
         }
@@ -163,8 +175,8 @@ impl Issuer {
             steps: members.iter().map(|member| (*member, Step::NotStarted)).collect(),
         };
         let replace = |state: &mut Option<Rotation>| {
-            let is_first =
-                state.as_ref().filter(|state| state.cluster == rotation.cluster) == current.as_ref();
+            let is_first = state.as_ref().filter(|state| state.cluster == rotation.cluster)
+                == current.as_ref();
             if is_first {
                 *state = Some(rotation.clone());
             }
@@ -190,8 +202,8 @@ impl Issuer {
                 let missing = state.lagging_servers(members, Step::TrustsBoth);
                 if !missing.is_empty() {
                     return Err(invalid(format!(
-                        "cannot finish: the new CA has not reached {}, which would be locked out. Start or remove \
-                         those servers, then run `kv cluster rotate-ca` again",
+                        "cannot finish: the new CA has not reached {}, which would be locked out. \
+                         Start or remove those servers, then run `kv cluster rotate-ca` again",
                         format_servers(&missing)
                     )));
                 }
@@ -207,7 +219,9 @@ impl Issuer {
                 .await?;
                 Step::Switched
             }
-            Step::Switched if state.lagging_servers(responsive, Step::Switched).is_empty() => Step::Finished,
+            Step::Switched if state.lagging_servers(responsive, Step::Switched).is_empty() => {
+                Step::Finished
+            }
             Step::Switched | Step::Finished => return Ok(()),
         };
         self.update_rotation(&state, |state| state.target = state.target.max(target)).await
@@ -222,15 +236,18 @@ impl Issuer {
             return Some(authority);
         }
         let requests = self.peers.raft.members().all().into_iter().map(async |member| {
-            let response =
-                timeout(RESPONSE_TIMEOUT, self.peers.get(member).ok()?.control.authority_key(context()));
+            let response = timeout(
+                RESPONSE_TIMEOUT,
+                self.peers.get(member).ok()?.control.authority_key(context()),
+            );
             authority_from_key(response.await.ok()?.ok()??)
         });
         join_all(requests).await.into_iter().flatten().next()
     }
 
     async fn advance_files(&self, authority: Authority, step: Step) -> Result<(), NodeError> {
-        let files = self.issuer_files().ok_or_else(|| invalid("this server does not have the CA's key"))?;
+        let files =
+            self.issuer_files().ok_or_else(|| invalid("this server does not have the CA's key"))?;
         let result = labrpc::system::run_blocking(move || files.advance(&authority, step)).await;
         result.map_err(invalid)?.map_err(invalid)
     }
@@ -240,7 +257,8 @@ impl Issuer {
         let mut last_problem = None;
         loop {
             sleep(POLL_INTERVAL).await;
-            let result = async { self.switch_if_left_behind().await.and(self.take_next_step().await) }.await;
+            let result =
+                async { self.switch_if_left_behind().await.and(self.take_next_step().await) }.await;
             if let Err(NodeError::Invalid(problem)) = result
                 && last_problem.replace(problem.clone()).as_ref() != Some(&problem)
             {
@@ -265,10 +283,11 @@ impl Issuer {
         Ok(())
     }
 
-    /// A server that was down while the others finished cannot read the log until its certificate is from the new CA. It
-    /// learns that from their certificates.
+    /// A server that was down while the others finished cannot read the log until its certificate
+    /// is from the new CA. It learns that from their certificates.
     async fn switch_if_left_behind(&self) -> Result<(), NodeError> {
-        let (Some(files), false) = (self.issuer_files(), self.peers.refusals.borrow().is_empty()) else {
+        let (Some(files), false) = (self.issuer_files(), self.peers.refusals.borrow().is_empty())
+        else {
             return Ok(());
         };
         let Ok(authority) = files.authority() else { return Ok(()) };
@@ -276,9 +295,10 @@ impl Issuer {
             return Ok(());
         }
         let refusing_servers: Vec<Server> = self.peers.refusals.borrow().keys().copied().collect();
-        let certificates =
-            join_all(refusing_servers.iter().map(|server| self.peers.admission.fetch_certificate(*server)))
-                .await;
+        let certificates = join_all(
+            refusing_servers.iter().map(|server| self.peers.admission.fetch_certificate(*server)),
+        )
+        .await;
         if certificates.iter().flatten().any(|certificate| certificate.is_issued_by(&authority)) {
             self.advance_files(authority, Step::Switched).await?;
         }

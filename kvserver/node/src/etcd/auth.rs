@@ -6,8 +6,8 @@ use crate::etcd::exchange::{RequestStream, ResponseStream, run_cancellable, unar
 use crate::etcd::messages::{
     AuthNameRequest, AuthResponse as Header, AuthRoleGetResponse, AuthRoleGrantPermissionRequest,
     AuthRoleRequest, AuthRoleRevokePermissionRequest, AuthRolesResponse, AuthStatusResponse,
-    AuthUserAddRequest, AuthUserChangePasswordRequest, AuthUserGrantRoleRequest, AuthUserRevokeRoleRequest,
-    AuthUsersResponse, AuthenticateRequest, AuthenticateResponse,
+    AuthUserAddRequest, AuthUserChangePasswordRequest, AuthUserGrantRoleRequest,
+    AuthUserRevokeRoleRequest, AuthUsersResponse, AuthenticateRequest, AuthenticateResponse,
 };
 use crate::etcd::status::{Code, Status};
 use base64::Engine;
@@ -29,25 +29,33 @@ impl ServerContext {
     ) -> Result<(), Status> {
         let header = || self.current_header();
         match method {
-            "Authenticate" => unary(requests, responses, async |login| self.authenticate(login).await).await,
+            "Authenticate" => {
+                unary(requests, responses, async |login| self.authenticate(login).await).await
+            }
             "AuthStatus" => {
                 let (revision, enabled) = self.read_auth(Requirement::Root, Auth::version).await?;
-                responses.send(AuthStatusResponse { header: header(), enabled, authRevision: revision }).await
+                responses
+                    .send(AuthStatusResponse { header: header(), enabled, authRevision: revision })
+                    .await
             }
             "UserList" => {
-                let users =
-                    self.read_auth(Requirement::Root, |auth| auth.users.keys().cloned().collect()).await?;
+                let users = self
+                    .read_auth(Requirement::Root, |auth| auth.users.keys().cloned().collect())
+                    .await?;
                 responses.send(AuthUsersResponse { header: header(), users }).await
             }
             "RoleList" => {
-                let roles =
-                    self.read_auth(Requirement::Root, |auth| auth.roles.keys().cloned().collect()).await?;
+                let roles = self
+                    .read_auth(Requirement::Root, |auth| auth.roles.keys().cloned().collect())
+                    .await?;
                 responses.send(AuthRolesResponse { header: header(), roles }).await
             }
             "UserGet" => {
                 let AuthNameRequest { name } = requests.single_message().await?;
                 let user = self
-                    .read_auth(Requirement::RootOrUser(&name), |auth| auth.users.get(&name).cloned())
+                    .read_auth(Requirement::RootOrUser(&name), |auth| {
+                        auth.users.get(&name).cloned()
+                    })
                     .await?;
                 let roles = user.ok_or(AuthError::UserNotFound)?.roles.into_iter().collect();
                 responses.send(AuthRolesResponse { header: header(), roles }).await
@@ -55,16 +63,22 @@ impl ServerContext {
             "RoleGet" => {
                 let AuthRoleRequest { role } = requests.single_message().await?;
                 let permissions = self
-                    .read_auth(Requirement::RootOrRole(&role), |auth| auth.roles.get(&role).cloned())
+                    .read_auth(Requirement::RootOrRole(&role), |auth| {
+                        auth.roles.get(&role).cloned()
+                    })
                     .await?;
-                let perm =
-                    permissions.ok_or(AuthError::RoleNotFound)?.iter().map(permission_message).collect();
+                let perm = permissions
+                    .ok_or(AuthError::RoleNotFound)?
+                    .iter()
+                    .map(permission_message)
+                    .collect();
                 responses.send(AuthRoleGetResponse { header: header(), perm }).await
             }
             _ => {
                 self.authorize(Requirement::Root).await?;
                 let request = read_change(method, requests).await?;
-                let write = pin!(async { Ok(self.session.clone().auth(context(), request).await?) });
+                let write =
+                    pin!(async { Ok(self.session.clone().auth(context(), request).await?) });
                 run_cancellable(responses, write).await?;
                 responses.send(Header { header: header() }).await
             }
@@ -81,10 +95,16 @@ impl ServerContext {
         self.with_store(|store| read(store.auth()))
     }
 
-    async fn authenticate(&self, login: AuthenticateRequest) -> Result<AuthenticateResponse, Status> {
-        let session =
-            self.session.with_credentials(Credentials::Password(login.name, Secret(login.password)));
-        let AuthResponse::Token(Secret(token)) = session.auth(context(), AuthRequest::Login).await? else {
+    async fn authenticate(
+        &self,
+        login: AuthenticateRequest,
+    ) -> Result<AuthenticateResponse, Status> {
+        let session = self
+            .session
+            .with_credentials(Credentials::Password(login.name, Secret(login.password)));
+        let AuthResponse::Token(Secret(token)) =
+            session.auth(context(), AuthRequest::Login).await?
+        else {
             return Err(AuthError::LoginFailed.into());
         };
         Ok(AuthenticateResponse { header: self.current_header(), token })
@@ -92,7 +112,10 @@ impl ServerContext {
 }
 
 /// Reads the request of a method that changes users or roles.
-async fn read_change(method: &str, mut requests: impl RequestStream) -> Result<AuthRequest, Status> {
+async fn read_change(
+    method: &str,
+    mut requests: impl RequestStream,
+) -> Result<AuthRequest, Status> {
     macro_rules! request {
         () => {
             requests.single_message().await?

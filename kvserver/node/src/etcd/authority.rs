@@ -1,9 +1,10 @@
 //! Accepts clients that send an invalid `:authority` header.
 //!
-//! etcd 3.4 Go clients send `http://127.0.0.1:2379` as the authority for some calls, instead of a host and a port, and
-//! 3.5.0 sends `#initially=[http://127.0.0.1:2379]`. `h2` rejects both, which fails the call. To prevent that, the
-//! invalid characters are replaced before `h2` reads the headers, using characters with the same total bit length in
-//! HPACK's Huffman code. This preserves the lengths and keeps both sides' header tables consistent.
+//! etcd 3.4 Go clients send `http://127.0.0.1:2379` as the authority for some calls, instead of a
+//! host and a port, and 3.5.0 sends `#initially=[http://127.0.0.1:2379]`. `h2` rejects both, which
+//! fails the call. To prevent that, the invalid characters are replaced before `h2` reads the
+//! headers, using characters with the same total bit length in HPACK's Huffman code. This preserves
+//! the lengths and keeps both sides' header tables consistent.
 
 use real_tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use std::io;
@@ -24,8 +25,8 @@ const MAX_FRAME_BYTES: usize = 16 << 10;
 /// The index of `:authority` in HPACK's static table.
 const AUTHORITY: usize = 1;
 
-/// The prefixes of invalid authorities, and their replacements. `://` has as many bits as `B..`, and `#i` as many as
-/// `+-`.
+/// The prefixes of invalid authorities, and their replacements. `://` has as many bits as `B..`,
+/// and `#i` as many as `+-`.
 const REPLACEMENTS: [(&str, &str); 4] = [
     ("http://", "httpB.."),
     ("https://", "httpsB.."),
@@ -88,7 +89,9 @@ fn repair_plain(value: &mut [u8]) {
 
 fn repair_huffman(value: &mut [u8]) {
     for (invalid, replacement) in &*HUFFMAN_REPLACEMENTS {
-        let bit_at = |index: usize| value.get(index / 8).is_some_and(|byte| byte >> (7 - index % 8) & 1 == 1);
+        let bit_at = |index: usize| {
+            value.get(index / 8).is_some_and(|byte| byte >> (7 - index % 8) & 1 == 1)
+        };
         if value.len() * 8 >= invalid.len()
             && invalid.iter().enumerate().all(|(index, is_set)| bit_at(index) == *is_set)
         {
@@ -127,7 +130,8 @@ fn split_literal(bytes: &mut [u8]) -> Option<(&mut [u8], bool, &mut [u8])> {
     Some((text, is_huffman, rest))
 }
 
-/// Repairs the authority in a header block. Returns `None` if the block is truncated, which `h2` will report.
+/// Repairs the authority in a header block. Returns `None` if the block is truncated, which `h2`
+/// will report.
 fn repair_headers(mut headers: &mut [u8]) -> Option<()> {
     while let Some(first) = headers.first().copied() {
         let prefix_bits = match first {
@@ -138,8 +142,8 @@ fn repair_headers(mut headers: &mut [u8]) -> Option<()> {
         };
         let (name_index, rest) = decode_integer(headers, prefix_bits)?;
         headers = rest;
-        // The other representations carry no literal value: either the value is in the table, or this is a table size
-        // update.
+        // The other representations carry no literal value: either the value is in the table, or
+        // this is a table size update.
         if prefix_bits == 6 || prefix_bits == 4 {
             if name_index == 0 {
                 headers = split_literal(headers)?.2;
@@ -166,12 +170,14 @@ pub(crate) struct AuthorityRepair<S> {
     checked_end: usize,
     /// The end of the bytes read.
     read_end: usize,
-    /// The number of upcoming bytes to pass through unchecked: the rest of a frame or of the preface.
+    /// The number of upcoming bytes to pass through unchecked: the rest of a frame or of the
+    /// preface.
     passthrough: usize,
 }
 
 impl<S> AuthorityRepair<S> {
-    /// Creates the stream. `buffer` contains the bytes already read, which are the start of the preface.
+    /// Creates the stream. `buffer` contains the bytes already read, which are the start of the
+    /// preface.
     pub(crate) fn new(stream: S, mut buffer: Vec<u8>) -> AuthorityRepair<S> {
         let read_end = buffer.len();
         buffer.resize(FRAME_HEADER_BYTES + MAX_FRAME_BYTES + PREFACE.len(), 0);
@@ -197,22 +203,29 @@ impl<S> AuthorityRepair<S> {
                     (self.passthrough - skipped, self.checked_end + skipped);
                 continue;
             }
-            let Some((head, rest)) = rest.split_first_chunk_mut::<FRAME_HEADER_BYTES>() else { return };
+            let Some((head, rest)) = rest.split_first_chunk_mut::<FRAME_HEADER_BYTES>() else {
+                return;
+            };
             let length = u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize;
             let frame_type = head[3];
             let flags = head[4];
             if frame_type == HEADERS && length <= MAX_FRAME_BYTES {
                 let Some(headers) = rest.get_mut(..length) else { return };
-                let offset = usize::from(flags & PADDED != 0) + if flags & PRIORITY != 0 { 5 } else { 0 };
+                let offset =
+                    usize::from(flags & PADDED != 0) + if flags & PRIORITY != 0 { 5 } else { 0 };
                 // Padding follows the headers.
-                let padding =
-                    if flags & PADDED != 0 { headers.first().map_or(0, |byte| (*byte).into()) } else { 0 };
+                let padding = if flags & PADDED != 0 {
+                    headers.first().map_or(0, |byte| (*byte).into())
+                } else {
+                    0
+                };
                 if let Some(headers) = headers.get_mut(offset..length.saturating_sub(padding)) {
                     repair_headers(headers);
                 }
                 self.checked_end += FRAME_HEADER_BYTES + length;
             } else {
-                (self.checked_end, self.passthrough) = (self.checked_end + FRAME_HEADER_BYTES, length);
+                (self.checked_end, self.passthrough) =
+                    (self.checked_end + FRAME_HEADER_BYTES, length);
             }
         }
     }
@@ -226,9 +239,11 @@ impl<S: AsyncRead + Unpin> AsyncRead for AuthorityRepair<S> {
     ) -> Poll<io::Result<()>> {
         let this = &mut *self;
         while this.returned_end == this.checked_end {
-            // The remaining bytes are an incomplete frame; move them to the front so that the rest fits.
+            // The remaining bytes are an incomplete frame; move them to the front so that the rest
+            // fits.
             this.buffer.copy_within(this.checked_end..this.read_end, 0);
-            (this.returned_end, this.checked_end, this.read_end) = (0, 0, this.read_end - this.checked_end);
+            (this.returned_end, this.checked_end, this.read_end) =
+                (0, 0, this.read_end - this.checked_end);
             let mut unfilled = ReadBuf::new(&mut this.buffer[this.read_end..]);
             ready!(Pin::new(&mut this.stream).poll_read(context, &mut unfilled))?;
             let count = unfilled.filled().len();
@@ -290,7 +305,8 @@ mod tests {
         let mut bits = huffman_bits(text);
         // The last byte is padded with ones.
         bits.resize(bits.len().next_multiple_of(8), true);
-        let byte = |bits: &[bool]| bits.iter().fold(0, |byte, is_set| byte << 1 | u8::from(*is_set));
+        let byte =
+            |bits: &[bool]| bits.iter().fold(0, |byte, is_set| byte << 1 | u8::from(*is_set));
         let bytes: Vec<u8> = bits.chunks(8).map(byte).collect();
         [&[0x80 | bytes.len() as u8], &bytes[..]].concat()
     }
@@ -300,15 +316,20 @@ mod tests {
         [&[0, 0, headers.len() as u8, HEADERS, 0x5, 0, 0, 0, stream], headers].concat()
     }
 
-    /// Returns the authorities that `h2` reads from two requests. The second one refers to the first one's authority in
-    /// the header table.
+    /// Returns the authorities that `h2` reads from two requests. The second one refers to the
+    /// first one's authority in the header table.
     async fn authorities(authority: &str, compress: bool, chunk_size: usize) -> Vec<String> {
         let (mut client, server) = real_tokio::io::duplex(1 << 16);
         let request_prefix = [0x83, 0x86, 0x44, 2, b'/', b'x', 0x41];
         let first_headers = [&request_prefix[..], &encode_literal(authority, compress)].concat();
         let settings = [0, 0, 0, 4, 0, 0, 0, 0, 0];
-        let input = [PREFACE, &settings, &request(1, &first_headers), &request(3, &[0x83, 0x86, 0xbf, 0xbe])]
-            .concat();
+        let input = [
+            PREFACE,
+            &settings,
+            &request(1, &first_headers),
+            &request(3, &[0x83, 0x86, 0xbf, 0xbe]),
+        ]
+        .concat();
         let send = async {
             for chunk in input.chunks(chunk_size) {
                 client.write_all(chunk).await.expect("the server reads the data");
@@ -321,9 +342,14 @@ mod tests {
                 .expect("the handshake succeeds");
             let mut seen = Vec::new();
             while seen.len() < 2 {
-                let (request, _) =
-                    connection.accept().await.expect("there are two requests").expect("the request is valid");
-                seen.push(request.uri().authority().expect("the request has an authority").to_string());
+                let (request, _) = connection
+                    .accept()
+                    .await
+                    .expect("there are two requests")
+                    .expect("the request is valid");
+                seen.push(
+                    request.uri().authority().expect("the request has an authority").to_string(),
+                );
             }
             seen
         };
@@ -332,7 +358,8 @@ mod tests {
 
     #[test]
     fn invalid_authorities_of_go_clients_are_repaired() {
-        let runtime = real_tokio::runtime::Builder::new_current_thread().build().expect("the runtime starts");
+        let runtime =
+            real_tokio::runtime::Builder::new_current_thread().build().expect("the runtime starts");
         for (authority, expected) in [
             ("http://nina", "httpB..nina"),
             ("https://nina", "httpsB..nina"),

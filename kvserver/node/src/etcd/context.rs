@@ -21,7 +21,8 @@ use tokio::sync::{Semaphore, watch};
 const TOKEN: http::HeaderName = http::HeaderName::from_static("token");
 
 impl Session {
-    /// Whether the client has connected with TLS, but without a certificate that is enough on its own.
+    /// Whether the client has connected with TLS, but without a certificate that is enough on its
+    /// own.
     pub(super) fn lacks_certificate(&self) -> bool {
         self.client.channel.is_unproven()
     }
@@ -40,7 +41,8 @@ impl Session {
     /// Returns the known etcd client URLs of all servers.
     pub(super) async fn client_urls(&self) -> BTreeMap<Server, String> {
         let this_server = (self.node.settings.me, self.node.settings.etcd.clone());
-        let addresses = self.node.health.peers.etcd_addresses().await.into_iter().chain([this_server]);
+        let addresses =
+            self.node.health.peers.etcd_addresses().await.into_iter().chain([this_server]);
         let url = |address| format!("{}://{address}", self.scheme());
         addresses.filter_map(|(server, address)| Some((server, url(address?)))).collect()
     }
@@ -93,7 +95,12 @@ impl ServerContext {
 
     pub(crate) fn header(&self, revision: Revision) -> Option<ResponseHeader> {
         let raft_term = self.replica().map_or(0, |replica| replica.raft().state().term);
-        Some(ResponseHeader { cluster_id: self.cluster, member_id: self.me.0.into(), revision, raft_term })
+        Some(ResponseHeader {
+            cluster_id: self.cluster,
+            member_id: self.me.0.into(),
+            revision,
+            raft_term,
+        })
     }
 
     /// Returns the header for a response that has no revision of its own.
@@ -116,7 +123,8 @@ impl ServerContext {
 
     /// Uses the credentials in a request's headers, if there are any.
     pub(crate) fn for_request(self, headers: &http::HeaderMap) -> Self {
-        let Some(header) = headers.get(TOKEN).or_else(|| headers.get(http::header::AUTHORIZATION)) else {
+        let Some(header) = headers.get(TOKEN).or_else(|| headers.get(http::header::AUTHORIZATION))
+        else {
             return self;
         };
         ServerContext {

@@ -1,20 +1,23 @@
 //! Converts etcd requests to store operations, and store responses to etcd messages.
 //!
-//! Requests that etcd rejects before accessing its store are rejected here too, using the same validation order.
+//! Requests that etcd rejects before accessing its store are rejected here too, using the same
+//! validation order.
 
 use crate::etcd::messages::{
-    Compare, DeleteRangeRequest, DeleteRangeResponse, Event, KeyValue, Permission, PutRequest, PutResponse,
-    RangeRequest, RangeResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
+    Compare, DeleteRangeRequest, DeleteRangeResponse, Event, KeyValue, Permission, PutRequest,
+    PutResponse, RangeRequest, RangeResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest,
+    TxnResponse,
 };
 use crate::etcd::status::Status;
 use bytes::Bytes;
 use kv_store::auth::{self, Access};
 use kv_store::{
-    Answer, CommandError, Delete, Done, Field, Keys, MAX_OPERATIONS, Operand, Operation, Pair, Put, Read,
-    Relation, Revision, Txn,
+    Answer, CommandError, Delete, Done, Field, Keys, MAX_OPERATIONS, Operand, Operation, Pair, Put,
+    Read, Relation, Revision, Txn,
 };
 
-/// Returns the keys in a range. An empty `end` selects a single key, and `\0` selects all keys from `key` onwards.
+/// Returns the keys in a range. An empty `end` selects a single key, and `\0` selects all keys from
+/// `key` onwards.
 pub(crate) fn keys(key: &[u8], end: &[u8]) -> Keys {
     match end {
         [] => Keys::One(key.into()),
@@ -33,7 +36,9 @@ pub(crate) fn permission(permission: &Permission) -> Option<auth::Permission> {
 }
 
 /// Converts a permission to etcd's format.
-pub(crate) fn permission_message(auth::Permission { access, keys }: &auth::Permission) -> Permission {
+pub(crate) fn permission_message(
+    auth::Permission { access, keys }: &auth::Permission,
+) -> Permission {
     let range_end = match keys {
         Keys::One(_) => Bytes::new(),
         Keys::Range(_, end) => Bytes::from_owner(end.clone()),
@@ -122,7 +127,11 @@ fn transaction(txn: &TxnRequest, max_operations: usize) -> Result<Txn, Status> {
     let convert_branch = |requests: &[RequestOp]| {
         requests.iter().map(|request| operation(request, remaining)).collect::<Result<_, _>>()
     };
-    Ok(Txn { compare, success: convert_branch(&txn.success)?, failure: convert_branch(&txn.failure)? })
+    Ok(Txn {
+        compare,
+        success: convert_branch(&txn.success)?,
+        failure: convert_branch(&txn.failure)?,
+    })
 }
 
 fn operation(request: &RequestOp, remaining: usize) -> Result<Operation, Status> {
@@ -170,7 +179,9 @@ pub(crate) fn pair(pair: Pair) -> KeyValue {
 pub(crate) fn event(event: kv_store::Event, with_previous: bool) -> Event {
     let to_previous = |old: Option<Pair>| old.filter(|_| with_previous).map(pair);
     match event {
-        kv_store::Event::Put(new, old) => Event { r#type: 0, kv: Some(pair(new)), prev_kv: to_previous(old) },
+        kv_store::Event::Put(new, old) => {
+            Event { r#type: 0, kv: Some(pair(new)), prev_kv: to_previous(old) }
+        }
         kv_store::Event::Delete(key, mod_revision, old) => {
             let kv = KeyValue { key: Bytes::from_owner(key), mod_revision, ..KeyValue::default() };
             Event { r#type: 1, kv: Some(kv), prev_kv: to_previous(old) }
@@ -184,7 +195,8 @@ pub(crate) fn response(done: Done, header: ResponseHeader) -> ResponseOp {
     match done {
         Done::Read(result) => {
             let kvs = result.pairs.into_iter().map(pair).collect();
-            let range = RangeResponse { header, kvs, more: result.more, count: result.count as i64 };
+            let range =
+                RangeResponse { header, kvs, more: result.more, count: result.count as i64 };
             ResponseOp { response_range: Some(range), ..ResponseOp::default() }
         }
         Done::Put(old) => {
@@ -205,8 +217,8 @@ pub(crate) fn response(done: Done, header: ResponseHeader) -> ResponseOp {
     }
 }
 
-/// For operations in a transaction, etcd's header contains only the revision. For nested transactions, it omits the
-/// revision too.
+/// For operations in a transaction, etcd's header contains only the revision. For nested
+/// transactions, it omits the revision too.
 fn nested_response(answer: Answer) -> ResponseOp {
     let revision = if matches!(answer.done, Done::Txn(..)) { 0 } else { answer.revision };
     response(answer.done, ResponseHeader { revision, ..ResponseHeader::default() })

@@ -1,4 +1,5 @@
-//! Events and ranges in their wire format. An event that is sent to several watches is encoded only once.
+//! Events and ranges in their wire format. An event that is sent to several watches is encoded only
+//! once.
 
 use crate::etcd::convert;
 use crate::etcd::messages::{Event, RangeResponse, WatchResponse};
@@ -36,8 +37,8 @@ impl EncodedEvent {
     }
 }
 
-/// Identifies an encoded event. The flags say whether it is a put, because a revision may both put and delete a key, and
-/// whether the previous pair is included.
+/// Identifies an encoded event. The flags say whether it is a put, because a revision may both put
+/// and delete a key, and whether the previous pair is included.
 type EventKey = (Revision, kv_store::Bytes, bool, bool);
 
 /// The cache of recently encoded events.
@@ -46,8 +47,12 @@ pub(crate) struct EventCache(Rc<RefCell<BTreeMap<EventKey, Arc<EncodedEvent>>>>)
 
 impl EventCache {
     pub(crate) fn encode(&self, event: kv_store::Event, with_previous: bool) -> Arc<EncodedEvent> {
-        let key =
-            (event.revision(), event.key().clone(), matches!(event, kv_store::Event::Put(..)), with_previous);
+        let key = (
+            event.revision(),
+            event.key().clone(),
+            matches!(event, kv_store::Event::Put(..)),
+            with_previous,
+        );
         let mut cache = self.0.borrow_mut();
         if let Some(cached) = cache.get(&key) {
             return cached.clone();
@@ -66,7 +71,8 @@ impl EventCache {
     }
 }
 
-/// A [`WatchResponse`] with encoded events. Its copies for different watches share everything but the ID.
+/// A [`WatchResponse`] with encoded events. Its copies for different watches share everything but
+/// the ID.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct EncodedResponse {
     pub(crate) watch_id: i64,
@@ -106,7 +112,11 @@ impl Message for EncodedResponse {
 
     fn encoded_len(&self) -> usize {
         self.content.length
-            + if self.watch_id == 0 { 0 } else { int64::encoded_len(WATCH_ID_FIELD, &self.watch_id) }
+            + if self.watch_id == 0 {
+                0
+            } else {
+                int64::encoded_len(WATCH_ID_FIELD, &self.watch_id)
+            }
     }
 
     /// The server never decodes responses.
@@ -128,7 +138,8 @@ impl Message for EncodedResponse {
 impl Serialize for EncodedResponse {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let events = self.content.events.iter().map(|event| event.event.clone()).collect();
-        WatchResponse { watch_id: self.watch_id, events, ..self.content.head.clone() }.serialize(serializer)
+        WatchResponse { watch_id: self.watch_id, events, ..self.content.head.clone() }
+            .serialize(serializer)
     }
 }
 
@@ -142,8 +153,11 @@ pub(crate) struct EncodedRange {
 
 /// Returns the length of a pair as a `KeyValue`. All of its field numbers fit into one byte.
 fn pair_length(Pair { key, value, created, modified, version, lease }: &Pair) -> usize {
-    let number = |number: &i64| if *number == 0 { 0 } else { 1 + encoded_len_varint(*number as u64) };
-    let bytes = |bytes: &[u8]| if bytes.is_empty() { 0 } else { number(&(bytes.len() as i64)) + bytes.len() };
+    let number =
+        |number: &i64| if *number == 0 { 0 } else { 1 + encoded_len_varint(*number as u64) };
+    let bytes = |bytes: &[u8]| {
+        if bytes.is_empty() { 0 } else { number(&(bytes.len() as i64)) + bytes.len() }
+    };
     bytes(key) + number(created) + number(modified) + number(version) + bytes(value) + number(lease)
 }
 
@@ -176,7 +190,8 @@ fn encode_pair(pair: &Pair, buffer: &mut Vec<u8>) {
 impl Message for EncodedRange {
     fn encode_raw(&self, buffer: &mut impl BufMut) {
         self.head.encode_raw(buffer);
-        let mut encoded = Vec::with_capacity(self.pairs.first().map_or(0, |first| pair_length(first) + 32));
+        let mut encoded =
+            Vec::with_capacity(self.pairs.first().map_or(0, |first| pair_length(first) + 32));
         for pair in &self.pairs {
             encode_pair(pair, &mut encoded);
             buffer.put_slice(&encoded);
@@ -185,8 +200,11 @@ impl Message for EncodedRange {
     }
 
     fn encoded_len(&self) -> usize {
-        let lengths =
-            self.pairs.iter().map(pair_length).map(|length| 1 + encoded_len_varint(length as u64) + length);
+        let lengths = self
+            .pairs
+            .iter()
+            .map(pair_length)
+            .map(|length| 1 + encoded_len_varint(length as u64) + length);
         self.head.encoded_len() + lengths.sum::<usize>()
     }
 
@@ -207,8 +225,11 @@ impl Message for EncodedRange {
 
 impl Serialize for EncodedRange {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        RangeResponse { kvs: self.pairs.iter().cloned().map(convert::pair).collect(), ..self.head.clone() }
-            .serialize(serializer)
+        RangeResponse {
+            kvs: self.pairs.iter().cloned().map(convert::pair).collect(),
+            ..self.head.clone()
+        }
+        .serialize(serializer)
     }
 }
 
@@ -239,13 +260,18 @@ mod tests {
         let mut rng = fastrand::Rng::with_seed(1);
         for count in 0..200 {
             let random_pair = |_| {
-                let [created, modified, version, lease] = [(); 4].map(|()| rng.i64(..) >> rng.u32(..64));
-                let [key, value] = [1, 0]
-                    .map(|min_length| vec![7; min_length + (rng.usize(..20_000) >> rng.u32(..16))].into());
+                let [created, modified, version, lease] =
+                    [(); 4].map(|()| rng.i64(..) >> rng.u32(..64));
+                let [key, value] = [1, 0].map(|min_length| {
+                    vec![7; min_length + (rng.usize(..20_000) >> rng.u32(..16))].into()
+                });
                 Pair { key, value, created, modified, version, lease }
             };
             let head = RangeResponse { count, more: true, ..RangeResponse::default() };
-            let range = EncodedRange { head: head.clone(), pairs: (0..count % 7).map(random_pair).collect() };
+            let range = EncodedRange {
+                head: head.clone(),
+                pairs: (0..count % 7).map(random_pair).collect(),
+            };
             let bytes = range.encode_to_vec();
             let kvs = range.pairs.iter().cloned().map(convert::pair).collect();
             assert_eq!(bytes.len(), range.encoded_len());

@@ -66,9 +66,11 @@ where
     responses.send(response).await
 }
 
-/// Runs `work` until the caller gives up. A write that no leader has accepted by then is never proposed.
+/// Runs `work` until the caller gives up. A write that no leader has accepted by then is never
+/// proposed.
 ///
-/// The caller pins `work`, because an `async fn` takes twice the space of a future that it receives by value.
+/// The caller pins `work`, because an `async fn` takes twice the space of a future that it receives
+/// by value.
 pub(crate) async fn run_cancellable<T>(
     responses: &mut impl ResponseStream,
     work: impl Future<Output = Result<T, Status>> + Unpin,

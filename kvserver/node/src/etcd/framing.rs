@@ -30,7 +30,8 @@ impl Body {
         let is_gzip = match headers.get(ENCODING) {
             Some(name) if name == "gzip" => true,
             Some(name) if name != "identity" => {
-                let message = format!("grpc: Decompressor is not installed for grpc-encoding {name:?}");
+                let message =
+                    format!("grpc: Decompressor is not installed for grpc-encoding {name:?}");
                 return Err(Status::new(Code::Unimplemented, message));
             }
             _ => false,
@@ -40,13 +41,15 @@ impl Body {
 
     /// Returns the next message if it has been fully received.
     fn take_message(&mut self) -> Result<Option<Bytes>, Status> {
-        let Some((&[flag, length @ ..], rest)) = self.buffer.split_first_chunk::<PREFIX_BYTES>() else {
+        let Some((&[flag, length @ ..], rest)) = self.buffer.split_first_chunk::<PREFIX_BYTES>()
+        else {
             return Ok(None);
         };
         let length = u32::from_be_bytes(length) as usize;
         if length > MAX_MESSAGE_BYTES {
-            let message =
-                format!("grpc: received message larger than max ({length} vs. {MAX_MESSAGE_BYTES})");
+            let message = format!(
+                "grpc: received message larger than max ({length} vs. {MAX_MESSAGE_BYTES})"
+            );
             return Err(Status::new(Code::ResourceExhausted, message));
         }
         if rest.len() < length {
@@ -69,11 +72,16 @@ fn malformed_error(cause: impl std::fmt::Display) -> Status {
 
 fn decompress(compressed: &[u8]) -> Result<Bytes, Status> {
     let mut message = Vec::new();
-    let result = MultiGzDecoder::new(compressed).take(MAX_MESSAGE_BYTES as u64 + 1).read_to_end(&mut message);
-    result.map_err(|error| malformed_error(format!("failed to decompress the received message: {error}")))?;
+    let result = MultiGzDecoder::new(compressed)
+        .take(MAX_MESSAGE_BYTES as u64 + 1)
+        .read_to_end(&mut message);
+    result.map_err(|error| {
+        malformed_error(format!("failed to decompress the received message: {error}"))
+    })?;
     if message.len() > MAX_MESSAGE_BYTES {
-        let message =
-            format!("grpc: received message after decompression larger than max {MAX_MESSAGE_BYTES}");
+        let message = format!(
+            "grpc: received message after decompression larger than max {MAX_MESSAGE_BYTES}"
+        );
         return Err(Status::new(Code::ResourceExhausted, message));
     }
     Ok(message.into())
@@ -84,16 +92,19 @@ impl RequestStream for Body {
         loop {
             if let Some(message) = self.take_message()? {
                 let decoded = M::decode(message);
-                return decoded
-                    .map(Some)
-                    .map_err(|error| malformed_error(format!("error unmarshalling request: {error}")));
+                return decoded.map(Some).map_err(|error| {
+                    malformed_error(format!("error unmarshalling request: {error}"))
+                });
             }
             let chunk = match self.stream.data().await {
                 Some(chunk) => chunk.map_err(|_| Status::disconnected())?,
                 None if self.buffer.is_empty() => return Ok(None),
                 None => return Err(malformed_error("the request ends in the middle of a message")),
             };
-            self.stream.flow_control().release_capacity(chunk.len()).map_err(|_| Status::disconnected())?;
+            self.stream
+                .flow_control()
+                .release_capacity(chunk.len())
+                .map_err(|_| Status::disconnected())?;
             if self.buffer.is_empty() {
                 // Usually a message arrives in one piece and need not be copied.
                 self.buffer = chunk.into();
@@ -103,7 +114,9 @@ impl RequestStream for Body {
         }
     }
 
-    async fn single_message<M: Message + Default + DeserializeOwned>(&mut self) -> Result<M, Status> {
+    async fn single_message<M: Message + Default + DeserializeOwned>(
+        &mut self,
+    ) -> Result<M, Status> {
         self.next().await?.ok_or_else(|| malformed_error("the request contains no message"))
     }
 }

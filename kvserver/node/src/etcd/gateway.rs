@@ -1,5 +1,5 @@
-//! The same calls as JSON over HTTP, compatible with etcd's gateway: `POST /v3/kv/range`. Streaming methods return one
-//! response per line.
+//! The same calls as JSON over HTTP, compatible with etcd's gateway: `POST /v3/kv/range`. Streaming
+//! methods return one response per line.
 
 use crate::etcd::context::ServerContext;
 use crate::etcd::exchange::{RequestStream, ResponseStream};
@@ -84,7 +84,10 @@ async fn get(ctx: &ServerContext, path: &str, query: &str) -> Result<Response<Bo
     let (content_type, (status, body)) = match path {
         "/version" => (
             JSON,
-            (StatusCode::OK, format!(r#"{{"etcdserver":"{VERSION}","etcdcluster":"{CLUSTER_VERSION}"}}"#)),
+            (
+                StatusCode::OK,
+                format!(r#"{{"etcdserver":"{VERSION}","etcdcluster":"{CLUSTER_VERSION}"}}"#),
+            ),
         ),
         "/health" => (JSON, ctx.health(query).await),
         "/metrics" => {
@@ -116,17 +119,21 @@ where
     };
     // Otherwise any web page could send requests to a server running on the visitor's machine.
     if request.headers().contains_key("origin") {
-        let message = "requests from web pages are not accepted here; use the server's native HTTP API";
+        let message =
+            "requests from web pages are not accepted here; use the server's native HTTP API";
         return error_response(&Status::new(Code::PermissionDenied, message));
     }
-    let needs_leader = request.headers().get("grpc-metadata-hasleader").is_some_and(|value| value == "true");
+    let needs_leader =
+        request.headers().get("grpc-metadata-hasleader").is_some_and(|value| value == "true");
     let timeout = match methods::parse_timeout(request.headers()) {
         Ok(timeout) => timeout,
         Err(error) => return error_response(&Status::invalid(error.text)),
     };
     let body = match Limited::new(request.into_body(), MAX_BODY_BYTES).collect().await {
         Ok(body) => body.to_bytes(),
-        Err(error) => return error_response(&Status::invalid(format!("cannot read the body: {error}"))),
+        Err(error) => {
+            return error_response(&Status::invalid(format!("cannot read the body: {error}")));
+        }
     };
     let call = Call { method, needs_leader, timeout };
     if methods::is_streaming(method) {
@@ -139,8 +146,8 @@ where
     }
 }
 
-/// Streams the responses, one per line. The first response determines the HTTP status, so the headers are delayed until
-/// it arrives.
+/// Streams the responses, one per line. The first response determines the HTTP status, so the
+/// headers are delayed until it arrives.
 async fn stream(ctx: ServerContext, call: Call<'static>, body: Bytes) -> Response<Body> {
     // etcd reports an undecodable request before the method starts to stream.
     let decode_error_code =
@@ -148,7 +155,8 @@ async fn stream(ctx: ServerContext, call: Call<'static>, body: Bytes) -> Respons
     let (sender, mut receiver) = mpsc::channel(1);
     tokio::task::spawn_local(async move {
         let mut responses = LineStream(sender);
-        if let Err(error) = methods::handle_call(&ctx, &call, Messages(body), &mut responses).await {
+        if let Err(error) = methods::handle_call(&ctx, &call, Messages(body), &mut responses).await
+        {
             // Sending fails if the caller has disconnected.
             let _ = responses.0.send(Err(error)).await;
         }
@@ -197,7 +205,9 @@ impl RequestStream for Messages {
     }
 
     /// An empty body stands for `{}`.
-    async fn single_message<M: Message + Default + DeserializeOwned>(&mut self) -> Result<M, Status> {
+    async fn single_message<M: Message + Default + DeserializeOwned>(
+        &mut self,
+    ) -> Result<M, Status> {
         Ok(self.next().await?.unwrap_or_default())
     }
 }

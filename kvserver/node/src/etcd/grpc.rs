@@ -1,13 +1,15 @@
-//! gRPC over HTTP/2. A call is a POST request whose body contains messages; the trailers contain the status. All other
-//! HTTP/2 requests go to the [gateway](gateway).
+//! gRPC over HTTP/2. A call is a POST request whose body contains messages; the trailers contain
+//! the status. All other HTTP/2 requests go to the [gateway](gateway).
 //!
 //! Deviations from gRPC's `PROTOCOL-HTTP2.md`:
-//! - An expired deadline ends the call with DEADLINE_EXCEEDED instead of resetting it, which tells the caller more.
+//! - An expired deadline ends the call with DEADLINE_EXCEEDED instead of resetting it, which tells
+//!   the caller more.
 //! - Other content types get 404 instead of 415, because the gateway shares the port.
 //! - A unary call does not wait for the end of its request, so it ignores further messages.
 //! - Dead connections are detected with TCP keepalive instead of PING frames.
 //!
-//! The connection and its calls run on the server's own thread, so that a request does not have to wake another thread.
+//! The connection and its calls run on the server's own thread, so that a request does not have to
+//! wake another thread.
 
 use crate::etcd::context::ServerContext;
 use crate::etcd::exchange::ResponseStream;
@@ -34,16 +36,18 @@ use std::pin::pin;
 /// The flow-control window for data from the caller.
 const WINDOW_BYTES: u32 = 1 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 16 * WINDOW_BYTES;
-/// h2 charges up to 256 bytes for each unread frame, and closes a connection that exceeds its budget. This one lets a
-/// caller fill the window with the smallest messages, one per frame.
+/// h2 charges up to 256 bytes for each unread frame, and closes a connection that exceeds its
+/// budget. This one lets a caller fill the window with the smallest messages, one per frame.
 const FRAME_BUDGET: usize = CONNECTION_WINDOW_BYTES as usize / PREFIX_BYTES * 256;
 /// The maximum number of streams. Each watch stream and each lease keep-alive uses one.
 const MAX_STREAMS: u32 = 100_000;
-/// The maximum number of calls that can be cancelled before this server has read them. Clients legitimately cancel many
-/// calls at once, for example when an upstream request ends. Exceeding this limit is treated as an attack.
+/// The maximum number of calls that can be cancelled before this server has read them. Clients
+/// legitimately cancel many calls at once, for example when an upstream request ends. Exceeding
+/// this limit is treated as an attack.
 const MAX_CANCELLED_STREAMS: usize = 10_000;
 
-/// Responses larger than this are encoded on another thread, so that the server's thread can keep sending heartbeats.
+/// Responses larger than this are encoded on another thread, so that the server's thread can keep
+/// sending heartbeats.
 const LARGE_RESPONSE_BYTES: usize = 4 << 20;
 
 // A name that is passed as text would be parsed for every call.
@@ -52,7 +56,10 @@ const HAS_LEADER: HeaderName = HeaderName::from_static("hasleader");
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
 
 /// Serves a connection until it ends.
-pub(crate) async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, ctx: ServerContext) -> io::Result<()> {
+pub(crate) async fn serve(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    ctx: ServerContext,
+) -> io::Result<()> {
     let mut connection = h2::server::Builder::new()
         .initial_window_size(WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
@@ -67,7 +74,8 @@ pub(crate) async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, ctx: Serv
         let accepted = tokio::select! {
             biased;
             accepted = connection.accept() => accepted,
-            // GOAWAY tells the client which calls will still be answered. It can retry the others elsewhere.
+            // GOAWAY tells the client which calls will still be answered. It can retry the others
+            // elsewhere.
             () = &mut shutdown => {
                 connection.graceful_shutdown();
                 continue;
@@ -87,9 +95,10 @@ async fn handle(ctx: ServerContext, request: Request<RecvStream>, respond: SendR
     let Some(subtype) = content_type.and_then(|name| name.strip_prefix(b"application/grpc")) else {
         let request = Request::from_parts(head, StreamBody::new(body_frames(body)));
         // Sending fails if the caller has disconnected.
-        let _ =
-            Box::pin(async { respond_with(responses.respond, gateway::handle(ctx, request).await).await })
-                .await;
+        let _ = Box::pin(async {
+            respond_with(responses.respond, gateway::handle(ctx, request).await).await
+        })
+        .await;
         return;
     };
     if !matches!(subtype.strip_prefix(b"+proto").unwrap_or(subtype), [] | [b';', ..]) {
@@ -219,12 +228,13 @@ impl Reply {
         let bytes = if length < LARGE_RESPONSE_BYTES {
             encode_frames(responses.as_ref(), length)
         } else {
-            let encoding = labrpc::system::run_blocking(move || encode_frames(responses.as_ref(), length));
+            let encoding =
+                labrpc::system::run_blocking(move || encode_frames(responses.as_ref(), length));
             encoding.await.map_err(|error| Status::new(Code::Unknown, error.to_string()))?
         };
         if let Some(stream) = &mut self.stream {
-            // The first message is queued immediately. Later messages wait until the caller has received the previous
-            // ones.
+            // The first message is queued immediately. Later messages wait until the caller has
+            // received the previous ones.
             return send(stream, bytes).await;
         }
         let mut response = Response::new(());
@@ -241,7 +251,10 @@ impl ResponseStream for Reply {
         self.send_messages([response]).await
     }
 
-    async fn send_all(&mut self, responses: Vec<impl Message + Serialize + 'static>) -> Result<(), Status> {
+    async fn send_all(
+        &mut self,
+        responses: Vec<impl Message + Serialize + 'static>,
+    ) -> Result<(), Status> {
         self.send_messages(responses).await
     }
 

@@ -19,11 +19,14 @@ impl ServerContext {
         self.replica().is_ok_and(|replica| replica.raft().state().leader_id.is_some())
     }
 
-    /// Reports as JSON whether the cluster is accepting requests. With `serializable=true`, reports whether this server
-    /// can serve reads from its local data; `exclude=NOSPACE` ignores that alarm.
+    /// Reports as JSON whether the cluster is accepting requests. With `serializable=true`, reports
+    /// whether this server can serve reads from its local data; `exclude=NOSPACE` ignores that
+    /// alarm.
     pub(crate) async fn health(&self, query: &str) -> (StatusCode, String) {
         let has_parameter = |name, value| query_values(query, name).any(|actual| actual == value);
-        let problem = if !has_parameter("exclude", "NOSPACE") && !self.session.full_disks().await.is_empty() {
+        let problem = if !has_parameter("exclude", "NOSPACE")
+            && !self.session.full_disks().await.is_empty()
+        {
             Some("ALARM NOSPACE".to_owned())
         } else if has_parameter("serializable", "true") {
             self.problem("serializable_read").await
@@ -32,7 +35,8 @@ impl ServerContext {
         } else {
             self.problem("linearizable_read").await
         };
-        let status = if problem.is_none() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+        let status =
+            if problem.is_none() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
         (
             status,
             json!({"health": problem.is_none().to_string(), "reason": problem.unwrap_or_default()})
@@ -40,10 +44,13 @@ impl ServerContext {
         )
     }
 
-    /// Runs the checks of `/livez` or `/readyz`, or the one that a longer path names. Returns `None` for other paths.
+    /// Runs the checks of `/livez` or `/readyz`, or the one that a longer path names. Returns
+    /// `None` for other paths.
     pub(crate) async fn probe(&self, path: &str, query: &str) -> Option<(StatusCode, String)> {
-        let (kind, name) =
-            path.get(1..)?.split_once('/').map_or((&path[1..], None), |(kind, name)| (kind, Some(name)));
+        let (kind, name) = path
+            .get(1..)?
+            .split_once('/')
+            .map_or((&path[1..], None), |(kind, name)| (kind, Some(name)));
         let mut checks = match kind {
             "livez" => LIVENESS_CHECKS.to_vec(),
             "readyz" => READINESS_CHECKS.to_vec(),
@@ -51,15 +58,17 @@ impl ServerContext {
         };
         match name {
             Some(name) => checks = vec![checks.into_iter().find(|check| *check == name)?],
-            None => checks.retain(|check| query_values(query, "exclude").all(|excluded| excluded != *check)),
+            None => checks
+                .retain(|check| query_values(query, "exclude").all(|excluded| excluded != *check)),
         }
         let mut lines = String::new();
         let mut has_failed = false;
         for check in checks {
             let problem = self.problem(check).await;
             has_failed |= problem.is_some();
-            lines +=
-                &problem.map_or(format!("[+]{check} ok\n"), |error| format!("[-]{check} failed: {error}\n"));
+            lines += &problem.map_or(format!("[+]{check} ok\n"), |error| {
+                format!("[-]{check} failed: {error}\n")
+            });
         }
         Some(match query_values(query, "verbose").next() {
             _ if has_failed => (StatusCode::SERVICE_UNAVAILABLE, lines + "\n"),
@@ -71,13 +80,17 @@ impl ServerContext {
     async fn problem(&self, check: &str) -> Option<String> {
         match check {
             "serializable_read" => self.replica().err().map(|status| status.text.into_owned()),
-            // A health check must respond promptly instead of waiting to confirm that there is no leader.
+            // A health check must respond promptly instead of waiting to confirm that there is no
+            // leader.
             "linearizable_read" if self.replica().is_ok() && !self.has_leader() => {
                 Some("etcdserver: no leader".to_owned())
             }
-            "linearizable_read" => self.catch_up().await.err().map(|status| status.text.into_owned()),
+            "linearizable_read" => {
+                self.catch_up().await.err().map(|status| status.text.into_owned())
+            }
             "non_learner" => {
-                let is_voter = self.replica().is_ok_and(|replica| replica.raft().members().is_voter(self.me));
+                let is_voter =
+                    self.replica().is_ok_and(|replica| replica.raft().members().is_voter(self.me));
                 (!is_voter).then(|| "not supported for learner".to_owned())
             }
             // A server that finds corrupted data stops, so one that responds has found none.

@@ -1,5 +1,5 @@
-//! The JSON encoding of messages, compatible with etcd's gateway: 64-bit numbers are strings, bytes are base64, and
-//! zero or empty fields are omitted.
+//! The JSON encoding of messages, compatible with etcd's gateway: 64-bit numbers are strings, bytes
+//! are base64, and zero or empty fields are omitted.
 
 use serde::de::{DeserializeOwned, Error};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -12,12 +12,15 @@ pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// 64-bit numbers. They are written as strings, because some programs cannot represent them as numbers. Both forms are
-/// accepted.
+/// 64-bit numbers. They are written as strings, because some programs cannot represent them as
+/// numbers. Both forms are accepted.
 pub(crate) mod number {
     use super::*;
 
-    pub(crate) fn serialize<T: Display, S: Serializer>(value: &T, serializer: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<T: Display, S: Serializer>(
+        value: &T,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
         serializer.collect_str(value)
     }
 
@@ -28,8 +31,9 @@ pub(crate) mod number {
     {
         let value = Value::deserialize(deserializer)?;
         let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        text.parse()
-            .map_err(|_| D::Error::custom(format!("invalid number {value}; expected a 64-bit integer")))
+        text.parse().map_err(|_| {
+            D::Error::custom(format!("invalid number {value}; expected a 64-bit integer"))
+        })
     }
 }
 
@@ -52,14 +56,21 @@ pub(crate) mod base64 {
     pub(super) fn decode<E: Error>(text: &str) -> Result<Bytes, E> {
         let alphabet = if text.contains(['-', '_']) { URL_SAFE } else { STANDARD };
         let result = GeneralPurpose::new(&alphabet, LENIENT_BASE64).decode(text);
-        result.map(Bytes::from).map_err(|error| E::custom(format!("invalid base64 `{text}`: {error}")))
+        result
+            .map(Bytes::from)
+            .map_err(|error| E::custom(format!("invalid base64 `{text}`: {error}")))
     }
 
-    pub(crate) fn serialize<S: Serializer>(bytes: &Bytes, serializer: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<S: Serializer>(
+        bytes: &Bytes,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(&encode(bytes))
     }
 
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Bytes, D::Error> {
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Bytes, D::Error> {
         decode(&String::deserialize(deserializer)?)
     }
 }
@@ -69,11 +80,16 @@ pub(crate) mod base64_list {
     use super::*;
     use bytes::Bytes;
 
-    pub(crate) fn serialize<S: Serializer>(values: &[Bytes], serializer: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<S: Serializer>(
+        values: &[Bytes],
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
         serializer.collect_seq(values.iter().map(|bytes| base64::encode(bytes)))
     }
 
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Bytes>, D::Error> {
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Vec<Bytes>, D::Error> {
         Vec::<String>::deserialize(deserializer)?.iter().map(|text| base64::decode(text)).collect()
     }
 }
@@ -118,11 +134,16 @@ impl<W: ValueNames> EnumByName<W> {
 pub(crate) struct EnumListByName<W>(PhantomData<W>);
 
 impl<W: ValueNames> EnumListByName<W> {
-    pub(crate) fn serialize<S: Serializer>(values: &[i32], serializer: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<S: Serializer>(
+        values: &[i32],
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
         serializer.collect_seq(values.iter().map(|value| EnumByName::<W>::to_name(*value)))
     }
 
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<i32>, D::Error> {
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Vec<i32>, D::Error> {
         Vec::<Value>::deserialize(deserializer)?.iter().map(EnumByName::<W>::to_number).collect()
     }
 }
@@ -131,8 +152,8 @@ impl<W: ValueNames> EnumListByName<W> {
 const MIXED_CASE_FIELDS: &[&str] =
     &["permType", "hashedPassword", "peerURLs", "isLearner", "memberID", "targetID", "grantedTTL"];
 
-/// Decodes a message. Field names may be in either style (`range_end` or `rangeEnd`), and null is treated as a missing
-/// field.
+/// Decodes a message. Field names may be in either style (`range_end` or `rangeEnd`), and null is
+/// treated as a missing field.
 pub(crate) fn read<T: DeserializeOwned>(value: Value) -> Result<T, serde_json::Error> {
     serde_json::from_value(normalize(value))
 }
@@ -142,14 +163,18 @@ fn normalize(value: Value) -> Value {
         Value::Array(values) => values.into_iter().map(normalize).collect(),
         Value::Object(fields) => {
             let non_null_fields = fields.into_iter().filter(|(_, value)| !value.is_null());
-            non_null_fields.map(|(name, value)| (normalize_field_name(name), normalize(value))).collect()
+            non_null_fields
+                .map(|(name, value)| (normalize_field_name(name), normalize(value)))
+                .collect()
         }
         value => value,
     }
 }
 
 fn normalize_field_name(name: String) -> String {
-    if MIXED_CASE_FIELDS.contains(&&*name) || !name.starts_with(|first: char| first.is_ascii_lowercase()) {
+    if MIXED_CASE_FIELDS.contains(&&*name)
+        || !name.starts_with(|first: char| first.is_ascii_lowercase())
+    {
         return name;
     }
     let mut snake_case = String::with_capacity(name.len() + 2);

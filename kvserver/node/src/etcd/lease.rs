@@ -5,9 +5,9 @@
 use crate::etcd::context::ServerContext;
 use crate::etcd::exchange::{RequestStream, ResponseStream};
 use crate::etcd::messages::{
-    LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest,
-    LeaseLeasesResponse, LeaseRevokeRequest, LeaseRevokeResponse, LeaseStatus, LeaseTimeToLiveRequest,
-    LeaseTimeToLiveResponse,
+    LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse,
+    LeaseLeasesRequest, LeaseLeasesResponse, LeaseRevokeRequest, LeaseRevokeResponse, LeaseStatus,
+    LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
 use crate::etcd::status::{Code, Status};
 use crate::secrets::random_bytes;
@@ -26,12 +26,22 @@ const MAX_TTL_SECONDS: i64 = 9_000_000_000;
 const MAX_RENEWAL_BATCH: usize = 1_000;
 
 impl ServerContext {
-    /// Grants a lease, choosing an ID if none is given. Returns the ID and the time to live in seconds.
-    pub(crate) async fn create_lease(&self, lease: LeaseId, seconds: i64) -> Result<(LeaseId, i64), Status> {
+    /// Grants a lease, choosing an ID if none is given. Returns the ID and the time to live in
+    /// seconds.
+    pub(crate) async fn create_lease(
+        &self,
+        lease: LeaseId,
+        seconds: i64,
+    ) -> Result<(LeaseId, i64), Status> {
         let seconds = seconds.max(MIN_TTL_SECONDS);
         loop {
-            let id = if lease == 0 { (i64::from_le_bytes(random_bytes()) & i64::MAX).max(1) } else { lease };
-            let result = self.session.clone().execute(context(), Command::grant(id, seconds)).await?;
+            let id = if lease == 0 {
+                (i64::from_le_bytes(random_bytes()) & i64::MAX).max(1)
+            } else {
+                lease
+            };
+            let result =
+                self.session.clone().execute(context(), Command::grant(id, seconds)).await?;
             match result {
                 Err(CommandError::LeaseExists) if lease == 0 => {}
                 result => return Ok(result.map(|_| (id, seconds))?),
@@ -39,7 +49,10 @@ impl ServerContext {
         }
     }
 
-    pub(crate) async fn grant(&self, grant: &LeaseGrantRequest) -> Result<LeaseGrantResponse, Status> {
+    pub(crate) async fn grant(
+        &self,
+        grant: &LeaseGrantRequest,
+    ) -> Result<LeaseGrantResponse, Status> {
         if grant.TTL > MAX_TTL_SECONDS {
             return Err(Status::new(Code::OutOfRange, "etcdserver: too large lease TTL"));
         }
@@ -47,7 +60,10 @@ impl ServerContext {
         Ok(LeaseGrantResponse { header: self.current_header(), ID, TTL, error: String::new() })
     }
 
-    pub(crate) async fn revoke(&self, revoke: &LeaseRevokeRequest) -> Result<LeaseRevokeResponse, Status> {
+    pub(crate) async fn revoke(
+        &self,
+        revoke: &LeaseRevokeRequest,
+    ) -> Result<LeaseRevokeResponse, Status> {
         let answer = self.execute(Command::Revoke(revoke.ID)).await?;
         Ok(LeaseRevokeResponse { header: self.header(answer.revision) })
     }
@@ -70,10 +86,19 @@ impl ServerContext {
         } else {
             Vec::new()
         };
-        Ok(LeaseTimeToLiveResponse { header: self.current_header(), ID: request.ID, TTL, grantedTTL, keys })
+        Ok(LeaseTimeToLiveResponse {
+            header: self.current_header(),
+            ID: request.ID,
+            TTL,
+            grantedTTL,
+            keys,
+        })
     }
 
-    pub(crate) async fn leases(&self, _: &LeaseLeasesRequest) -> Result<LeaseLeasesResponse, Status> {
+    pub(crate) async fn leases(
+        &self,
+        _: &LeaseLeasesRequest,
+    ) -> Result<LeaseLeasesResponse, Status> {
         let leases = self.session.clone().leases(context()).await?;
         let leases = leases.into_iter().map(|(ID, _)| LeaseStatus { ID }).collect();
         Ok(LeaseLeasesResponse { header: self.current_header(), leases })
@@ -96,8 +121,8 @@ pub(crate) async fn keep_alive(
                 Some(Ok(None)) | None => break,
             }
         }
-        // Read the header before the renewal: the lease still exists at this revision, so it can only expire at a later
-        // one.
+        // Read the header before the renewal: the lease still exists at this revision, so it can
+        // only expire at a later one.
         let header = ctx.current_header();
         let seconds = ctx.session.clone().renew(context(), leases.clone()).await;
         let seconds = seconds.map_err(|error| match error {

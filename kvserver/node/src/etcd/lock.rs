@@ -1,23 +1,25 @@
-//! Locks and elections. Both use keys of the form `NAME/LEASE`: the oldest key under a name identifies the holder.
+//! Locks and elections. Both use keys of the form `NAME/LEASE`: the oldest key under a name
+//! identifies the holder.
 //!
-//! Invariant: a client is told that it holds the lock only if its key was the oldest at a revision confirmed by a
-//! majority. A key is deleted along with its lease, so a holder that disappears loses the lock.
+//! Invariant: a client is told that it holds the lock only if its key was the oldest at a revision
+//! confirmed by a majority. A key is deleted along with its lease, so a holder that disappears
+//! loses the lock.
 
 use crate::etcd::context::ServerContext;
 use crate::etcd::convert::pair;
 use crate::etcd::exchange::{RequestStream, ResponseStream};
 use crate::etcd::messages::{
-    CampaignRequest, CampaignResponse, KeyValue, LeaderKey, LeaderRequest, LeaderResponse, LockRequest,
-    LockResponse, ProclaimRequest, ProclaimResponse, ResignRequest, ResignResponse, UnlockRequest,
-    UnlockResponse,
+    CampaignRequest, CampaignResponse, KeyValue, LeaderKey, LeaderRequest, LeaderResponse,
+    LockRequest, LockResponse, ProclaimRequest, ProclaimResponse, ResignRequest, ResignResponse,
+    UnlockRequest, UnlockResponse,
 };
 use crate::etcd::status::{Code, Status};
 use crate::replication::Watcher;
 use bytes::Bytes;
 use kv_cluster::protocol::NodeError;
 use kv_store::{
-    Answer, Compare, Delete, Done, Field, Keys, LeaseId, Operand, Operation, Pair, Put, Read, Relation,
-    Requirement, Revision, Txn,
+    Answer, Compare, Delete, Done, Field, Keys, LeaseId, Operand, Operation, Pair, Put, Read,
+    Relation, Requirement, Revision, Txn,
 };
 
 /// The TTL of the lease that the server grants when the caller does not supply one.
@@ -98,11 +100,22 @@ impl Drop for QueuePosition {
 
 impl ServerContext {
     /// Adds this lease to the queue under a name, or returns its existing position.
-    async fn enqueue(&self, name: &[u8], lease: LeaseId, value: &Bytes) -> Result<QueuePosition, Status> {
+    async fn enqueue(
+        &self,
+        name: &[u8],
+        lease: LeaseId,
+        value: &Bytes,
+    ) -> Result<QueuePosition, Status> {
         let lease = if lease == 0 { self.create_lease(0, LEASE_SECONDS).await?.0 } else { lease };
-        let key =
-            Bytes::from([name, format!("/{}", kv_cluster::json::format_lease_id(lease)).as_bytes()].concat());
-        let put = Put { key: (&key).into(), value: Some(value.into()), lease: Some(lease), previous: false };
+        let key = Bytes::from(
+            [name, format!("/{}", kv_cluster::json::format_lease_id(lease)).as_bytes()].concat(),
+        );
+        let put = Put {
+            key: (&key).into(),
+            value: Some(value.into()),
+            lease: Some(lease),
+            previous: false,
+        };
         let txn = Txn {
             compare: vec![compare_create_revision(&key, 0)],
             success: vec![Operation::Put(put)],
@@ -121,10 +134,15 @@ impl ServerContext {
         loop {
             let (revision, holder) = first_pair(self.find(read_oldest_key(name), false).await?);
             // A newer key can be at the front only if this position's key has been deleted.
-            let holder =
-                holder.filter(|holder| holder.created <= position.created).ok_or_else(expired_error)?;
+            let holder = holder
+                .filter(|holder| holder.created <= position.created)
+                .ok_or_else(expired_error)?;
             if *holder.key == *position.key {
-                return if holder.created == position.created { Ok(()) } else { Err(expired_error()) };
+                return if holder.created == position.created {
+                    Ok(())
+                } else {
+                    Err(expired_error())
+                };
             }
             let caller = self.authorize(Requirement::Login).await?;
             let mut watcher = Watcher::new(Keys::One(holder.key), revision + 1).for_caller(caller);
@@ -133,7 +151,8 @@ impl ServerContext {
                 // The result does not matter, because the next read shows the current holder.
                 _ = watcher.events(replica) => {}
                 () = self.wait_for_shutdown() => {
-                    // The key must be gone before the client joins the queue again through another server.
+                    // The key must be gone before the client joins the queue again through another
+                    // server.
                     if std::mem::take(&mut position.delete_on_drop) {
                         self.perform(position.delete_operation()).await?;
                     }
@@ -155,11 +174,18 @@ impl ServerContext {
         Ok(UnlockResponse { header: self.header(answer.revision) })
     }
 
-    pub(crate) async fn campaign(&self, campaign: &CampaignRequest) -> Result<CampaignResponse, Status> {
+    pub(crate) async fn campaign(
+        &self,
+        campaign: &CampaignRequest,
+    ) -> Result<CampaignResponse, Status> {
         let CampaignRequest { name, lease, value } = campaign.clone();
         let mut position = self.enqueue(&name, lease, &value).await?;
-        let leader =
-            LeaderKey { name, key: position.key.clone(), rev: position.created, lease: position.lease };
+        let leader = LeaderKey {
+            name,
+            key: position.key.clone(),
+            rev: position.created,
+            lease: position.lease,
+        };
         if !position.delete_on_drop {
             self.update_candidate(&leader, &value).await?;
         }
@@ -169,18 +195,32 @@ impl ServerContext {
     }
 
     /// Updates the value of a candidate's key. Returns the revision.
-    async fn update_candidate(&self, leader: &LeaderKey, value: &Bytes) -> Result<Revision, Status> {
+    async fn update_candidate(
+        &self,
+        leader: &LeaderKey,
+        value: &Bytes,
+    ) -> Result<Revision, Status> {
         let key = (&leader.key).into();
-        let put = Put { key, value: Some(value.into()), lease: Some(leader.lease), previous: false };
+        let put =
+            Put { key, value: Some(value.into()), lease: Some(leader.lease), previous: false };
         let compare = vec![compare_create_revision(&leader.key, leader.rev)];
         let txn = Txn { compare, success: vec![Operation::Put(put)], failure: vec![] };
         let answer = self.perform(Operation::Txn(txn)).await?;
-        if matches!(answer.done, Done::Txn(true, _)) { Ok(answer.revision) } else { Err(not_leader_error()) }
+        if matches!(answer.done, Done::Txn(true, _)) {
+            Ok(answer.revision)
+        } else {
+            Err(not_leader_error())
+        }
     }
 
-    pub(crate) async fn proclaim(&self, request: &ProclaimRequest) -> Result<ProclaimResponse, Status> {
+    pub(crate) async fn proclaim(
+        &self,
+        request: &ProclaimRequest,
+    ) -> Result<ProclaimResponse, Status> {
         let leader = request.leader.as_ref().ok_or_else(missing_leader_key_error)?;
-        Ok(ProclaimResponse { header: self.header(self.update_candidate(leader, &request.value).await?) })
+        Ok(ProclaimResponse {
+            header: self.header(self.update_candidate(leader, &request.value).await?),
+        })
     }
 
     pub(crate) async fn resign(&self, request: &ResignRequest) -> Result<ResignResponse, Status> {
@@ -192,7 +232,8 @@ impl ServerContext {
     }
 
     pub(crate) async fn leader(&self, election: &LeaderRequest) -> Result<LeaderResponse, Status> {
-        let (revision, leader) = first_pair(self.find(read_oldest_key(&election.name), false).await?);
+        let (revision, leader) =
+            first_pair(self.find(read_oldest_key(&election.name), false).await?);
         let kv = leader.map(pair).ok_or_else(no_leader_error)?;
         Ok(LeaderResponse { header: self.header(revision), kv: Some(kv) })
     }
@@ -209,7 +250,9 @@ impl ServerContext {
             let (revision, leader) = first_pair(self.find(read_oldest_key(&name), false).await?);
             let leader = leader.map(pair);
             if leader.is_some() && leader != last_sent {
-                responses.send(LeaderResponse { header: self.header(revision), kv: leader.clone() }).await?;
+                responses
+                    .send(LeaderResponse { header: self.header(revision), kv: leader.clone() })
+                    .await?;
                 last_sent = leader;
             }
             let caller = self.authorize(Requirement::Login).await?;

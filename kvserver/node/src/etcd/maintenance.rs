@@ -4,8 +4,8 @@ use crate::etcd::context::ServerContext;
 use crate::etcd::members::member_id;
 use crate::etcd::messages::{
     AlarmMember, AlarmRequest, AlarmResponse, DefragmentRequest, DefragmentResponse, HashKVRequest,
-    HashKVResponse, HashRequest, HashResponse, MoveLeaderRequest, MoveLeaderResponse, StatusRequest,
-    StatusResponse,
+    HashKVResponse, HashRequest, HashResponse, MoveLeaderRequest, MoveLeaderResponse,
+    StatusRequest, StatusResponse,
 };
 use crate::etcd::status::{Code, Status};
 use kv_cluster::protocol::NodeRpc;
@@ -13,7 +13,8 @@ use kv_store::{CommandError, Requirement, Store};
 use labrpc::context;
 use raftlab_types::Server;
 
-/// The etcd version whose behaviour is implemented. Kubernetes and `kubeadm` decide by it which features to use.
+/// The etcd version whose behaviour is implemented. Kubernetes and `kubeadm` decide by it which
+/// features to use.
 pub(crate) const VERSION: &str = "3.5.30";
 /// The version of the cluster, which has no patch level.
 pub(crate) const CLUSTER_VERSION: &str = "3.5.0";
@@ -23,7 +24,8 @@ const NO_SPACE: i32 = 1;
 impl ServerContext {
     pub(crate) async fn status(&self, _: &StatusRequest) -> Result<StatusResponse, Status> {
         let status = self.node_status().await;
-        let is_learner = status.members.iter().any(|member| member.server == self.me && !member.votes);
+        let is_learner =
+            status.members.iter().any(|member| member.server == self.me && !member.votes);
         let no_leader = status.leader.is_none().then(|| "etcdserver: no leader".to_owned());
         let full_servers = self.session.full_disks().await.into_iter();
         let alarms = full_servers.map(|server| format!("memberID:{} alarm:NOSPACE ", server.0));
@@ -44,15 +46,17 @@ impl ServerContext {
 
     /// A full disk is the only alarm. It clears automatically when space is available again.
     pub(crate) async fn alarm(&self, request: &AlarmRequest) -> Result<AlarmResponse, Status> {
-        self.authorize(if request.action == 0 { Requirement::Login } else { Requirement::Root }).await?;
+        self.authorize(if request.action == 0 { Requirement::Login } else { Requirement::Root })
+            .await?;
         if request.action == 1 {
             return Err(Status::unsupported(
-                "alarms cannot be changed by clients: the server raises NOSPACE while its disk is nearly \
-                 full",
+                "alarms cannot be changed by clients: the server raises NOSPACE while its disk is \
+                 nearly full",
             ));
         }
         let wants_disk_alarms = request.action == 0 && [0, NO_SPACE].contains(&request.alarm);
-        let full_servers = if wants_disk_alarms { self.session.full_disks().await } else { Vec::new() };
+        let full_servers =
+            if wants_disk_alarms { self.session.full_disks().await } else { Vec::new() };
         let alarm_for = |server: Server| AlarmMember { memberID: server.0.into(), alarm: NO_SPACE };
         Ok(AlarmResponse {
             header: self.current_header(),
@@ -61,7 +65,10 @@ impl ServerContext {
     }
 
     /// Truncates the log. There is no database file to defragment.
-    pub(crate) async fn defragment(&self, _: &DefragmentRequest) -> Result<DefragmentResponse, Status> {
+    pub(crate) async fn defragment(
+        &self,
+        _: &DefragmentRequest,
+    ) -> Result<DefragmentResponse, Status> {
         self.session.clone().snapshot(context()).await?;
         Ok(DefragmentResponse { header: None })
     }
@@ -78,8 +85,12 @@ impl ServerContext {
         let compacted = history.head.compacted;
         let revision = match request.revision {
             ..=0 => last_revision,
-            revision if revision < compacted => return Err(CommandError::Compacted(compacted).into()),
-            revision if revision > last_revision => return Err(CommandError::Future(last_revision).into()),
+            revision if revision < compacted => {
+                return Err(CommandError::Compacted(compacted).into());
+            }
+            revision if revision > last_revision => {
+                return Err(CommandError::Future(last_revision).into());
+            }
             revision => revision,
         };
         let hash = labrpc::system::run_blocking(move || history.hash(revision)).await;
@@ -95,7 +106,13 @@ impl ServerContext {
         let bad_transferee_error =
             || Status::new(Code::FailedPrecondition, "etcdserver: bad leader transferee");
         let server = member_id(request.targetID).map_err(|_| bad_transferee_error())?;
-        if !self.node_status().await.members.iter().any(|member| member.server == server && member.votes) {
+        if !self
+            .node_status()
+            .await
+            .members
+            .iter()
+            .any(|member| member.server == server && member.votes)
+        {
             return Err(bad_transferee_error());
         }
         // Any server forwards the request to the leader. etcd's tools send it to the leader anyway.

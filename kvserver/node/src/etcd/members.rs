@@ -1,12 +1,12 @@
 //! etcd's Cluster service.
 //!
-//! A server's number is its member ID: s3 has ID 3. A member that has been added but not started exists only as an
-//! [announcement](crate::membership::announcements).
+//! A server's number is its member ID: s3 has ID 3. A member that has been added but not started
+//! exists only as an [announcement](crate::membership::announcements).
 
 use crate::etcd::context::ServerContext;
 use crate::etcd::messages::{
-    Member, MemberAddRequest, MemberAddResponse, MemberIdRequest, MemberListRequest, MemberUpdateRequest,
-    MembersResponse,
+    Member, MemberAddRequest, MemberAddResponse, MemberIdRequest, MemberListRequest,
+    MemberUpdateRequest, MembersResponse,
 };
 use crate::etcd::status::{Code, Status};
 use crate::membership::announcements::{AddedMember, Announcements, MovedMember, address_of};
@@ -32,18 +32,28 @@ fn check_urls(
 ) -> Result<(), Status> {
     let addresses: Option<Vec<&str>> = urls.iter().map(|url| address_of(url)).collect();
     let addresses = addresses.filter(|addresses| !addresses.is_empty());
-    for address in addresses.ok_or_else(|| Status::invalid("etcdserver: given member URLs are invalid"))? {
-        let owners =
-            running_members.iter().filter(|member| member.address == address).map(|member| member.server);
+    for address in
+        addresses.ok_or_else(|| Status::invalid("etcdserver: given member URLs are invalid"))?
+    {
+        let owners = running_members
+            .iter()
+            .filter(|member| member.address == address)
+            .map(|member| member.server);
         if owners.chain(announcements.added_at(address)).any(|server| Some(server) != owner) {
-            return Err(Status::new(Code::FailedPrecondition, "etcdserver: Peer URLs already exists"));
+            return Err(Status::new(
+                Code::FailedPrecondition,
+                "etcdserver: Peer URLs already exists",
+            ));
         }
     }
     Ok(())
 }
 
 impl ServerContext {
-    pub(crate) async fn list_members(&self, request: &MemberListRequest) -> Result<MembersResponse, Status> {
+    pub(crate) async fn list_members(
+        &self,
+        request: &MemberListRequest,
+    ) -> Result<MembersResponse, Status> {
         if request.linearizable {
             self.catch_up().await?;
         }
@@ -67,13 +77,15 @@ impl ServerContext {
         Ok(MembersResponse { header: self.header(0), members })
     }
 
-    /// Returns the members after a change, or none if this server cannot confirm that they are current.
+    /// Returns the members after a change, or none if this server cannot confirm that they are
+    /// current.
     async fn members_after_change(&self) -> MembersResponse {
         let response = self.list_members(&MemberListRequest { linearizable: true }).await;
         response.unwrap_or_else(|_| MembersResponse { header: self.header(0), members: Vec::new() })
     }
 
-    /// Returns the members that have started, and the announcements, including all completed changes.
+    /// Returns the members that have started, and the announcements, including all completed
+    /// changes.
     async fn current_members(&self) -> Result<(Vec<protocol::Member>, Announcements), Status> {
         self.catch_up().await?;
         Ok((self.node_status().await.members, Announcements::read(self.replica()?)))
@@ -87,7 +99,10 @@ impl ServerContext {
         Announcements::update(self.replica()?, execute, change).await
     }
 
-    pub(crate) async fn add_member(&self, request: &MemberAddRequest) -> Result<MemberAddResponse, Status> {
+    pub(crate) async fn add_member(
+        &self,
+        request: &MemberAddRequest,
+    ) -> Result<MemberAddResponse, Status> {
         let (running, _) = self.current_members().await?;
         let added = AddedMember { urls: request.peerURLs.clone(), is_learner: request.isLearner };
         let add = |announcements: &mut Announcements| {
@@ -116,7 +131,9 @@ impl ServerContext {
                 announcements.added.get_mut(&server),
             ) {
                 (Some(member), _) => drop(
-                    announcements.moved.insert(server, MovedMember { from: member.address.clone(), urls }),
+                    announcements
+                        .moved
+                        .insert(server, MovedMember { from: member.address.clone(), urls }),
                 ),
                 (None, Some(added)) => added.urls = urls,
                 (None, None) => return Err(not_found()),
@@ -129,7 +146,10 @@ impl ServerContext {
         Ok(self.members_after_change().await)
     }
 
-    pub(crate) async fn remove_member(&self, request: &MemberIdRequest) -> Result<MembersResponse, Status> {
+    pub(crate) async fn remove_member(
+        &self,
+        request: &MemberIdRequest,
+    ) -> Result<MembersResponse, Status> {
         let server = member_id(request.ID)?;
         let (running_members, announcements) = self.current_members().await?;
         if running_members.iter().all(|member| member.server != server)
@@ -138,8 +158,10 @@ impl ServerContext {
             return Err(not_found());
         }
         if server == self.me {
-            // Listed first, because a removed server no longer receives the log, and would wait for it in vain.
-            let mut response = self.list_members(&MemberListRequest { linearizable: false }).await?;
+            // Listed first, because a removed server no longer receives the log, and would wait for
+            // it in vain.
+            let mut response =
+                self.list_members(&MemberListRequest { linearizable: false }).await?;
             response.members.retain(|member| member.ID != request.ID);
             self.session.clone().leave(context(), server).await?;
             return Ok(response);
@@ -148,11 +170,17 @@ impl ServerContext {
         Ok(self.members_after_change().await)
     }
 
-    pub(crate) async fn promote_member(&self, request: &MemberIdRequest) -> Result<MembersResponse, Status> {
+    pub(crate) async fn promote_member(
+        &self,
+        request: &MemberIdRequest,
+    ) -> Result<MembersResponse, Status> {
         let server = member_id(request.ID)?;
         let (running_members, announcements) = self.current_members().await?;
         let promotion_error = |requirement| {
-            Status::new(Code::FailedPrecondition, format!("etcdserver: can only promote {requirement}"))
+            Status::new(
+                Code::FailedPrecondition,
+                format!("etcdserver: can only promote {requirement}"),
+            )
         };
         let not_in_sync_error = || promotion_error("a learner member which is in sync with leader");
         match running_members.iter().find(|member| member.server == server) {
@@ -174,5 +202,10 @@ impl ServerContext {
 
 /// etcd's tools recognize a member that has not started by its empty name.
 fn unstarted_member((server, added): (Server, AddedMember)) -> Member {
-    Member { ID: server.0.into(), peerURLs: added.urls, isLearner: added.is_learner, ..Member::default() }
+    Member {
+        ID: server.0.into(),
+        peerURLs: added.urls,
+        isLearner: added.is_learner,
+        ..Member::default()
+    }
 }

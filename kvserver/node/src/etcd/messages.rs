@@ -1,4 +1,5 @@
-//! The messages of etcd's v3 protocol, with their original names and field numbers, encoded as protobuf or JSON.
+//! The messages of etcd's v3 protocol, with their original names and field numbers, encoded as
+//! protobuf or JSON.
 //!
 //! The fields of a `oneof` are separate optional fields here; the encoding is the same.
 

@@ -35,7 +35,8 @@ pub(crate) struct Call<'a> {
 pub(crate) fn parse_timeout(headers: &HeaderMap) -> Result<Option<Duration>, Status> {
     const TIMEOUT_HEADER: HeaderName = HeaderName::from_static("grpc-timeout");
     let Some(header) = headers.get(TIMEOUT_HEADER) else { return Ok(None) };
-    let malformed_error = || Status::new(Code::Internal, format!("malformed grpc-timeout: {header:?}"));
+    let malformed_error =
+        || Status::new(Code::Internal, format!("malformed grpc-timeout: {header:?}"));
     let (unit, digits) = header.as_bytes().split_last().ok_or_else(malformed_error)?;
     if !(1..=8).contains(&digits.len()) || !digits.iter().all(u8::is_ascii_digit) {
         return Err(malformed_error());
@@ -100,8 +101,9 @@ async fn dispatch_with_limits(
         return Err(Status::no_leader());
     }
     // Changes of membership and leadership must not stop halfway.
-    let is_limited =
-        || !call.method.starts_with("etcdserverpb.Cluster/") && !call.method.ends_with("/MoveLeader");
+    let is_limited = || {
+        !call.method.starts_with("etcdserverpb.Cluster/") && !call.method.ends_with("/MoveLeader")
+    };
     let deadline = async {
         match call.timeout.filter(|_| is_limited()) {
             Some(Duration::ZERO) => {}
@@ -158,20 +160,28 @@ async fn leader_lost<M: Machine>(replica: &Replica<M>) {
     }
 }
 
-/// Returns what a method requires regardless of its request. Permissions for keys and leases are checked later.
-fn requirement(service: &str, method: &str, lacks_certificate: bool) -> Option<Requirement<'static>> {
+/// Returns what a method requires regardless of its request. Permissions for keys and leases are
+/// checked later.
+fn requirement(
+    service: &str,
+    method: &str,
+    lacks_certificate: bool,
+) -> Option<Requirement<'static>> {
     match (service, method) {
         ("etcdserverpb.Cluster", "MemberList") | ("etcdserverpb.Maintenance", "Alarm") => {
             Some(Requirement::Login)
         }
         (_, "LeaseGrant") => Some(Requirement::Login),
-        ("etcdserverpb.Cluster" | "etcdserverpb.Maintenance", _) | (_, "Compact") => Some(Requirement::Root),
+        ("etcdserverpb.Cluster" | "etcdserverpb.Maintenance", _) | (_, "Compact") => {
+            Some(Requirement::Root)
+        }
         ("grpc.health.v1.Health", _) if lacks_certificate => Some(Requirement::Login),
         _ => None,
     }
 }
 
-/// Describes the administrative methods that have no native call, which would record them in the audit log.
+/// Describes the administrative methods that have no native call, which would record them in the
+/// audit log.
 fn audited_action(method: &str) -> Option<&'static str> {
     match method {
         "Snapshot" => Some("back up the store"),
@@ -191,12 +201,17 @@ async fn dispatch(
         ("etcdserverpb.KV", "Range") => {
             unary(requests, responses, async |range| ctx.range(&range).await).await
         }
-        ("etcdserverpb.KV", "Put") => unary(requests, responses, async |put| ctx.put(&put).await).await,
+        ("etcdserverpb.KV", "Put") => {
+            unary(requests, responses, async |put| ctx.put(&put).await).await
+        }
         ("etcdserverpb.KV", "DeleteRange") => {
             unary(requests, responses, async |delete| ctx.delete(&delete).await).await
         }
-        ("etcdserverpb.KV", "Txn") => unary(requests, responses, async |txn| ctx.transact(&txn).await).await,
-        // Boxed, because every call would otherwise be as large as the largest one, and is copied several times.
+        ("etcdserverpb.KV", "Txn") => {
+            unary(requests, responses, async |txn| ctx.transact(&txn).await).await
+        }
+        // Boxed, because every call would otherwise be as large as the largest one, and is copied
+        // several times.
         _ => Box::pin(dispatch_others(ctx, method, requests, responses)).await,
     }
 }
@@ -213,8 +228,13 @@ async fn dispatch_others(
             // Clients log in again when they see this error.
             NodeError::Auth(AuthError::InvalidToken) => error.into(),
             // For these methods, etcd passes on its internal errors.
-            NodeError::Auth(error) if service == "etcdserverpb.Maintenance" && method != "Alarm" => {
-                Status::new(Code::Unknown, Status::from(error).text.replace("etcdserver: ", "auth: "))
+            NodeError::Auth(error)
+                if service == "etcdserverpb.Maintenance" && method != "Alarm" =>
+            {
+                Status::new(
+                    Code::Unknown,
+                    Status::from(error).text.replace("etcdserver: ", "auth: "),
+                )
             }
             error => error.into(),
         })?;
@@ -233,7 +253,9 @@ async fn dispatch_others(
         ("etcdserverpb.Watch", "Watch") => watch::watch(ctx, requests, responses).await,
         ("etcdserverpb.Lease", "LeaseGrant") => call!(unary, grant),
         ("etcdserverpb.Lease", "LeaseRevoke") => call!(unary, revoke),
-        ("etcdserverpb.Lease", "LeaseKeepAlive") => lease::keep_alive(ctx, requests, responses).await,
+        ("etcdserverpb.Lease", "LeaseKeepAlive") => {
+            lease::keep_alive(ctx, requests, responses).await
+        }
         ("etcdserverpb.Lease", "LeaseTimeToLive") => call!(unary, time_to_live),
         ("etcdserverpb.Lease", "LeaseLeases") => call!(unary, leases),
         ("v3lockpb.Lock", "Lock") => call!(unary, lock),
@@ -256,7 +278,8 @@ async fn dispatch_others(
         ("etcdserverpb.Maintenance", "MoveLeader") => call!(unary_uncancellable, move_leader),
         ("etcdserverpb.Maintenance", "Snapshot") => ctx.stream_snapshot(responses).await,
         ("etcdserverpb.Maintenance", "Downgrade") => Err(Status::unsupported(
-            "there is no etcd 3.4 format to downgrade to; restart the servers with their earlier version, one at a time",
+            "there is no etcd 3.4 format to downgrade to; restart the servers with their earlier \
+             version, one at a time",
         )),
         ("etcdserverpb.Auth", _) => ctx.auth(method, requests, responses).await,
         ("grpc.health.v1.Health", "Check") => {
@@ -268,12 +291,19 @@ async fn dispatch_others(
             responses.disconnected().await;
             Ok(())
         }
-        _ => Err(Status::new(Code::Unimplemented, format!("unknown method {method} for service {service}"))),
+        _ => Err(Status::new(
+            Code::Unimplemented,
+            format!("unknown method {method} for service {service}"),
+        )),
     }
 }
 
 fn check_health(health: &HealthCheckRequest) -> Result<HealthCheckResponse, Status> {
-    if health.service.is_empty() { Ok(SERVING) } else { Err(Status::new(Code::NotFound, "unknown service")) }
+    if health.service.is_empty() {
+        Ok(SERVING)
+    } else {
+        Err(Status::new(Code::NotFound, "unknown service"))
+    }
 }
 
 /// The paths of the JSON gateway after `/v3`, and their methods.
@@ -374,9 +404,11 @@ mod tests {
                 .collect();
             let (unit, nanoseconds) =
                 [('H', 3_600_000_000_000), ('m', 1_000_000), ('n', 1), ('s', 0)][rng.usize(0..4)];
-            let is_valid =
-                nanoseconds > 0 && text.len() <= 8 && text.bytes().all(|byte| byte.is_ascii_digit());
-            let expected = text.parse::<u128>().ok().filter(|_| is_valid).map(|count| count * nanoseconds);
+            let is_valid = nanoseconds > 0
+                && text.len() <= 8
+                && text.bytes().all(|byte| byte.is_ascii_digit());
+            let expected =
+                text.parse::<u128>().ok().filter(|_| is_valid).map(|count| count * nanoseconds);
             text.push(unit);
             let headers = HeaderMap::from_iter([(
                 HeaderName::from_static("grpc-timeout"),

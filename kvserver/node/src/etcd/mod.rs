@@ -1,5 +1,5 @@
-//! The etcd v3 protocol on top of the versioned store, so that etcd clients such as `etcdctl`, Kubernetes and Patroni
-//! work unchanged.
+//! The etcd v3 protocol on top of the versioned store, so that etcd clients such as `etcdctl`,
+//! Kubernetes and Patroni work unchanged.
 //!
 //! ```text
 //! gRPC ──▶ authority ─▶ grpc ─┐
@@ -9,11 +9,12 @@
 //!
 //! Invariants:
 //! - Any server accepts any request.
-//! - Responses, errors and events match those of etcd 3.5, character for character where clients compare strings.
-//!   Unsupported features return an error that suggests an alternative, and are never emulated with made-up data.
+//! - Responses, errors and events match those of etcd 3.5, character for character where clients
+//!   compare strings. Unsupported features return an error that suggests an alternative, and are
+//!   never emulated with made-up data.
 //!
-//! Decision: `h2` with a small gRPC layer, on the server's own thread. Rejected: `tonic`, whose services must be
-//! `Send`, so that each request would wake two threads.
+//! Decision: `h2` with a small gRPC layer, on the server's own thread. Rejected: `tonic`, whose
+//! services must be `Send`, so that each request would wake two threads.
 
 mod auth;
 mod authority;
@@ -56,7 +57,8 @@ use tokio::sync::{Semaphore, watch::Sender};
 use tokio::time::sleep;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// The maximum number of snapshots and hashes in progress. Each needs memory for every version in the store.
+/// The maximum number of snapshots and hashes in progress. Each needs memory for every version in
+/// the store.
 const MAX_SCANS: usize = 2;
 
 /// How long a connection that has sent nothing may delay a shutdown.
@@ -73,11 +75,18 @@ impl EtcdServer {
         let cache = encoded::EventCache::default();
         let methods = methods::metrics(&metrics.etcd);
         let scans = Semaphore::new(MAX_SCANS);
-        EtcdServer(Rc::new(Shared { methods, cluster, me, cache, scans, is_stopping: Sender::new(false) }))
+        EtcdServer(Rc::new(Shared {
+            methods,
+            cluster,
+            me,
+            cache,
+            scans,
+            is_stopping: Sender::new(false),
+        }))
     }
 
-    /// Makes every connection end once its unary calls have been answered. Streams end with an error, so that their
-    /// clients resume them on another server.
+    /// Makes every connection end once its unary calls have been answered. Streams end with an
+    /// error, so that their clients resume them on another server.
     pub(crate) fn shut_down(&self) {
         self.0.is_stopping.send_replace(true);
     }

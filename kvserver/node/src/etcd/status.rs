@@ -1,4 +1,5 @@
-//! The status of a call. It uses etcd's exact messages, because etcd clients identify errors by their full text.
+//! The status of a call. It uses etcd's exact messages, because etcd clients identify errors by
+//! their full text.
 
 use http::StatusCode;
 use kv_cluster::protocol::NodeError;
@@ -59,12 +60,14 @@ impl Status {
         Status::new(Code::InvalidArgument, text)
     }
 
-    /// An error for calls that etcd supports but this server does not. `text` names the alternative.
+    /// An error for calls that etcd supports but this server does not. `text` names the
+    /// alternative.
     pub(crate) fn unsupported(text: &'static str) -> Status {
         Status::new(Code::Unimplemented, text)
     }
 
-    /// The error for a caller that is gone. Nobody receives it, but the metrics must not count it as a failure.
+    /// The error for a caller that is gone. Nobody receives it, but the metrics must not count it
+    /// as a failure.
     pub(crate) fn disconnected() -> Status {
         Status::new(Code::Canceled, "the caller has disconnected")
     }
@@ -93,7 +96,9 @@ impl From<CommandError> for Status {
                 (Code::OutOfRange, "etcdserver: mvcc: required revision is a future revision")
             }
             CommandError::NoLease => (Code::NotFound, "etcdserver: requested lease not found"),
-            CommandError::LeaseExists => (Code::FailedPrecondition, "etcdserver: lease already exists"),
+            CommandError::LeaseExists => {
+                (Code::FailedPrecondition, "etcdserver: lease already exists")
+            }
             CommandError::Auth(error) => return error.into(),
         };
         Status::new(code, text)
@@ -104,13 +109,18 @@ impl From<NodeError> for Status {
     fn from(error: NodeError) -> Status {
         let (code, text) = match error {
             NodeError::NoLeader => (Code::Unavailable, "etcdserver: request timed out"),
-            NodeError::Unknown => {
-                (Code::Unavailable, "etcdserver: request timed out, possibly due to previous leader failure")
-            }
+            NodeError::Unknown => (
+                Code::Unavailable,
+                "etcdserver: request timed out, possibly due to previous leader failure",
+            ),
             NodeError::TooLarge(_) => (Code::InvalidArgument, "etcdserver: request is too large"),
-            NodeError::NoSpace => (Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded"),
+            NodeError::NoSpace => {
+                (Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded")
+            }
             NodeError::Busy => (Code::ResourceExhausted, "etcdserver: too many requests"),
-            NodeError::Removed | NodeError::Stopping => (Code::Unavailable, "etcdserver: server stopped"),
+            NodeError::Removed | NodeError::Stopping => {
+                (Code::Unavailable, "etcdserver: server stopped")
+            }
             NodeError::Auth(error) => return error.into(),
             error @ (NodeError::Invalid(_) | NodeError::UnderWay) => {
                 return Status::new(Code::FailedPrecondition, error.to_string());
@@ -124,8 +134,12 @@ impl From<AuthError> for Status {
     fn from(error: AuthError) -> Status {
         use Code::{FailedPrecondition, InvalidArgument};
         let (code, text) = match error {
-            AuthError::LoginRequired | AuthError::EmptyUser => (InvalidArgument, "user name is empty"),
-            AuthError::LoginFailed => (InvalidArgument, "authentication failed, invalid user ID or password"),
+            AuthError::LoginRequired | AuthError::EmptyUser => {
+                (InvalidArgument, "user name is empty")
+            }
+            AuthError::LoginFailed => {
+                (InvalidArgument, "authentication failed, invalid user ID or password")
+            }
             AuthError::TooManyAttempts => (Code::ResourceExhausted, "too many requests"),
             AuthError::InvalidToken => (Code::Unauthenticated, "invalid auth token"),
             AuthError::PermissionDenied | AuthError::UnknownCertificate => {
@@ -134,14 +148,18 @@ impl From<AuthError> for Status {
             AuthError::NotEnabled => (FailedPrecondition, "authentication is not enabled"),
             AuthError::NoRootUser => (FailedPrecondition, "root user does not exist"),
             AuthError::NoRootRole => (FailedPrecondition, "root user does not have root role"),
-            AuthError::RootRequired | AuthError::EmptyRange => (InvalidArgument, "invalid auth management"),
+            AuthError::RootRequired | AuthError::EmptyRange => {
+                (InvalidArgument, "invalid auth management")
+            }
             AuthError::EmptyRole => (InvalidArgument, "role name is empty"),
             AuthError::UserExists => (FailedPrecondition, "user name already exists"),
             AuthError::RoleExists => (FailedPrecondition, "role name already exists"),
             AuthError::UserNotFound => (FailedPrecondition, "user name not found"),
             AuthError::RoleNotFound => (FailedPrecondition, "role name not found"),
             AuthError::RoleNotGranted => (FailedPrecondition, "role is not granted to the user"),
-            AuthError::PermissionNotGranted => (FailedPrecondition, "permission is not granted to the role"),
+            AuthError::PermissionNotGranted => {
+                (FailedPrecondition, "permission is not granted to the role")
+            }
             AuthError::NoPassword => {
                 let text = "auth: authentication failed, password was given for no password user";
                 return Status::new(Code::Unknown, text);
@@ -149,7 +167,9 @@ impl From<AuthError> for Status {
             AuthError::PasswordTooLong => {
                 return Status::new(Code::Unknown, "bcrypt: password length exceeds 72 bytes");
             }
-            AuthError::CertificateRequired => return Status::new(Code::Unauthenticated, error.to_string()),
+            AuthError::CertificateRequired => {
+                return Status::new(Code::Unauthenticated, error.to_string());
+            }
         };
         Status::new(code, format!("etcdserver: {text}"))
     }

@@ -6,14 +6,17 @@
 //! requests      ─┘
 //! ```
 //!
-//! Identical watches at the same revision form a group, which reads and queues each event once for all of them.
+//! Identical watches at the same revision form a group, which reads and queues each event once for
+//! all of them.
 //!
 //! Invariants:
-//! - A watch reads the store's history only when its response can be queued, so a slow caller holds only a few
-//!   responses in memory and blocks nothing.
-//! - All events from one revision are sent in the same response, unless the caller accepts fragments.
+//! - A watch reads the store's history only when its response can be queued, so a slow caller holds
+//!   only a few responses in memory and blocks nothing.
+//! - All events from one revision are sent in the same response, unless the caller accepts
+//!   fragments.
 //! - A watch that cannot be created does not affect the others.
-//! - A progress notification for a revision is sent only after all events up to that revision have been sent.
+//! - A progress notification for a revision is sent only after all events up to that revision have
+//!   been sent.
 
 use crate::etcd::context::ServerContext;
 use crate::etcd::convert;
@@ -36,8 +39,8 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
 
-/// The maximum number of responses queued for the caller. Large enough that the responses to all watches on a key are
-/// sent together rather than in many small packets.
+/// The maximum number of responses queued for the caller. Large enough that the responses to all
+/// watches on a key are sent together rather than in many small packets.
 const MAX_QUEUED_RESPONSES: usize = 64;
 /// The approximate maximum size of a response. A single revision may exceed it.
 const MAX_RESPONSE_BYTES: usize = 1 << 16;
@@ -154,7 +157,8 @@ impl Stream<'_> {
         let ids = vec![head.watch_id];
         let response = EncodedResponse::new(head, Vec::new());
         // If sending fails, the stream is about to end.
-        let _ = self.responses.send(QueuedResponse { response, ids, accepts_fragments: false }).await;
+        let _ =
+            self.responses.send(QueuedResponse { response, ids, accepts_fragments: false }).await;
     }
 
     async fn handle_request(&mut self, request: WatchRequest) -> Result<(), Status> {
@@ -167,7 +171,13 @@ impl Stream<'_> {
             self.leave(&group, cancel.watch_id);
             let header = self.ctx.current_header();
             let watch_id = cancel.watch_id;
-            self.send(WatchResponse { header, watch_id, canceled: true, ..WatchResponse::default() }).await;
+            self.send(WatchResponse {
+                header,
+                watch_id,
+                canceled: true,
+                ..WatchResponse::default()
+            })
+            .await;
         }
         if request.progress_request.is_some() {
             self.ctx.authorize(Requirement::Login).await?;
@@ -192,8 +202,9 @@ impl Stream<'_> {
 
     async fn create(&mut self, create: WatchCreateRequest) -> Result<(), Status> {
         if create.start_revision <= 0 && self.ctx.replica()?.raft().state().leader_id.is_some() {
-            // Start after the latest write in the cluster. Without a leader, start after the latest one that this server
-            // has seen, as etcd always does: the watch then misses nothing either.
+            // Start after the latest write in the cluster. Without a leader, start after the latest
+            // one that this server has seen, as etcd always does: the watch then misses nothing
+            // either.
             let _ = self.ctx.catch_up().await;
         }
         let mut header = self.ctx.current_header();
@@ -201,8 +212,11 @@ impl Stream<'_> {
         let start_key = if create.key.is_empty() { &[0][..] } else { &create.key };
         let end = &create.range_end[..];
         let keys = convert::keys(start_key, end);
-        let caller = match self.ctx.session.authorize(Requirement::Keys(Access::Read, &keys)).await {
-            Err(NodeError::Auth(error)) if error.needs_login() && self.ctx.session.lacks_certificate() => {
+        let caller = match self.ctx.session.authorize(Requirement::Keys(Access::Read, &keys)).await
+        {
+            Err(NodeError::Auth(error))
+                if error.needs_login() && self.ctx.session.lacks_certificate() =>
+            {
                 // Do not even reveal the revision.
                 header = Some(ResponseHeader::default());
                 Err(denial_reason(error))
@@ -223,8 +237,12 @@ impl Stream<'_> {
         let caller = match caller {
             Ok(caller) => caller,
             Err(cancel_reason) => {
-                let refusal =
-                    WatchResponse { header, watch_id: -1, cancel_reason, ..WatchResponse::default() };
+                let refusal = WatchResponse {
+                    header,
+                    watch_id: -1,
+                    cancel_reason,
+                    ..WatchResponse::default()
+                };
                 self.send(WatchResponse { created: true, canceled: true, ..refusal }).await;
                 return Ok(());
             }
@@ -239,8 +257,15 @@ impl Stream<'_> {
             }
             id => id,
         };
-        self.send(WatchResponse { header, watch_id: id, created: true, ..WatchResponse::default() }).await;
-        let from = if create.start_revision > 0 { create.start_revision } else { last_revision + 1 };
+        self.send(WatchResponse {
+            header,
+            watch_id: id,
+            created: true,
+            ..WatchResponse::default()
+        })
+        .await;
+        let from =
+            if create.start_revision > 0 { create.start_revision } else { last_revision + 1 };
         let create = WatchCreateRequest { watch_id: 0, start_revision: 0, ..create };
         let group = self.join(id, create, keys, caller, from).await;
         self.watches.insert(id, group);
@@ -259,7 +284,9 @@ impl Stream<'_> {
         let group_key = [labrpc::encode(&caller), create.encode_to_vec()].concat();
         if let Some(group) = self.groups.get(&group_key) {
             let (ack, response) = oneshot::channel();
-            if group.requests.send(Request::Join { id, from, ack }).is_ok() && response.await.is_ok() {
+            if group.requests.send(Request::Join { id, from, ack }).is_ok()
+                && response.await.is_ok()
+            {
                 return group.clone();
             }
         }
@@ -273,8 +300,9 @@ impl Stream<'_> {
             create,
             responses: self.responses.clone(),
         };
-        let task =
-            self.tasks.spawn_local(group_task.run(Watcher::new(keys, from).for_caller(caller), receiver));
+        let task = self
+            .tasks
+            .spawn_local(group_task.run(Watcher::new(keys, from).for_caller(caller), receiver));
         let group = Rc::new(Group { key: group_key.clone(), ids, requests, task });
         self.groups.insert(group_key, group.clone());
         group
@@ -292,8 +320,8 @@ impl Stream<'_> {
     }
 }
 
-/// Returns the reason for cancelling a watch as Go prints it. etcd's client compares the text to decide whether to log in
-/// again.
+/// Returns the reason for cancelling a watch as Go prints it. etcd's client compares the text to
+/// decide whether to log in again.
 fn denial_reason(error: impl Into<Status>) -> String {
     let Status { code, text } = error.into();
     format!("rpc error: code = {code:?} desc = {text}")
@@ -386,7 +414,8 @@ impl RunningGroup {
     }
 
     async fn end(&self, error: &CommandError) {
-        let compact_revision = if let CommandError::Compacted(oldest) = error { *oldest } else { 0 };
+        let compact_revision =
+            if let CommandError::Compacted(oldest) = error { *oldest } else { 0 };
         let cancel_reason = match error {
             CommandError::Auth(error) => denial_reason(*error),
             error => Status::from(error.clone()).text.into_owned(),
@@ -404,7 +433,9 @@ impl RunningGroup {
 }
 
 /// Splits a large response.
-fn split_into_fragments(EncodedResponse { watch_id, content }: &EncodedResponse) -> Vec<EncodedResponse> {
+fn split_into_fragments(
+    EncodedResponse { watch_id, content }: &EncodedResponse,
+) -> Vec<EncodedResponse> {
     let mut parts = Vec::new();
     let mut rest = &content.events[..];
     while !rest.is_empty() {
@@ -415,7 +446,11 @@ fn split_into_fragments(EncodedResponse { watch_id, content }: &EncodedResponse)
         });
         let part;
         (part, rest) = rest.split_at(fitting_events.count().max(1));
-        let head = WatchResponse { watch_id: *watch_id, fragment: !rest.is_empty(), ..content.head.clone() };
+        let head = WatchResponse {
+            watch_id: *watch_id,
+            fragment: !rest.is_empty(),
+            ..content.head.clone()
+        };
         parts.push(EncodedResponse::new(head, part.into()));
     }
     parts

@@ -77,9 +77,16 @@ pub(super) fn assemble(
     let peers = Rc::new(caller.peers(engine.raft().clone()));
     let router = Rc::new(Router::new(host.clone(), engine.clone(), peers.clone()));
     let members = Rc::new(Members::new(settings.clone(), router.clone(), peers.clone()));
-    let migration =
-        Rc::new(Migration { settings: settings.clone(), peers: peers.clone(), index: migration_index });
-    let issuer = Rc::new(Issuer { settings: settings.clone(), router: router.clone(), peers: peers.clone() });
+    let migration = Rc::new(Migration {
+        settings: settings.clone(),
+        peers: peers.clone(),
+        index: migration_index,
+    });
+    let issuer = Rc::new(Issuer {
+        settings: settings.clone(),
+        router: router.clone(),
+        peers: peers.clone(),
+    });
     let health = Rc::new(Health {
         router: router.clone(),
         peers: peers.clone(),
@@ -126,8 +133,11 @@ fn open_admission(
         drawn: host.draw(0..=u64::MAX),
         members: address_book.initial_members.clone(),
     };
-    let earlier_starts =
-        origin::record_start(&address_book.dir, (identity.start, identity.drawn), wal.first_segment());
+    let earlier_starts = origin::record_start(
+        &address_book.dir,
+        (identity.start, identity.drawn),
+        wal.first_segment(),
+    );
     let history = DiskHistory {
         is_participating: false,
         starts: earlier_starts.map_err(failed_to("record the server's start"))?,
@@ -137,8 +147,12 @@ fn open_admission(
         .map_err(|error| StartError::Other(error.to_string()))?;
     let tls = settings.tls.clone().map(Tls::open).transpose()?;
     let roster = Roster::open(&address_book.dir).map_err(failed_to("read the data directory"))?;
-    if tls.is_some() && address_book.stage() == Stage::Checking && !address_book.new_servers.is_empty() {
-        // This is how an operator introduces the current members to a server that knows none of them.
+    if tls.is_some()
+        && address_book.stage() == Stage::Checking
+        && !address_book.new_servers.is_empty()
+    {
+        // This is how an operator introduces the current members to a server that knows none of
+        // them.
         roster.report(last_index, address_book.new_servers.clone());
     }
     Ok(Admission::new(Rc::new(disks), Rc::new(address_book), tls, roster))
@@ -154,7 +168,8 @@ fn start_backend(
 ) -> Result<Backend, StartError> {
     let settings = caller.settings;
     let me = settings.me;
-    let config = settings.raft_config(caller.admission.address_book.initial_members.iter().copied());
+    let config =
+        settings.raft_config(caller.admission.address_book.initial_members.iter().copied());
     let meter = store.meter.clone();
     let store = Box::new(store);
     Ok(match caller.admission.address_book.service {
@@ -174,8 +189,10 @@ fn start_backend(
                 recorder,
             };
             let connections = caller.store_connections();
-            let store = StoreServer::start(host, me, connections, config, store, machine, wal.clone())?;
-            // A leader's handshake precedes its messages. The disk history in it is as new as the calls.
+            let store =
+                StoreServer::start(host, me, connections, config, store, machine, wal.clone())?;
+            // A leader's handshake precedes its messages. The disk history in it is as new as the
+            // calls.
             let disks = caller.admission.disks.clone();
             store.replica.set_version_check(move |leader| !disks.reports_history(leader));
             Backend::Store(store)
@@ -215,7 +232,10 @@ fn build_acceptor(host: Rc<dyn Host>, node: NodeService, interceptor: RaftInterc
             applicant: handler(&*host, ApplicantService(node.clone())),
             replica: store.map(|store| handler(&*host, ReplicaRpc::serve(store.replica.clone()))),
             store: store.map(|store| handler(&*host, StoreRpc::serve(store.leases.clone()))),
-            clients: Clients { host, sessions: Sessions { node: node.clone(), logins: Rc::default() } },
+            clients: Clients {
+                host,
+                sessions: Sessions { node: node.clone(), logins: Rc::default() },
+            },
         },
     }
 }
@@ -226,9 +246,8 @@ fn start_tasks(host: &dyn Host, node: &Components, peers: &Rc<Peers>) {
     let engine = &router.engine;
     let address_book = &admission.address_book;
     match address_book.stage() {
-        Stage::New => {
-            host.spawn(Box::pin(Bootstrap { settings: settings.clone(), peers: peers.clone() }.run()))
-        }
+        Stage::New => host
+            .spawn(Box::pin(Bootstrap { settings: settings.clone(), peers: peers.clone() }.run())),
         Stage::Checking => host.spawn(Box::pin(peers.clone().rejoin())),
         Stage::Joining | Stage::Returning | Stage::Member | Stage::Excluded => {}
     }

@@ -1,4 +1,5 @@
-//! Starting, recovering and stopping a server. `process` is what a real thread and a simulated machine both run.
+//! Starting, recovering and stopping a server. `process` is what a real thread and a simulated
+//! machine both run.
 
 pub(crate) mod assemble;
 pub(crate) mod open;

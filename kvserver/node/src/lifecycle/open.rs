@@ -49,10 +49,10 @@ pub(super) async fn open(
     if has_entries && saved.snap.is_none() {
         require_snapshot(dir, settings.me).map_err(failed_to("start"))?;
     }
-    let stored_cluster =
-        read_cluster(dir).map_err(failed_to("read the cluster information in the data directory"))?;
-    // The server may have been started with the full member list before the cluster added it. In that case its data
-    // directory is still empty.
+    let stored_cluster = read_cluster(dir)
+        .map_err(failed_to("read the cluster information in the data directory"))?;
+    // The server may have been started with the full member list before the cluster added it. In
+    // that case its data directory is still empty.
     let was_never_added = |(initial_members, _): &(Vec<Server>, Service)| {
         is_unused
             && !settings.join.is_empty()
@@ -79,18 +79,23 @@ pub(super) async fn open(
     let known_service = known_service.or(has_entries.then_some(Service::Lab));
     let mut service = Service::choose(settings.service, known_service, peer_service);
     if service == Service::Lab
-        && (peer_service == Some(Service::Store) || has_migrated(&saved.log, wal.committed_at_open()))
+        && (peer_service == Some(Service::Store)
+            || has_migrated(&saved.log, wal.committed_at_open()))
     {
         service = Service::Store;
         let stored_cluster = stored_cluster.filter(|_| initial.is_none());
-        record_migration(dir, stored_cluster).map_err(failed_to("record the migration to the store"))?;
+        record_migration(dir, stored_cluster)
+            .map_err(failed_to("record the migration to the store"))?;
     }
     service.check(settings.service)?;
-    let address_book = AddressBook::open(settings, dir, wal.incarnation(), initial, is_unused, service);
+    let address_book =
+        AddressBook::open(settings, dir, wal.incarnation(), initial, is_unused, service);
     let address_book = address_book.map_err(failed_to("store the servers' addresses"))?;
     // To check a trace, the judge needs a file for every snapshot.
-    let trailing_entries = if settings.trace.is_some() { u64::MAX } else { settings.trailing_entries };
-    let (store, snapshot) = replay_committed(wal.clone(), saved, trailing_entries, Meter::new(metrics))
-        .map_err(failed_to("read the snapshot"))?;
+    let trailing_entries =
+        if settings.trace.is_some() { u64::MAX } else { settings.trailing_entries };
+    let (store, snapshot) =
+        replay_committed(wal.clone(), saved, trailing_entries, Meter::new(metrics))
+            .map_err(failed_to("read the snapshot"))?;
     Ok(OpenedState { wal, address_book, store, snapshot, last_index })
 }

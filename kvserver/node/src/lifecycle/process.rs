@@ -1,10 +1,12 @@
-//! A server's process: opens the data directory, runs the server, and starts it again when the server asks for that.
+//! A server's process: opens the data directory, runs the server, and starts it again when the
+//! server asks for that.
 //!
 //! ```text
 //! loop { Process::open ─▶ Process::start ─▶ Running::interrupted or Running::drain ─▶ Process::stop }
 //! ```
 //!
-//! The caller drops all tasks between two rounds. Nothing here knows whether the machine is real or simulated.
+//! The caller drops all tasks between two rounds. Nothing here knows whether the machine is real or
+//! simulated.
 
 use crate::access::session::Sessions;
 use crate::error::{StartError, failed_to};
@@ -72,7 +74,8 @@ impl Process {
         if !std::mem::replace(&mut self.has_opened, true) {
             restore::complete(dir, &self.settings).await?;
             if has_backup().map_err(failed_to("read the data directory"))? {
-                // The data was restored from a backup after the server had been configured to join another cluster.
+                // The data was restored from a backup after the server had been configured to join
+                // another cluster.
                 self.settings.join.clear();
             }
         }
@@ -94,7 +97,8 @@ impl Process {
         }
     }
 
-    /// Starts the server. Its events go to `recorder`, or else to the trace that the settings ask for.
+    /// Starts the server. Its events go to `recorder`, or else to the trace that the settings ask
+    /// for.
     ///
     /// # Errors
     /// Returns an error if it cannot listen, or a file cannot be used.
@@ -141,8 +145,10 @@ impl Process {
         if let Exit::Failed(message) = exit {
             return Err(StartError::Other(message));
         }
-        if let Err(error) =
-            admission.disks.save().and_then(|()| origin::record_clean_shutdown(&admission.address_book.dir))
+        if let Err(error) = admission
+            .disks
+            .save()
+            .and_then(|()| origin::record_clean_shutdown(&admission.address_book.dir))
         {
             tracing::warn!("cannot record the clean shutdown: {error}");
         }

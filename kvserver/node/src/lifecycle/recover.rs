@@ -1,12 +1,13 @@
-//! Creates a new cluster from one server's data directory, when a majority of the servers is permanently lost.
+//! Creates a new cluster from one server's data directory, when a majority of the servers is
+//! permanently lost.
 //!
-//! The server keeps everything in its log, including entries that it did not know were committed, because the other
-//! servers may have committed them. Entries that were committed without this server are lost, and there is no way to
-//! tell which ones.
+//! The server keeps everything in its log, including entries that it did not know were committed,
+//! because the other servers may have committed them. Entries that were committed without this
+//! server are lost, and there is no way to tell which ones.
 //!
 //! Invariants
-//! - Servers from the previous cluster are rejected from then on, because the new cluster uses a different name
-//!   internally.
+//! - Servers from the previous cluster are rejected from then on, because the new cluster uses a
+//!   different name internally.
 //! - A crash during recovery loses nothing. Running the recovery again completes it.
 
 use crate::error::{StartError, failed_to};
@@ -38,13 +39,19 @@ pub struct RecoveryReport {
     pub previous_voters: Vec<Server>,
 }
 
-/// Opens the data directory of a stopped server. Also returns the initial members of its cluster, and the service.
-pub(crate) fn open(dir: &DataDir, settings: &Settings) -> Result<(Wal, (Vec<Server>, Service)), StartError> {
+/// Opens the data directory of a stopped server. Also returns the initial members of its cluster,
+/// and the service.
+pub(crate) fn open(
+    dir: &DataDir,
+    settings: &Settings,
+) -> Result<(Wal, (Vec<Server>, Service)), StartError> {
     let cluster = read_marked_cluster(dir, Some(Marker::Recovering))
         .map_err(failed_to("read the cluster information in the data directory"))?;
     let Some(cluster) = cluster else {
-        let message =
-            format!("{} contains no cluster data; there is nothing to recover", settings.data.display());
+        let message = format!(
+            "{} contains no cluster data; there is nothing to recover",
+            settings.data.display()
+        );
         return Err(StartError::Other(message));
     };
     Ok((dir.open_log(settings)?, cluster))
@@ -61,13 +68,20 @@ impl DataDir {
         let commit_index = wal.committed_at_open();
         let snapshots = wal.snapshots();
         let last_index = saved.log.last_index();
-        let mut machine =
-            rebuild_machine(&saved, last_index, &snapshots).map_err(failed_to("read the snapshot"))?;
+        let mut machine = rebuild_machine(&saved, last_index, &snapshots)
+            .map_err(failed_to("read the snapshot"))?;
         let snapshot_members = saved.snap.as_ref().and_then(|snap| split_snapshot(&snap.data).0);
-        let members =
-            saved.log.members_at(last_index).map(|(_, members)| members.clone()).or(snapshot_members);
-        let previous_voters =
-            members.unwrap_or_else(|| Membership::of(initial_members)).voters().iter().copied().collect();
+        let members = saved
+            .log
+            .members_at(last_index)
+            .map(|(_, members)| members.clone())
+            .or(snapshot_members);
+        let previous_voters = members
+            .unwrap_or_else(|| Membership::of(initial_members))
+            .voters()
+            .iter()
+            .copied()
+            .collect();
 
         match service {
             // The server may have been down during the migration to the store.
@@ -77,8 +91,16 @@ impl DataDir {
         let keys = machine.view().count();
         let position = (last_index + 1, saved.hard.term + 1);
         let name = format!("{}, recovered from {}", settings.cluster, settings.me);
-        create_single_server_cluster(self, settings.me, wal, position, Marker::Recovering, machine, &name)
-            .await?;
+        create_single_server_cluster(
+            self,
+            settings.me,
+            wal,
+            position,
+            Marker::Recovering,
+            machine,
+            &name,
+        )
+        .await?;
         Ok(RecoveryReport { keys, last_index, commit_index, previous_voters })
     }
 
@@ -91,12 +113,12 @@ impl DataDir {
     }
 }
 
-/// Creates a cluster with this server as its only member and `machine` as its initial state. The cluster's internal
-/// name is `name` plus a timestamp. `index` and `term` give the log position of its snapshot, which comes after the
-/// last entry.
+/// Creates a cluster with this server as its only member and `machine` as its initial state. The
+/// cluster's internal name is `name` plus a timestamp. `index` and `term` give the log position of
+/// its snapshot, which comes after the last entry.
 ///
-/// A store's revisions resume above any that the previous cluster could have used, unless its data is marked with
-/// [`KEEP_REVISION`].
+/// A store's revisions resume above any that the previous cluster could have used, unless its data
+/// is marked with [`KEEP_REVISION`].
 pub(crate) async fn create_single_server_cluster(
     dir: &DataDir,
     me: Server,
@@ -109,8 +131,8 @@ pub(crate) async fn create_single_server_cluster(
     let since_epoch = labrpc::system::unix_time();
     let service = match &mut machine {
         DiskMachine::Store(log) => {
-            // No cluster sustains a million writes per second, so this exceeds every revision in any cluster created
-            // from this data, even if the data is used twice.
+            // No cluster sustains a million writes per second, so this exceeds every revision in
+            // any cluster created from this data, even if the data is used twice.
             let microseconds = Revision::try_from(since_epoch.as_micros()).unwrap_or_default();
             let store = &mut log.machine.store;
             store.take_metadata(Announcements::NAME);
@@ -136,10 +158,13 @@ pub(crate) async fn create_single_server_cluster(
     let snapshot = wal.snapshots().write(index, term, |out| machine.save(out));
     let mut snapshot = snapshot.map_err(failed_to("write the snapshot"))?;
     snapshot.members = Some(Box::new(Membership::of([me])));
-    // The log has no entry at this index, so it restarts after the snapshot. Earlier entries must be removed, because
-    // they would look like a complete log if the snapshot were damaged.
-    write_and_sync(&mut wal, vec![Write::Snapshot(snapshot.to_snap()), Write::Compact { upto: index }])
-        .await?;
+    // The log has no entry at this index, so it restarts after the snapshot. Earlier entries must
+    // be removed, because they would look like a complete log if the snapshot were damaged.
+    write_and_sync(
+        &mut wal,
+        vec![Write::Snapshot(snapshot.to_snap()), Write::Compact { upto: index }],
+    )
+    .await?;
     wal.committed(index);
     marker.remove(dir).map_err(failed_to("mark the data directory as complete"))
 }

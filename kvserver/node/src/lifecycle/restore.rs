@@ -1,8 +1,9 @@
 //! Creates a new cluster from a backup.
 //!
-//! If the server's member list includes other servers, it keeps the backup in its data directory until all of them have
-//! responded. The first server that has the backup then creates a single-server cluster, and the others join it. That
-//! way all servers have the same data, and there are never two clusters.
+//! If the server's member list includes other servers, it keeps the backup in its data directory
+//! until all of them have responded. The first server that has the backup then creates a
+//! single-server cluster, and the others join it. That way all servers have the same data, and
+//! there are never two clusters.
 
 use crate::error::{StartError, failed_to};
 use crate::lifecycle::recover::create_single_server_cluster;
@@ -11,7 +12,9 @@ use crate::settings::Settings;
 use crate::storage::cluster_files::{Marker, read_cluster, read_marked_cluster};
 use crate::storage::directory::{DataDir, FileCursor};
 use crate::storage::disk_machine::DiskMachine;
-use crate::storage::stored_backup::{INCOMPLETE_FILE, NAME_SEPARATOR, PREFIX, remove_backup, stored_backup};
+use crate::storage::stored_backup::{
+    INCOMPLETE_FILE, NAME_SEPARATOR, PREFIX, remove_backup, stored_backup,
+};
 use raft::core::Saved;
 use raft::storage::Store;
 use std::io::{self, BufReader, BufWriter, Read, Write};
@@ -42,8 +45,8 @@ impl DataDir {
     /// Fails in the same cases.
     pub async fn restore(&self, settings: &Settings, backup: impl Read) -> Result<u64, StartError> {
         let dir = self;
-        let stored_cluster =
-            read_cluster(dir).map_err(failed_to("read the cluster information in the data directory"))?;
+        let stored_cluster = read_cluster(dir)
+            .map_err(failed_to("read the cluster information in the data directory"))?;
         let refuse = || {
             let message = format!(
                 "{} already contains cluster data; choose another directory, or delete it",
@@ -56,7 +59,8 @@ impl DataDir {
         {
             return refuse();
         }
-        // Write the marker first, so that a server started after an interruption reports that the data is incomplete.
+        // Write the marker first, so that a server started after an interruption reports that the
+        // data is incomplete.
         if dir.names().map_err(failed_to("read the data directory"))?.is_empty() {
             let result = dir
                 .folder
@@ -77,11 +81,15 @@ impl DataDir {
             writer: BufWriter::with_capacity(BUFFER_BYTES, FileCursor::new(&*file)),
             hasher: Xxh3Default::new(),
         };
-        let keys =
-            crate::replication::load(&mut tee).map_err(failed_to("read the backup"))?.machine.store.count();
+        let keys = crate::replication::load(&mut tee)
+            .map_err(failed_to("read the backup"))?
+            .machine
+            .store
+            .count();
         // Copy any bytes after the last key, too.
-        let result =
-            io::copy(&mut tee, &mut io::sink()).and_then(|_| tee.writer.flush()).and_then(|()| file.sync());
+        let result = io::copy(&mut tee, &mut io::sink())
+            .and_then(|_| tee.writer.flush())
+            .and_then(|()| file.sync());
         let result = result.and_then(|()| {
             dir.folder.rename(INCOMPLETE_FILE, &format!("{PREFIX}{:016x}", tee.hasher.digest()))
         });
@@ -109,8 +117,8 @@ pub(crate) async fn complete(dir: &DataDir, settings: &Settings) -> Result<(), S
     Ok(())
 }
 
-/// Creates a cluster from the stored backup, with this server as its only member. If this is interrupted, running it
-/// again completes it.
+/// Creates a cluster from the stored backup, with this server as its only member. If this is
+/// interrupted, running it again completes it.
 pub(crate) async fn create_cluster(dir: &DataDir, settings: &Settings) -> Result<(), StartError> {
     let digest = stored_backup(dir).map_err(failed_to("read the data directory"))?;
     let Some(digest) = digest else { return Ok(()) };

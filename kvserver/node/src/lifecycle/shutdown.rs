@@ -1,6 +1,8 @@
-//! Answers the running requests before a planned stop, because a client cannot retry a write whose outcome is unknown.
+//! Answers the running requests before a planned stop, because a client cannot retry a write whose
+//! outcome is unknown.
 //!
-//! The server still takes part in Raft meanwhile. The HTTP API has been drained before, by its own server.
+//! The server still takes part in Raft meanwhile. The HTTP API has been drained before, by its own
+//! server.
 
 use crate::network::listeners::Listeners;
 use crate::requests::engine::{Backend, Engine};
@@ -11,7 +13,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 const ETCD_TIMEOUT: Duration = Duration::from_millis(3_500);
 /// How long all requests may take to finish.
 const TOTAL_TIMEOUT: Duration = Duration::from_secs(5);
-/// The server's own protocol cannot announce a shutdown, so requests that are on their way get this long to be refused.
+/// The server's own protocol cannot announce a shutdown, so requests that are on their way get this
+/// long to be refused.
 const REFUSAL_PERIOD: Duration = Duration::from_millis(50);
 
 pub(super) async fn finish_requests(listeners: &Listeners, engine: &Engine) {

@@ -1,10 +1,12 @@
-//! Membership changes that were announced through etcd's API or by a join token, but have not happened yet.
+//! Membership changes that were announced through etcd's API or by a join token, but have not
+//! happened yet.
 //!
-//! In etcd, a member is added or given a new address first, and started afterwards. Here, a server asks to join and
-//! reports its own address. An announcement bridges the time in between. It is replicated as metadata of the store.
+//! In etcd, a member is added or given a new address first, and started afterwards. Here, a server
+//! asks to join and reports its own address. An announcement bridges the time in between. It is
+//! replicated as metadata of the store.
 //!
-//! Decision: an announced server is not in Raft's configuration until it runs. Rejected: adding it at once, as etcd does,
-//! because a typo in its address would then cost a small cluster its quorum.
+//! Decision: an announced server is not in Raft's configuration until it runs. Rejected: adding it
+//! at once, as etcd does, because a typo in its address would then cost a small cluster its quorum.
 
 use crate::requests::metadata::Metadata;
 use raft::core::Server;
@@ -52,8 +54,10 @@ pub(crate) struct IdsExhausted;
 pub(crate) fn address_of(url: &str) -> Option<&str> {
     let address = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"))?;
     let (host, port) = address.rsplit_once(':')?;
-    let is_host_char = |character: char| character.is_ascii_alphanumeric() || "-._:[]".contains(character);
-    (!host.is_empty() && host.chars().all(is_host_char) && port.parse::<u16>().is_ok()).then_some(address)
+    let is_host_char =
+        |character: char| character.is_ascii_alphanumeric() || "-._:[]".contains(character);
+    (!host.is_empty() && host.chars().all(is_host_char) && port.parse::<u16>().is_ok())
+        .then_some(address)
 }
 
 impl Metadata for Announcements {
@@ -76,7 +80,8 @@ impl Announcements {
 
     /// Returns the server that was added with this address.
     pub(crate) fn added_at(&self, address: &str) -> Option<Server> {
-        let has_address = |added: &AddedMember| added.urls.iter().any(|url| address_of(url) == Some(address));
+        let has_address =
+            |added: &AddedMember| added.urls.iter().any(|url| address_of(url) == Some(address));
         self.added.iter().find_map(|(server, added)| has_address(added).then_some(*server))
     }
 }

@@ -1,16 +1,19 @@
 //! Cluster bootstrap: the servers verify that none of them has existing data or history.
 //!
-//! A server with an empty data directory cannot tell whether it is new or has lost its disk. Only the other servers can
-//! tell, and all of them must respond, because a missing server may hold all the data. The first server in the list
-//! therefore creates the cluster once all the others have reported that they are new, and records each server's disk
-//! ID. The others adopt that record, and from then on a server that presents a different disk ID is rejected.
+//! A server with an empty data directory cannot tell whether it is new or has lost its disk. Only
+//! the other servers can tell, and all of them must respond, because a missing server may hold all
+//! the data. The first server in the list therefore creates the cluster once all the others have
+//! reported that they are new, and records each server's disk ID. The others adopt that record, and
+//! from then on a server that presents a different disk ID is rejected.
 //!
 //! Invariants
-//! - Until its cluster has been created, a server has no Raft connections: it neither votes nor receives votes.
+//! - Until its cluster has been created, a server has no Raft connections: it neither votes nor
+//!   receives votes.
 //! - The new cluster is persisted before any other server learns of it.
 //!
-//! Decision: the server with the lowest ID decides for everyone. Rejected: letting each server decide once it has heard
-//! from all the others; if a disk were replaced at that moment, some servers would accept it and others would not.
+//! Decision: the server with the lowest ID decides for everyone. Rejected: letting each server
+//! decide once it has heard from all the others; if a disk were replaced at that moment, some
+//! servers would accept it and others would not.
 
 use crate::peers::address_book::{AddressBook, NextStart, Stage};
 use crate::peers::admission::Admission;
@@ -63,35 +66,43 @@ struct NewServer<'a> {
     excluded_servers: &'a BTreeSet<Server>,
     /// The configured cluster name.
     cluster: &'a str,
-    /// If this server has a backup to restore, the cluster name shared by all servers with that backup.
+    /// If this server has a backup to restore, the cluster name shared by all servers with that
+    /// backup.
     restored: Option<&'a str>,
 }
 
 impl NewServer<'_> {
     fn decide(&self, responses: &Responses) -> NextStep {
         let NewServer { me, initial_members, .. } = self;
-        let responders =
-            || responses.iter().filter_map(|(server, response)| Some((server, response.as_ref().ok()?)));
+        let responders = || {
+            responses
+                .iter()
+                .filter_map(|(server, response)| Some((server, response.as_ref().ok()?)))
+        };
         let created_views = || responders().filter(|(_, view)| view.created);
-        let is_same_disk = |view: &ClusterView| view.disks.get(me).map(|known| known.disk == self.disk);
-        if let Some((server, _)) = created_views().find(|(_, view)| is_same_disk(view) == Some(false)) {
+        let is_same_disk =
+            |view: &ClusterView| view.disks.get(me).map(|known| known.disk == self.disk);
+        if let Some((server, _)) =
+            created_views().find(|(_, view)| is_same_disk(view) == Some(false))
+        {
             return NextStep::Wait(format!(
-                "{server} has a different disk ID on record for {me}, so {me} has lost its data, possibly including \
-                 acknowledged writes. Replace it: start a server with a new ID, an empty data directory and \
-                 `--cluster-replace {me}`. If most servers have lost their data, run `kvserver recover` on one that \
-                 still has its data"
+                "{server} has a different disk ID on record for {me}, so {me} has lost its data, \
+                 possibly including acknowledged writes. Replace it: start a server with a new ID, \
+                 an empty data directory and `--cluster-replace {me}`. If most servers have lost \
+                 their data, run `kvserver recover` on one that still has its data"
             ));
         }
         let name = format!("{}{NAME_SEPARATOR}", self.cluster);
         let restored_views = || responders().filter(|(_, view)| view.cluster.starts_with(&name));
         if let Some(own_name) = self.restored
-            && let Some((server, _)) =
-                restored_views().chain(created_views()).find(|(_, view)| !view.cluster.starts_with(own_name))
+            && let Some((server, _)) = restored_views()
+                .chain(created_views())
+                .find(|(_, view)| !view.cluster.starts_with(own_name))
         {
             return NextStep::Wait(format!(
-                "{me} was restored from a backup, but {server} has different data. Either restore the same \
-                 backup on all servers, each with an empty data directory, or empty the data directory of \
-                 {me} to join {server}"
+                "{me} was restored from a backup, but {server} has different data. Either restore \
+                 the same backup on all servers, each with an empty data directory, or empty the \
+                 data directory of {me} to join {server}"
             ));
         }
         if let Some((server, _)) =
@@ -99,41 +110,53 @@ impl NewServer<'_> {
         {
             return NextStep::Join(*server);
         }
-        if let Some((server, view)) = created_views().find(|(_, view)| !view.initial_members.contains(me)) {
-            return NextStep::Wait(format!(
-                "{server} already belongs to a cluster, whose initial members are {}. To join it, start \
-                 this server with `--cluster-join` and the address of {server}",
-                format_servers(&view.initial_members)
-            ));
-        }
-        if let Some((server, view)) = responders().find(|(_, view)| view.initial_members != *initial_members)
+        if let Some((server, view)) =
+            created_views().find(|(_, view)| !view.initial_members.contains(me))
         {
             return NextStep::Wait(format!(
-                "{server} has a different list of initial members ({}); give all servers the same list",
+                "{server} already belongs to a cluster, whose initial members are {}. To join it, \
+                 start this server with `--cluster-join` and the address of {server}",
                 format_servers(&view.initial_members)
             ));
         }
-        // If no server in the cluster has this disk on record, then either none of them has seen this server, or they
-        // run an earlier version that does not record disk IDs. In that case, all servers must respond.
+        if let Some((server, view)) =
+            responders().find(|(_, view)| view.initial_members != *initial_members)
+        {
+            return NextStep::Wait(format!(
+                "{server} has a different list of initial members ({}); give all servers the same \
+                 list",
+                format_servers(&view.initial_members)
+            ));
+        }
+        // If no server in the cluster has this disk on record, then either none of them has seen
+        // this server, or they run an earlier version that does not record disk IDs. In that case,
+        // all servers must respond.
         if created_views().any(|(_, view)| is_same_disk(view) == Some(true)) {
             return NextStep::Follow;
         }
-        let unresponsive_peers =
-            responses.iter().filter_map(|(server, response)| Some((*server, response.as_ref().err()?)));
-        let unresponsive_peers: Vec<_> =
-            unresponsive_peers.filter(|(server, _)| !self.excluded_servers.contains(server)).collect();
+        let unresponsive_peers = responses
+            .iter()
+            .filter_map(|(server, response)| Some((*server, response.as_ref().err()?)));
+        let unresponsive_peers: Vec<_> = unresponsive_peers
+            .filter(|(server, _)| !self.excluded_servers.contains(server))
+            .collect();
         if !unresponsive_peers.is_empty() {
-            let reasons: Vec<String> =
-                unresponsive_peers.iter().map(|(server, reason)| format!("{server}: {reason}")).collect();
+            let reasons: Vec<String> = unresponsive_peers
+                .iter()
+                .map(|(server, reason)| format!("{server}: {reason}"))
+                .collect();
             return NextStep::Wait(format!(
-                "a new cluster is only created once all of its servers have responded, because a missing server may \
-                 hold data. Missing: {}",
+                "a new cluster is only created once all of its servers have responded, because a \
+                 missing server may hold data. Missing: {}",
                 reasons.join("; ")
             ));
         }
         match restored_views().map(|(server, _)| *server).chain(self.restored.map(|_| *me)).min() {
             // When an operator has excluded servers, this server does not wait for the first one.
-            Some(first) if first == *me || (self.restored.is_some() && !self.excluded_servers.is_empty()) => {
+            Some(first)
+                if first == *me
+                    || (self.restored.is_some() && !self.excluded_servers.is_empty()) =>
+            {
                 return NextStep::Restore;
             }
             Some(first) => {
@@ -150,7 +173,8 @@ impl NewServer<'_> {
             NextStep::Create
         } else {
             NextStep::Wait(
-                "all servers have responded; waiting for the first listed server to create the cluster"
+                "all servers have responded; waiting for the first listed server to create the \
+                 cluster"
                     .to_owned(),
             )
         }
@@ -173,7 +197,8 @@ impl Bootstrap {
         while address_book.stage() == Stage::New {
             let (responses, services) = self.query_peers().await;
             let mismatch = self.service_mismatch(&responses, &services);
-            if let Some(service) = mismatch.as_ref().and_then(|(_, target_service)| *target_service) {
+            if let Some(service) = mismatch.as_ref().and_then(|(_, target_service)| *target_service)
+            {
                 return address_book.restart_as(NextStart::Service(service));
             }
             let excluded = address_book.excluded_servers.borrow().clone();
@@ -183,7 +208,8 @@ impl Bootstrap {
                 initial_members: &address_book.initial_members,
                 excluded_servers: &excluded,
                 cluster: &self.settings.cluster,
-                restored: Some(&*address_book.cluster).filter(|name| **name != self.settings.cluster),
+                restored: Some(&*address_book.cluster)
+                    .filter(|name| **name != self.settings.cluster),
             };
             let step = match (new_server.decide(&responses), mismatch) {
                 (NextStep::Wait(reason), _) => NextStep::Wait(reason),
@@ -201,7 +227,8 @@ impl Bootstrap {
                 }
                 NextStep::Restore => return address_book.restart_as(NextStart::Restore),
                 NextStep::Join(server) => {
-                    return address_book.restart_as(NextStart::Join(address_book.addresses_of(server)));
+                    return address_book
+                        .restart_as(NextStart::Join(address_book.addresses_of(server)));
                 }
                 step => {
                     let known_disks = responses.into_values().flatten().flat_map(|view| view.disks);
@@ -219,13 +246,14 @@ impl Bootstrap {
             }
             rounds += 1;
             let delay = RETRY_INTERVALS[usize::from(rounds > FAST_ROUNDS)];
-            // Woken early when an operator excludes missing servers, or when a cluster member connects.
+            // Woken early when an operator excludes missing servers, or when a cluster member
+            // connects.
             let _ = timeout(delay, address_book.recheck.notified()).await;
         }
     }
 
-    /// Checks whether another server runs a different service. Returns an explanation, and the service to adopt if this
-    /// server should switch.
+    /// Checks whether another server runs a different service. Returns an explanation, and the
+    /// service to adopt if this server should switch.
     fn service_mismatch(
         &self,
         responses: &Responses,
@@ -234,19 +262,21 @@ impl Bootstrap {
         let own_service = self.peers.admission.address_book.service;
         let is_created = |server: &Server| matches!(&responses[server], Ok(view) if view.created);
         if services.iter().any(|(server, service)| *service == own_service && is_created(server)) {
-            // An existing cluster runs this server's service, so servers with a different one cannot join it.
+            // An existing cluster runs this server's service, so servers with a different one
+            // cannot join it.
             return None;
         }
-        // An existing cluster's service takes priority. Failing that, the lab service wins, because the server running
-        // it either selected it explicitly or supports nothing else.
+        // An existing cluster's service takes priority. Failing that, the lab service wins, because
+        // the server running it either selected it explicitly or supports nothing else.
         let (server, other) = services
             .iter()
             .filter(|(_, service)| **service != own_service)
             .max_by_key(|(server, service)| (is_created(server), **service == Service::Lab))?;
-        let should_switch = self.settings.service.is_none() && (is_created(server) || *other == Service::Lab);
+        let should_switch =
+            self.settings.service.is_none() && (is_created(server) || *other == Service::Lab);
         let reason = format!(
-            "{server} runs the service `{other}`, but this server runs `{own_service}`; use the same version and the \
-             same `--service` on all servers"
+            "{server} runs the service `{other}`, but this server runs `{own_service}`; use the \
+             same version and the same `--service` on all servers"
         );
         Some((reason, should_switch.then_some(*other)))
     }
@@ -254,15 +284,16 @@ impl Bootstrap {
     /// Queries all other servers in the list.
     async fn query_peers(&self) -> (Responses, Services) {
         let others = self.peers.admission.address_book.initial_members.iter();
-        let requests = others.filter_map(|server| Some((*server, self.peers.get(*server).ok()?))).map(
-            async |(server, peer)| {
+        let requests = others
+            .filter_map(|server| Some((*server, self.peers.get(*server).ok()?)))
+            .map(async |(server, peer)| {
                 let response = timeout(RESPONSE_TIMEOUT, peer.cluster_info()).await;
                 (server, response.unwrap_or(Err(QueryError::TimedOut)))
-            },
-        );
+            });
         let responses = join_all(requests).await;
-        let services =
-            responses.iter().filter_map(|(server, response)| Some((*server, response.as_ref().ok()?.1)));
+        let services = responses
+            .iter()
+            .filter_map(|(server, response)| Some((*server, response.as_ref().ok()?.1)));
         let services = services.collect();
         (
             responses
@@ -279,7 +310,8 @@ pub(crate) async fn create_without(
     address_book: &AddressBook,
     excluded: BTreeSet<Server>,
 ) -> Result<(), NodeError> {
-    // With a restored backup, one server has to restart to create the cluster, so the client sends this request twice.
+    // With a restored backup, one server has to restart to create the cluster, so the client sends
+    // this request twice.
     let is_done = address_book.cluster.contains(NAME_SEPARATOR)
         && !address_book.initial_members.iter().any(|member| excluded.contains(member));
     if address_book.stage() != Stage::New && is_done {
@@ -291,11 +323,13 @@ pub(crate) async fn create_without(
             address_book.me()
         )));
     }
-    let remaining = address_book.initial_members.iter().filter(|server| !excluded.contains(server)).count();
-    if excluded.contains(&address_book.me()) || remaining * 2 <= address_book.initial_members.len() {
+    let remaining =
+        address_book.initial_members.iter().filter(|server| !excluded.contains(server)).count();
+    if excluded.contains(&address_book.me()) || remaining * 2 <= address_book.initial_members.len()
+    {
         return Err(NodeError::Invalid(format!(
-            "bootstrapping a cluster of {} servers requires at least {} of them; if fewer remain, start them with a \
-             shorter list in `cluster.nodes`",
+            "bootstrapping a cluster of {} servers requires at least {} of them; if fewer remain, \
+             start them with a shorter list in `cluster.nodes`",
             address_book.initial_members.len(),
             address_book.initial_members.len() / 2 + 1
         )));
@@ -306,7 +340,11 @@ pub(crate) async fn create_without(
     let created = stage.wait_for(|stage| *stage != Stage::New);
     let created = timeout(3 * RESPONSE_TIMEOUT, created).await.is_ok();
     address_book.excluded_servers.take();
-    if created { Ok(()) } else { Err(NodeError::Invalid(address_book.wait_reason.borrow().clone())) }
+    if created {
+        Ok(())
+    } else {
+        Err(NodeError::Invalid(address_book.wait_reason.borrow().clone()))
+    }
 }
 
 #[cfg(test)]
@@ -321,8 +359,9 @@ mod tests {
         initial_members: &[Server],
         disks: &[(u8, u64)],
     ) -> Result<ClusterView, QueryError> {
-        let to_identity =
-            |(server, disk): &(u8, u64)| (Server(*server), DiskIdentity { disk: *disk, start: 1, nonce: 0 });
+        let to_identity = |(server, disk): &(u8, u64)| {
+            (Server(*server), DiskIdentity { disk: *disk, start: 1, nonce: 0 })
+        };
         Ok(ClusterView {
             created,
             initial_members: initial_members.to_vec(),
@@ -333,7 +372,11 @@ mod tests {
     }
 
     /// Returns the next step for server `me`, whose disk ID is 7, given these responses.
-    fn decide(me: u8, excluded: &[u8], responses: [Result<ClusterView, QueryError>; 2]) -> NextStep {
+    fn decide(
+        me: u8,
+        excluded: &[u8],
+        responses: [Result<ClusterView, QueryError>; 2],
+    ) -> NextStep {
         decide_restored(me, excluded, None, responses)
     }
 
@@ -372,7 +415,10 @@ mod tests {
     fn the_first_server_creates_the_cluster_once_all_have_answered() {
         assert_eq!(decide(1, &[], [new_view(), new_view()]), NextStep::Create);
         assert_waits_for(decide(2, &[], [new_view(), new_view()]), "the first listed server");
-        assert_waits_for(decide(1, &[], [new_view(), timed_out()]), "Missing: s3: request timed out");
+        assert_waits_for(
+            decide(1, &[], [new_view(), timed_out()]),
+            "Missing: s3: request timed out",
+        );
         assert_waits_for(
             decide(1, &[], [new_view(), view(false, &MEMBERS[..2], &[])]),
             "s3 has a different list",
@@ -384,7 +430,10 @@ mod tests {
         assert_eq!(decide(2, &[1], [timed_out(), new_view()]), NextStep::Create);
         assert_waits_for(decide(2, &[3], [timed_out(), new_view()]), "Missing: s1");
         // A server that responds and has data is taken into account even if it was excluded.
-        assert_waits_for(decide(2, &[1], [view(true, &MEMBERS, &[(2, 6)]), new_view()]), "lost its data");
+        assert_waits_for(
+            decide(2, &[1], [view(true, &MEMBERS, &[(2, 6)]), new_view()]),
+            "lost its data",
+        );
     }
 
     #[test]
@@ -392,8 +441,12 @@ mod tests {
         let created_view = |disks| view(true, &MEMBERS, disks);
         assert_eq!(decide(3, &[], [created_view(&[(3, 7)]), timed_out()]), NextStep::Follow);
         assert_waits_for(decide(3, &[], [created_view(&[(3, 6)]), new_view()]), "lost its data");
-        assert_waits_for(decide(3, &[], [created_view(&[]), created_view(&[(3, 6)])]), "lost its data");
-        // No server has seen this one before, but that is conclusive only if all of them have responded.
+        assert_waits_for(
+            decide(3, &[], [created_view(&[]), created_view(&[(3, 6)])]),
+            "lost its data",
+        );
+        // No server has seen this one before, but that is conclusive only if all of them have
+        // responded.
         assert_eq!(decide(3, &[], [created_view(&[]), created_view(&[])]), NextStep::Follow);
         assert_waits_for(decide(3, &[], [created_view(&[]), timed_out()]), "Missing: s2");
     }
@@ -406,21 +459,34 @@ mod tests {
         let a = "kv, restored from backup a";
         let b = "kv, restored from backup b";
         let restored_view = || with_cluster_name(a, new_view());
-        assert_eq!(decide_restored(1, &[], Some(a), [restored_view(), restored_view()]), NextStep::Restore);
+        assert_eq!(
+            decide_restored(1, &[], Some(a), [restored_view(), restored_view()]),
+            NextStep::Restore
+        );
         assert_waits_for(
             decide_restored(2, &[], Some(a), [restored_view(), restored_view()]),
             "for s1 to restore the backup",
         );
-        assert_waits_for(decide_restored(1, &[], Some(a), [restored_view(), timed_out()]), "Missing: s3");
+        assert_waits_for(
+            decide_restored(1, &[], Some(a), [restored_view(), timed_out()]),
+            "Missing: s3",
+        );
         assert_waits_for(
             decide_restored(1, &[], Some(b), [restored_view(), new_view()]),
             "s2 has different data",
         );
         // A server without the backup does not create the cluster.
-        assert_waits_for(decide(1, &[], [restored_view(), new_view()]), "for s2 to restore the backup");
+        assert_waits_for(
+            decide(1, &[], [restored_view(), new_view()]),
+            "for s2 to restore the backup",
+        );
         assert_eq!(decide_restored(2, &[], Some(a), [new_view(), new_view()]), NextStep::Restore);
-        let created_view = || with_cluster_name(&format!("{a} on s1 (1f)"), view(true, &MEMBERS[..1], &[]));
-        assert_eq!(decide_restored(2, &[], Some(a), [created_view(), new_view()]), NextStep::Join(Server(1)));
+        let created_view =
+            || with_cluster_name(&format!("{a} on s1 (1f)"), view(true, &MEMBERS[..1], &[]));
+        assert_eq!(
+            decide_restored(2, &[], Some(a), [created_view(), new_view()]),
+            NextStep::Join(Server(1))
+        );
         assert_eq!(decide(3, &[], [created_view(), new_view()]), NextStep::Join(Server(1)));
         assert_waits_for(
             decide_restored(2, &[], Some(b), [created_view(), new_view()]),

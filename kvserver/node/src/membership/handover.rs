@@ -14,11 +14,14 @@ use tokio::time::{sleep, timeout};
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Members {
-    /// Transfers leadership to `to`, or by default to the server with the most complete log. Returns the new leader.
+    /// Transfers leadership to `to`, or by default to the server with the most complete log.
+    /// Returns the new leader.
     pub(crate) async fn hand_over(&self, to: Option<Server>) -> Result<Server, NodeError> {
         let me = self.settings.me;
         let raft = &self.raft;
-        if let Some(leader) = raft.state().leader_id.filter(|leader| *leader != me && !is_forwarded()) {
+        if let Some(leader) =
+            raft.state().leader_id.filter(|leader| *leader != me && !is_forwarded())
+        {
             let response = self.peers.get(leader)?.node.transfer(context(), to).await;
             return response.unwrap_or(Err(NodeError::NoLeader));
         }
@@ -27,8 +30,8 @@ impl Members {
         }) && self.has_space(to).await == Some(false)
         {
             return Err(NodeError::Invalid(format!(
-                "{to}'s disk is nearly full, and a leader without free space rejects writes; free up space on that \
-                 server first"
+                "{to}'s disk is nearly full, and a leader without free space rejects writes; free \
+                 up space on that server first"
             )));
         }
         raft.transfer(to).await.map_err(|error| match error {
@@ -54,8 +57,8 @@ impl Members {
         Some(!self.peers.status(server).await?.disk.nearly_full)
     }
 
-    /// Transfers leadership to a server that has disk space for writes and is nearly caught up, if there is one. Called
-    /// when this leader's disk is nearly full.
+    /// Transfers leadership to a server that has disk space for writes and is nearly caught up, if
+    /// there is one. Called when this leader's disk is nearly full.
     async fn hand_over_for_space(&self) {
         let raft = &self.raft;
         let members = self.raft.members();
@@ -64,19 +67,24 @@ impl Members {
         let lag_of = |server: &Server| {
             last.saturating_sub(progress.get(server).map_or(0, |progress| progress.matched))
         };
-        let candidates =
-            members.voters().iter().filter(|voter| **voter != self.settings.me && lag_of(voter) <= MAX_LAG);
+        let candidates = members
+            .voters()
+            .iter()
+            .filter(|voter| **voter != self.settings.me && lag_of(voter) <= MAX_LAG);
         let space_checks = candidates.map(|voter| async {
             self.has_space(*voter).await.filter(|has_space| *has_space).map(|_| *voter)
         });
-        let Some(to) = join_all(space_checks).await.into_iter().flatten().min_by_key(lag_of) else { return };
+        let Some(to) = join_all(space_checks).await.into_iter().flatten().min_by_key(lag_of) else {
+            return;
+        };
         tracing::warn!("the disk is nearly full; transferring leadership to {to}");
         if let Err(error) = raft.transfer(Some(to)).await {
             tracing::warn!("{to} has not become the leader yet: {error}");
         }
     }
 
-    /// Periodically checks whether the leader has disk space, so that requests do not have to wait for that check.
+    /// Periodically checks whether the leader has disk space, so that requests do not have to wait
+    /// for that check.
     pub(crate) async fn watch_space(self: Rc<Self>) {
         loop {
             let is_full = self.router.is_leader_full().await;
@@ -88,8 +96,8 @@ impl Members {
         }
     }
 
-    /// Transfers leadership before this server stops, so that clients do not have to wait for an election. Takes at most
-    /// one election timeout.
+    /// Transfers leadership before this server stops, so that clients do not have to wait for an
+    /// election. Takes at most one election timeout.
     pub(crate) async fn hand_over_before_stop(&self) {
         if self.raft.state().role == Role::Leader && self.raft.transfer(None).await.is_ok() {
             tracing::info!("transferred leadership");

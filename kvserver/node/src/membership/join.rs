@@ -27,17 +27,22 @@ const INITIAL_CONTACT_TIMEOUT: Duration = Duration::from_millis(500);
 
 fn cluster(settings: &Settings, tls: &Option<Tls>, addresses: Vec<String>) -> Cluster {
     let cluster = Some(settings.cluster.clone());
-    let options = Options { cluster, timeout: Duration::from_secs(5), tls: tls.clone(), credentials: None };
+    let options =
+        Options { cluster, timeout: Duration::from_secs(5), tls: tls.clone(), credentials: None };
     Cluster::new(addresses, options)
 }
 
-/// Asks a running cluster for its initial members and the addresses of its servers. `disk` is the ID of this server's
-/// disk.
-pub(crate) async fn fetch_cluster_info(settings: &Settings, disk: u64) -> Result<InitialCluster, StartError> {
+/// Asks a running cluster for its initial members and the addresses of its servers. `disk` is the
+/// ID of this server's disk.
+pub(crate) async fn fetch_cluster_info(
+    settings: &Settings,
+    disk: u64,
+) -> Result<InitialCluster, StartError> {
     let tls = settings.tls.clone().map(Tls::open).transpose()?;
     let deadline = Instant::now() + RESPONSE_TIMEOUT;
-    let join_error =
-        |reason: String| StartError::Join(format!("cannot join cluster `{}`: {reason}", settings.cluster));
+    let join_error = |reason: String| {
+        StartError::Join(format!("cannot join cluster `{}`: {reason}", settings.cluster))
+    };
     loop {
         let error = match first_response(settings, &tls).await {
             Ok((ClusterView { disks, .. }, _))
@@ -45,16 +50,20 @@ pub(crate) async fn fetch_cluster_info(settings: &Settings, disk: u64) -> Result
             {
                 let me = settings.me;
                 return Err(join_error(format!(
-                    "ID {me} has already been used with a different disk. Give this server an ID that has never \
-                     been used in this cluster. To replace the old server, also pass `--cluster-replace {me}`. If \
-                     server names are zero-based, as in a StatefulSet, `cluster.nodes` must contain the first name, \
-                     for example kv-0"
+                    "ID {me} has already been used with a different disk. Give this server an ID \
+                     that has never been used in this cluster. To replace the old server, also \
+                     pass `--cluster-replace {me}`. If server names are zero-based, as in a \
+                     StatefulSet, `cluster.nodes` must contain the first name, for example kv-0"
                 )));
             }
-            Ok((ClusterView { created: true, initial_members, addresses, cluster, .. }, service)) => {
+            Ok((
+                ClusterView { created: true, initial_members, addresses, cluster, .. },
+                service,
+            )) => {
                 return Ok(InitialCluster { initial_members, addresses, cluster, service });
             }
-            Ok(_) => "it has not been created yet; its servers are still waiting for each other".to_owned(),
+            Ok(_) => "it has not been created yet; its servers are still waiting for each other"
+                .to_owned(),
             Err(reason) => reason.to_string(),
         };
         if Instant::now() >= deadline {
@@ -95,8 +104,13 @@ async fn query(
     address: &str,
 ) -> Result<(ClusterView, Service), QueryError> {
     let name = Some(settings.cluster.clone());
-    let hello =
-        Hello { cluster: name, from: settings.me.into(), to: None, purpose: Purpose::Control, card: None };
+    let hello = Hello {
+        cluster: name,
+        from: settings.me.into(),
+        to: None,
+        purpose: Purpose::Control,
+        card: None,
+    };
     let connect_control = || {
         let handshake = Rc::new(Handshake::new(hello.clone(), tls.clone()));
         let connection = Connection::through(address, tcp::Options::default(), handshake);
@@ -107,11 +121,15 @@ async fn query(
     query_server(connect_control, fetch_status).await
 }
 
-/// Makes this server a member. It has never been one, but may have begun to catch up before it restarted.
+/// Makes this server a member. It has never been one, but may have begun to catch up before it
+/// restarted.
 pub(crate) async fn join(settings: Rc<Settings>, peers: Rc<Peers>) {
     let address_book = &peers.admission.address_book;
     // Cannot fail, because this task holds the address book.
-    let _ = address_book.watch().wait_for(|stage| matches!(stage, Stage::Joining | Stage::Member)).await;
+    let _ = address_book
+        .watch()
+        .wait_for(|stage| matches!(stage, Stage::Joining | Stage::Member))
+        .await;
     request_membership(&settings, &peers.admission, &peers.raft).await;
     let is_learner = peers.raft.members().learners().contains(&settings.me);
     tracing::info!("joined the cluster{}", if is_learner { "" } else { " as a voter" });
@@ -130,7 +148,8 @@ async fn request_membership(settings: &Settings, admission: &Admission, raft: &R
         }
     }
     if tls.is_some() {
-        // Once the leader has announced this ID, only servers that have met it before can tell it from a removed one.
+        // Once the leader has announced this ID, only servers that have met it before can tell it
+        // from a removed one.
         let queries = addresses.iter().map(|address| query(settings, tls, address));
         let _ = timeout(INITIAL_CONTACT_TIMEOUT, join_all(queries)).await;
     }
@@ -158,11 +177,12 @@ async fn request_membership(settings: &Settings, admission: &Admission, raft: &R
                 continue;
             }
             Ok(Err(NodeError::UnderWay)) => {
-                "catching up on the cluster's data; this server will then be promoted to voter".to_owned()
+                "catching up on the cluster's data; this server will then be promoted to voter"
+                    .to_owned()
             }
             Ok(Err(NodeError::Auth(_))) => format!(
-                "waiting for an administrator, because this server may not add itself. Run `kv --user root cluster \
-                 join {} {}`",
+                "waiting for an administrator, because this server may not add itself. Run `kv \
+                 --user root cluster join {} {}`",
                 settings.me,
                 address.map_or("ADDRESS", String::as_str)
             ),

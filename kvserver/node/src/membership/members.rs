@@ -1,7 +1,8 @@
 //! Membership changes: on request, and when a server stays down.
 //!
 //! Invariants
-//! - A change starts only if the healthy, reachable servers form a majority both before and after it.
+//! - A change starts only if the healthy, reachable servers form a majority both before and after
+//!   it.
 //! - A server is not added at the address of a member, unless it replaces that member.
 //! - The other servers know a new server's address before it becomes a member.
 
@@ -32,8 +33,8 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the outcome of a change is kept for retries.
 const OUTCOME_TTL: Duration = Duration::from_secs(5);
-/// The maximum number of entries by which a server can lag and still count as up to date, because it can catch up
-/// quickly.
+/// The maximum number of entries by which a server can lag and still count as up to date, because
+/// it can catch up quickly.
 pub(crate) const MAX_LAG: u64 = 1_000;
 /// The interval at which the leader measures how many server failures the cluster can tolerate.
 const TOLERANCE_INTERVAL: Duration = Duration::from_secs(5);
@@ -78,8 +79,8 @@ impl Members {
         }
     }
 
-    /// Adds a server to the cluster, at this address. The address may be omitted for a former member, and is omitted
-    /// to promote a server that was announced as a learner.
+    /// Adds a server to the cluster, at this address. The address may be omitted for a former
+    /// member, and is omitted to promote a server that was announced as a learner.
     pub(crate) async fn add_member(
         self: &Rc<Self>,
         server: Server,
@@ -87,7 +88,8 @@ impl Members {
         replaces: Option<Server>,
     ) -> Result<(), NodeError> {
         if let Some(leader) = self.peers.remote_leader()? {
-            let response = self.peers.get(leader)?.node.join(context(), server, address, replaces).await;
+            let response =
+                self.peers.get(leader)?.node.join(context(), server, address, replaces).await;
             return response.unwrap_or(Err(NodeError::NoLeader));
         }
         let members = self.raft.members();
@@ -95,31 +97,36 @@ impl Members {
             replaces.filter(|removed| !self.address_book.is_known(*removed) || *removed == server)
         {
             return Err(NodeError::Invalid(format!(
-                "{server} cannot replace {removed}: the server being replaced must be another member of this cluster \
-                 (members: {})",
+                "{server} cannot replace {removed}: the server being replaced must be another \
+                 member of this cluster (members: {})",
                 format_servers(members.voters())
             )));
         }
         let announcements = self.announcements();
-        if let Some(id) =
-            address.as_ref().and_then(|address| announcements.added_at(address)).filter(|id| *id != server)
+        if let Some(id) = address
+            .as_ref()
+            .and_then(|address| announcements.added_at(address))
+            .filter(|id| *id != server)
         {
             return Err(NodeError::Invalid(format!(
-                "`etcdctl member add` has reserved the ID {id} for the address of {server}; start it with `--id {id}`"
+                "`etcdctl member add` has reserved the ID {id} for the address of {server}; start \
+                 it with `--id {id}`"
             )));
         }
         let stays_learner =
             announcements.is_learner(server) && address.is_some() && !members.is_voter(server);
         if !members.all().contains(&server) {
-            let known_address =
-                address.clone().or_else(|| self.address_book.entry(server).map(|entry| entry.address));
+            let known_address = address
+                .clone()
+                .or_else(|| self.address_book.entry(server).map(|entry| entry.address));
             let remaining = members.all().into_iter().filter(|member| Some(*member) != replaces);
             if let Some(address) = known_address
                 && let Some(old_member) = self.address_book.server_at(&address, remaining).await
             {
                 return Err(NodeError::Invalid(format!(
-                    "cannot add {server}: {address} is the address of the member {old_member}. If that machine was reinstalled, \
-                     restart {server} with `--cluster-replace {old_member}`, or run `kv cluster leave {old_member}`"
+                    "cannot add {server}: {address} is the address of the member {old_member}. If \
+                     that machine was reinstalled, restart {server} with `--cluster-replace \
+                     {old_member}`, or run `kv cluster leave {old_member}`"
                 )));
             }
             self.announce_new_server(server, address).await?;
@@ -128,11 +135,15 @@ impl Members {
         if stays_learner {
             let learners = target.learners().clone();
             return self
-                .change_members(&members, target.with_learners(learners.into_iter().chain([server])))
+                .change_members(
+                    &members,
+                    target.with_learners(learners.into_iter().chain([server])),
+                )
                 .await;
         }
         let voters = Membership::of(target.voters().iter().copied().chain([server]));
-        target = voters.with_learners(target.learners().iter().copied().filter(|learner| *learner != server));
+        target = voters
+            .with_learners(target.learners().iter().copied().filter(|learner| *learner != server));
         self.change_members(&members, target).await?;
         self.forget_announcements(server).await
     }
@@ -162,8 +173,8 @@ impl Members {
         if server == self.settings.me { Ok(()) } else { self.forget_announcements(server).await }
     }
 
-    /// Returns the voters and the announced learners, except for one server. Other learners belong to a change that is
-    /// in progress or has failed.
+    /// Returns the voters and the announced learners, except for one server. Other learners belong
+    /// to a change that is in progress or has failed.
     fn members_without(&self, members: &Membership, removed: Option<Server>) -> Membership {
         let announcements = self.announcements();
         let is_retained = |server: &Server| Some(*server) != removed;
@@ -196,7 +207,11 @@ impl Members {
     }
 
     /// Checks that a new server is reachable, and sends its address to all the others.
-    async fn announce_new_server(&self, server: Server, address: Option<String>) -> Result<(), NodeError> {
+    async fn announce_new_server(
+        &self,
+        server: Server,
+        address: Option<String>,
+    ) -> Result<(), NodeError> {
         let Ok(new_peer) = self.peers.get(server) else {
             return Err(NodeError::Invalid(format!(
                 "invalid server {server}; IDs are numbers from 1 to 255"
@@ -206,17 +221,21 @@ impl Members {
         let Some(new_address) =
             address.clone().or_else(|| address_book.entry(server).map(|entry| entry.address))
         else {
-            return Err(NodeError::Invalid(format!("the address of {server} is unknown; specify it")));
+            return Err(NodeError::Invalid(format!(
+                "the address of {server} is unknown; specify it"
+            )));
         };
         let deadline = Instant::now() + RESPONSE_TIMEOUT;
         let mut reason = "timed out".to_owned();
         let result = loop {
             let request = async {
-                // The calls below may use connections that are already open, and then say nothing about the address.
+                // The calls below may use connections that are already open, and then say nothing
+                // about the address.
                 let result = system::connect(&new_address).await.map(drop);
                 result.map_err(|error| QueryError::Rpc(RpcError::Send(error.into())))?;
                 address_book.restrict_address(server, Some(new_address.clone()));
-                let peer_gossip = new_peer.internal.gossip(context(), gossip(address_book, &self.raft)).await;
+                let peer_gossip =
+                    new_peer.internal.gossip(context(), gossip(address_book, &self.raft)).await;
                 let peer_gossip = peer_gossip.map_err(QueryError::Rpc)?;
                 new_peer.cluster_info().await.map(|(_, service)| (peer_gossip, service))
             };
@@ -228,7 +247,8 @@ impl Members {
             }
             if Instant::now() >= deadline {
                 break Err(NodeError::Invalid(format!(
-                    "{server} is not responding at {new_address} ({reason}); start it with `--cluster-join` first"
+                    "{server} is not responding at {new_address} ({reason}); start it with \
+                     `--cluster-join` first"
                 )));
             }
             sleep(deadline.duration_since(Instant::now()).min(Duration::from_millis(100))).await;
@@ -238,7 +258,8 @@ impl Members {
         let own_service = address_book.service;
         if service != own_service {
             return Err(NodeError::Invalid(format!(
-                "{server} runs the `{service}` service, but this cluster runs `{own_service}`; {DIFFERENT_SERVICE_HINT}"
+                "{server} runs the `{service}` service, but this cluster runs `{own_service}`; \
+                 {DIFFERENT_SERVICE_HINT}"
             )));
         }
         address_book.adopt_address(server, new_address);
@@ -247,8 +268,13 @@ impl Members {
         Ok(())
     }
 
-    /// Sets the members to exactly these servers. `base` is the membership on which the request was based.
-    async fn change_members(self: &Rc<Self>, base: &Membership, target: Membership) -> Result<(), NodeError> {
+    /// Sets the members to exactly these servers. `base` is the membership on which the request was
+    /// based.
+    async fn change_members(
+        self: &Rc<Self>,
+        base: &Membership,
+        target: Membership,
+    ) -> Result<(), NodeError> {
         let deadline = Instant::now() + RESPONSE_TIMEOUT;
         while let Err(error) = self.check_majority(target.voters()).await {
             // On a busy machine, the deadline may already have passed.
@@ -260,7 +286,8 @@ impl Members {
         let members = self.raft.members();
         let last = self.last_change.borrow().clone();
         // The outcome of a change is stale once another leader has made a later change.
-        let is_current = |change: &Change| *change.outcome.borrow() != Some(Ok(())) || members == target;
+        let is_current =
+            |change: &Change| *change.outcome.borrow() != Some(Ok(())) || members == target;
         let mut change = match last {
             Some(change) if change.target == target && is_current(&change) => change,
             Some(change) if change.outcome.borrow().is_none() => return Err(NodeError::UnderWay),
@@ -299,17 +326,21 @@ impl Members {
                 tracing::info!("cluster members are now {}", format_servers(voters));
                 if !old.voters().is_subset(voters) && self.settings.authority_key.is_some() {
                     tracing::warn!(
-                        "a removed server may still have the CA's key. Unless its disk has been erased, run \
-                         `kv cluster rotate-ca`"
+                        "a removed server may still have the CA's key. Unless its disk has been \
+                         erased, run `kv cluster rotate-ca`"
                     );
                 }
             }
             Err(error) => {
-                tracing::warn!("cannot change the membership to {}: {error}", format_servers(voters))
+                tracing::warn!(
+                    "cannot change the membership to {}: {error}",
+                    format_servers(voters)
+                )
             }
         }
         outcome.send_replace(Some(result));
-        // This is how removed servers learn of their removal. Any that are down find out when they come back.
+        // This is how removed servers learn of their removal. Any that are down find out when they
+        // come back.
         self.peers.gossip_to_all().await;
         sleep(OUTCOME_TTL).await;
         self.last_change.borrow_mut().take_if(|change| change.target == target);
@@ -321,7 +352,8 @@ impl Members {
         loop {
             let members = self.raft.members();
             let tolerance = if self.raft.state().role == Role::Leader {
-                let (health, _) = self.check_health(members.voters().iter().copied().collect()).await;
+                let (health, _) =
+                    self.check_health(members.voters().iter().copied().collect()).await;
                 health.tolerance(members.voters().len()).unwrap_or(0)
             } else {
                 0
@@ -331,17 +363,19 @@ impl Members {
         }
     }
 
-    /// Checks that the new voters would have a working majority, and that the current ones can make the change.
+    /// Checks that the new voters would have a working majority, and that the current ones can make
+    /// the change.
     async fn check_majority(&self, voters: &BTreeSet<Server>) -> Result<(), NodeError> {
         let members = self.raft.members();
         let servers = members.all().union(voters).copied().collect::<Vec<_>>();
-        let (ClusterHealth { up: healthy_servers, .. }, problems) = self.check_health(servers).await;
+        let (ClusterHealth { up: healthy_servers, .. }, problems) =
+            self.check_health(servers).await;
         for (voters, verb) in [(members.voters(), "are"), (voters, "would be")] {
             if !Membership::of(voters.iter().copied()).is_quorum(&healthy_servers) {
                 let reasons = voters.iter().filter_map(|voter| problems.get(voter).cloned());
                 return Err(NodeError::Invalid(format!(
-                    "the members {verb} {}, but {}, so there would be no working majority. Bring the \
-                     missing servers back first, or replace them",
+                    "the members {verb} {}, but {}, so there would be no working majority. Bring \
+                     the missing servers back first, or replace them",
                     format_servers(voters),
                     reasons.collect::<Vec<_>>().join(", and ")
                 )));
@@ -350,42 +384,48 @@ impl Members {
         Ok(())
     }
 
-    /// Queries these servers. Returns the ones that could currently count toward a majority, and a reason for each one
-    /// that could not.
+    /// Queries these servers. Returns the ones that could currently count toward a majority, and a
+    /// reason for each one that could not.
     pub(super) async fn check_health(
         &self,
         servers: Vec<Server>,
     ) -> (ClusterHealth, BTreeMap<Server, String>) {
         let mut health = ClusterHealth::default();
         let mut problems = BTreeMap::new();
-        for (server, (refused_peers, problem)) in
-            join_all(servers.into_iter().map(async |server| (server, self.query_health(server).await))).await
+        for (server, (refused_peers, problem)) in join_all(
+            servers.into_iter().map(async |server| (server, self.query_health(server).await)),
+        )
+        .await
         {
             match problem {
                 Some(problem) => drop(problems.insert(server, problem)),
                 None => drop(health.up.insert(server)),
             }
-            health
-                .conflicts
-                .extend(refused_peers.into_iter().map(|other| (server.min(other), server.max(other))));
+            health.conflicts.extend(
+                refused_peers.into_iter().map(|other| (server.min(other), server.max(other))),
+            );
         }
         (health, problems)
     }
 
-    /// Queries a server. Returns the members that it cannot connect to and, if it cannot currently count toward a
-    /// majority, the reason.
+    /// Queries a server. Returns the members that it cannot connect to and, if it cannot currently
+    /// count toward a majority, the reason.
     async fn query_health(&self, server: Server) -> (Vec<Server>, Option<String>) {
         if server == self.settings.me {
             let members = self.raft.members().all().into_iter();
-            let refused_peers = members.filter(|member| self.peers.refusals.borrow().contains_key(member));
+            let refused_peers =
+                members.filter(|member| self.peers.refusals.borrow().contains_key(member));
             let free_bytes = self.router.engine.wal.space().free_bytes;
             return (refused_peers.collect(), self.health_problem(server, free_bytes));
         }
         let Some(status) = self.peers.status(server).await else {
             return (Vec::new(), Some(format!("{server} is not responding")));
         };
-        let refused_peers =
-            status.members.iter().filter(|member| member.refused.is_some()).map(|member| member.server);
+        let refused_peers = status
+            .members
+            .iter()
+            .filter(|member| member.refused.is_some())
+            .map(|member| member.server);
         (refused_peers.collect(), self.health_problem(server, status.disk.free_bytes))
     }
 
@@ -405,7 +445,10 @@ impl Members {
     fn is_responsive(&self, server: Server) -> bool {
         let max_silence = 4 * self.settings.election_timeout;
         server == self.settings.me
-            || self.router.last_contact_ms(server).is_some_and(|ms| u128::from(ms) < max_silence.as_millis())
+            || self
+                .router
+                .last_contact_ms(server)
+                .is_some_and(|ms| u128::from(ms) < max_silence.as_millis())
     }
 
     /// Removes absent servers that have a replacement. The cluster never shrinks below `size`.
@@ -417,7 +460,8 @@ impl Members {
             let raft = &self.raft;
             let state = raft.state();
             let members = raft.members();
-            // A new leader restarts the count, because it was not receiving replies from the other servers before.
+            // A new leader restarts the count, because it was not receiving replies from the other
+            // servers before.
             if state.role != Role::Leader || state.term != term {
                 term = state.term;
                 failures.clear();
@@ -430,13 +474,17 @@ impl Members {
                     *failures.entry(*voter).or_default() += 1;
                 }
             }
-            let longest_absent =
-                failures.iter().max_by_key(|(_, count)| **count).map(|(server, count)| (*server, *count));
+            let longest_absent = failures
+                .iter()
+                .max_by_key(|(_, count)| **count)
+                .map(|(server, count)| (*server, *count));
             if let Some((server, MAX_FAILED_CHECKS..)) = longest_absent
                 && members.voters().len() > size
                 && !members.is_joint()
             {
-                tracing::warn!("removing {server}, which has been absent for a minute and has a replacement");
+                tracing::warn!(
+                    "removing {server}, which has been absent for a minute and has a replacement"
+                );
                 // If this fails, the next check tries again.
                 let _ = self.remove_member(server).await;
             }

@@ -1,19 +1,20 @@
 //! Migrates a cluster created by an earlier version to the store.
 //!
-//! A downgrade is possible as long as the servers run the lab service, regardless of their version. To complete the
-//! upgrade, an operator finalizes it: the leader asks all members whether they can migrate, and appends a migration
-//! entry to the log. Once a server knows that this entry is committed, it restarts from disk running the store, which
-//! converts the lab service's data.
+//! A downgrade is possible as long as the servers run the lab service, regardless of their version.
+//! To complete the upgrade, an operator finalizes it: the leader asks all members whether they can
+//! migrate, and appends a migration entry to the log. Once a server knows that this entry is
+//! committed, it restarts from disk running the store, which converts the lab service's data.
 //!
 //! Invariants
-//! - Only servers that run the store receive store entries: their Raft connections declare a different purpose in the
-//!   handshake, which earlier versions do not support.
-//! - A server runs the store only once the migration entry is committed: either it has seen the commit itself, or a
-//!   known member is already running the store. Its data is always converted at exactly the migration entry in its own
-//!   log.
+//! - Only servers that run the store receive store entries: their Raft connections declare a
+//!   different purpose in the handshake, which earlier versions do not support.
+//! - A server runs the store only once the migration entry is committed: either it has seen the
+//!   commit itself, or a known member is already running the store. Its data is always converted at
+//!   exactly the migration entry in its own log.
 //!
-//! Decision: an operator starts the migration. Rejected: having the leader start it as soon as all servers run the new
-//! version; upgrading the last server would then rule out a downgrade before the new version has proven itself.
+//! Decision: an operator starts the migration. Rejected: having the leader start it as soon as all
+//! servers run the new version; upgrading the last server would then rule out a downgrade before
+//! the new version has proven itself.
 
 use crate::peers::address_book::{NextStart, Stage};
 use crate::peers::admission::Admission;
@@ -39,11 +40,12 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 /// After this delay, a connection's backoff has ended.
-const RECONNECT_DELAY: Duration = labrpc::tcp::MAX_BACKOFF.saturating_add(Duration::from_millis(50));
+const RECONNECT_DELAY: Duration =
+    labrpc::tcp::MAX_BACKOFF.saturating_add(Duration::from_millis(50));
 /// The interval at which a server without a leader checks whether the others run the store.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a server keeps running after it learns that the migration entry is committed, so that the other servers
-/// find out too and clients get their responses.
+/// How long a server keeps running after it learns that the migration entry is committed, so that
+/// the other servers find out too and clients get their responses.
 const GRACE_PERIOD: Duration = Duration::from_millis(200);
 
 /// Whether the committed part of the log contains the migration entry.
@@ -51,15 +53,18 @@ pub(crate) fn has_migrated(log: &Log, commit_index: Index) -> bool {
     (1..=commit_index).contains(&migration_entry_index(log))
 }
 
-/// Records that this server runs the store from now on. `stored_cluster` is `None` if the data directory has no cluster
-/// information yet.
+/// Records that this server runs the store from now on. `stored_cluster` is `None` if the data
+/// directory has no cluster information yet.
 pub(crate) fn record_migration(
     dir: &DataDir,
     stored_cluster: Option<(Vec<Server>, Service)>,
 ) -> io::Result<()> {
-    tracing::info!("migrating to the store; earlier versions will not be able to use this data directory");
-    stored_cluster
-        .map_or(Ok(()), |(initial_members, _)| write_cluster(dir, &initial_members, Service::Store, None))
+    tracing::info!(
+        "migrating to the store; earlier versions will not be able to use this data directory"
+    );
+    stored_cluster.map_or(Ok(()), |(initial_members, _)| {
+        write_cluster(dir, &initial_members, Service::Store, None)
+    })
 }
 
 /// Returns the reason, if any, why this server cannot migrate to the store.
@@ -72,8 +77,8 @@ pub(crate) fn migration_blocker(settings: &Settings) -> Option<String> {
     let value = "value".to_owned();
     let mut machine = Machine::default();
     machine.execute(op, &KvCall::Put { key: key.clone(), value: value.clone() });
-    let has_released_format =
-        StoreMachine::migrate(&kvserver::save(&machine), FIRST_REVISION).is_ok_and(|mut store| {
+    let has_released_format = StoreMachine::migrate(&kvserver::save(&machine), FIRST_REVISION)
+        .is_ok_and(|mut store| {
             // Repeating the same operation must have no effect.
             store.execute_entry(
                 1,
@@ -82,8 +87,8 @@ pub(crate) fn migration_blocker(settings: &Settings) -> Option<String> {
             store.text(&key) == value
         });
     (!has_released_format).then(|| {
-        "its state machine differs from that of released versions, so the store cannot convert its data. Run `kv \
-         export`, then `kv import` the data into a new cluster"
+        "its state machine differs from that of released versions, so the store cannot convert its \
+         data. Run `kv export`, then `kv import` the data into a new cluster"
             .to_owned()
     })
 }
@@ -120,12 +125,14 @@ impl Migration {
         }
         let others = members.voters().iter().copied().filter(|member| *member != settings.me);
         let problems = join_all(others.map(|member| self.peer_migration_blocker(member))).await;
-        let local_problem = migration_blocker(settings).map(|reason| format!("{}: {reason}", settings.me));
+        let local_problem =
+            migration_blocker(settings).map(|reason| format!("{}: {reason}", settings.me));
         let problems: Vec<String> = problems.into_iter().flatten().chain(local_problem).collect();
         if !problems.is_empty() {
             return Err(NodeError::Invalid(problems.join("; ")));
         }
-        // A cluster created from another cluster's data must not reuse revisions that the original may have used.
+        // A cluster created from another cluster's data must not reuse revisions that the original
+        // may have used.
         let revision = if address_book.cluster == settings.cluster {
             FIRST_REVISION
         } else {
@@ -142,7 +149,8 @@ impl Migration {
         let query = || timeout(RESPONSE_TIMEOUT, peer.control.cannot_migrate(context()));
         let mut response = query().await.ok();
         if let Some(Err(_)) = response {
-            // The peer may have just started: during its backoff, a connection repeats the error of an earlier attempt.
+            // The peer may have just started: during its backoff, a connection repeats the error of
+            // an earlier attempt.
             sleep(RECONNECT_DELAY).await;
             response = query().await.ok();
         }
@@ -176,8 +184,8 @@ impl Migration {
         }
     }
 
-    /// Whether another member runs the store. Only members whose disk this server already knows are considered, because
-    /// another cluster may have the same name.
+    /// Whether another member runs the store. Only members whose disk this server already knows are
+    /// considered, because another cluster may have the same name.
     async fn peers_run_store(&self) -> bool {
         let Admission { address_book, disks, .. } = &*self.peers.admission;
         let requests = self.peers.members().map(async |(member, peer)| {
@@ -188,7 +196,11 @@ impl Migration {
             };
             let view = timeout(RESPONSE_TIMEOUT, request).await.ok()??;
             let disk = view.disks.get(&member)?.disk;
-            Some(view.created && view.cluster == address_book.cluster && disks.knows_disk(member, disk))
+            Some(
+                view.created
+                    && view.cluster == address_book.cluster
+                    && disks.knows_disk(member, disk),
+            )
         });
         join_all(requests).await.contains(&Some(true))
     }

@@ -1,8 +1,8 @@
 //! Permits to stop a server.
 //!
-//! There is a delay between granting a permit and the server stopping, during which the server must count as stopped.
-//! The leader therefore records the permit on a majority, and the next leader learns of it from one of those
-//! servers.
+//! There is a delay between granting a permit and the server stopping, during which the server must
+//! count as stopped. The leader therefore records the permit on a majority, and the next leader
+//! learns of it from one of those servers.
 //!
 //! Invariant: a permit ends when it expires or when the server restarts.
 
@@ -24,9 +24,14 @@ struct Permit {
 }
 
 impl Permits {
-    /// Records that `server` may be stopped for `duration`; zero revokes the permit. Returns the other
-    /// servers that hold a permit.
-    pub(crate) fn record(&self, server: Server, duration: Duration, disks: &Disks) -> BTreeSet<Server> {
+    /// Records that `server` may be stopped for `duration`; zero revokes the permit. Returns the
+    /// other servers that hold a permit.
+    pub(crate) fn record(
+        &self,
+        server: Server,
+        duration: Duration,
+        disks: &Disks,
+    ) -> BTreeSet<Server> {
         let mut permits = self.0.borrow_mut();
         let now = Instant::now();
         permits.retain(|server, permit| {

@@ -14,8 +14,8 @@ use tokio::time::timeout;
 const PERMIT_TTL: Duration = Duration::from_secs(60);
 
 impl Members {
-    /// Permits a server to stop if a majority remains without it and without every other server that holds a stop
-    /// permit. Otherwise returns the reason for the refusal.
+    /// Permits a server to stop if a majority remains without it and without every other server
+    /// that holds a stop permit. Otherwise returns the reason for the refusal.
     pub(crate) async fn permit_stop(&self, server: Server) -> Result<Option<String>, NodeError> {
         if let Some(leader) = self.peers.remote_leader()? {
             let response = self.peers.get(leader)?.node.may_stop(context(), server).await;
@@ -42,7 +42,9 @@ impl Members {
             }
             self.record_stop_permit(&health.up, server, Duration::ZERO).await;
             let permit_holders = health.up.intersection(&stopping_servers);
-            reasons.extend(permit_holders.map(|other| format!("{other} was just given permission to stop")));
+            reasons.extend(
+                permit_holders.map(|other| format!("{other} was just given permission to stop")),
+            );
         }
         // Ignore refused connections that involve a server that is down anyway.
         for (first, second) in &health.conflicts {
@@ -51,14 +53,16 @@ impl Members {
             }
         }
         Ok(Some(if reasons.is_empty() {
-            format!("writes require {quorum} of {voter_count} servers, and no other server is available")
+            format!(
+                "writes require {quorum} of {voter_count} servers, and no other server is available"
+            )
         } else {
             format!("{}, so there would be no majority without {server}", reasons.join(", and "))
         }))
     }
 
-    /// Records on a majority that `server` may be stopped for `duration`. Returns the other servers that
-    /// hold a stop permit.
+    /// Records on a majority that `server` may be stopped for `duration`. Returns the other servers
+    /// that hold a stop permit.
     async fn record_stop_permit(
         &self,
         majority: &BTreeSet<Server>,
@@ -66,11 +70,13 @@ impl Members {
         duration: Duration,
     ) -> BTreeSet<Server> {
         let within_ms = duration.as_millis() as u64;
-        let requests = majority.iter().filter(|other| **other != self.settings.me).map(|other| async {
-            let request = self.peers.get(*other).ok()?.control.stops(context(), server, within_ms);
-            // Earlier versions do not support the call and store nothing.
-            timeout(RESPONSE_TIMEOUT, request).await.ok()?.ok()
-        });
+        let requests =
+            majority.iter().filter(|other| **other != self.settings.me).map(|other| async {
+                let request =
+                    self.peers.get(*other).ok()?.control.stops(context(), server, within_ms);
+                // Earlier versions do not support the call and store nothing.
+                timeout(RESPONSE_TIMEOUT, request).await.ok()?.ok()
+            });
         let holders = join_all(requests).await.into_iter().flatten().flatten();
         holders
             .chain(self.permits.record(server, duration, &self.peers.admission.disks))

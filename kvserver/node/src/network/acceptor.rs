@@ -1,10 +1,11 @@
-//! Accepts connections from other servers and from programs. The handshake identifies the caller and the requested
-//! service, which then handles the connection.
+//! Accepts connections from other servers and from programs. The handshake identifies the caller
+//! and the requested service, which then handles the connection.
 //!
 //! Invariants
 //! - A client that does not start with a handshake gets no response.
 //! - A caller that expects a different cluster or server is refused with an explanation.
-//! - With TLS, a caller without a certificate learns nothing unless its password, token or join token is valid.
+//! - With TLS, a caller without a certificate learns nothing unless its password, token or join
+//!   token is valid.
 //! - With TLS, no request from another server is read once it has been removed.
 
 use crate::network::clients::{Clients, ConnectionHandler};
@@ -35,7 +36,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long a handshake waits for gossip that might allow the caller to be accepted. Callers time out after one second.
+/// How long a handshake waits for gossip that might allow the caller to be accepted. Callers time
+/// out after one second.
 const GOSSIP_TIMEOUT: Duration = Duration::from_millis(700);
 /// The timeout for a handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -48,8 +50,8 @@ pub(crate) struct Acceptor {
     pub(crate) cluster: String,
     pub(crate) me: Server,
     pub(crate) admission: Rc<Admission>,
-    /// The last reason for refusing each server. Refused servers retry several times per second, so each reason is
-    /// logged only once.
+    /// The last reason for refusing each server. Refused servers retry several times per second, so
+    /// each reason is logged only once.
     pub(crate) last_refusals: RefCell<BTreeMap<Server, String>>,
     /// Whether the server is shutting down, and accepts only other servers.
     pub(crate) is_stopping: Cell<bool>,
@@ -102,23 +104,25 @@ impl Acceptor {
         let is_this_cluster = |expected: &String| {
             *expected == address_book.cluster || (is_first_contact && expected == cluster)
         };
-        if let Some(expected) = hello.cluster.as_ref().filter(|expected| !is_this_cluster(expected)) {
+        if let Some(expected) = hello.cluster.as_ref().filter(|expected| !is_this_cluster(expected))
+        {
             let name = &address_book.cluster;
             if name.starts_with(cluster.as_str()) && expected.starts_with(cluster.as_str()) {
                 return Some(format!(
-                    "cluster `{name}` was created from a single member of `{expected}` and is now a separate cluster. \
-                     To join `{name}`, a member of `{expected}` needs an empty data directory and `--cluster-join`"
+                    "cluster `{name}` was created from a single member of `{expected}` and is now \
+                     a separate cluster. To join `{name}`, a member of `{expected}` needs an empty \
+                     data directory and `--cluster-join`"
                 ));
             }
             return Some(format!(
-                "this is server {me} of cluster `{cluster}`, but the caller expected cluster `{expected}`; check the \
-                 address and the cluster name"
+                "this is server {me} of cluster `{cluster}`, but the caller expected cluster \
+                 `{expected}`; check the address and the cluster name"
             ));
         }
         if let Some(expected) = hello.to.filter(|expected| expected != me) {
             return Some(format!(
-                "this is server {me}, but the caller expected {expected}; check the members' addresses, which \
-                 must be the same on every server"
+                "this is server {me}, but the caller expected {expected}; check the members' \
+                 addresses, which must be the same on every server"
             ));
         }
         match hello.from {
@@ -126,27 +130,33 @@ impl Acceptor {
                 "the caller has the same ID as this server ({me}); give every server a unique ID"
             )),
             Node::Server(_) if hello.purpose == Purpose::Control => None,
-            Node::Server(server) if is_raft(hello) && hello.purpose != self.raft_purpose => Some(format!(
-                "{server} runs a different service than {me}, possibly because it is on an earlier version; \
-                 {DIFFERENT_SERVICE_HINT}"
-            )),
-            Node::Server(_) if address_book.stage() == Stage::New => {
-                Some(format!("{me} has an empty data directory and does not belong to a cluster yet"))
+            Node::Server(server) if is_raft(hello) && hello.purpose != self.raft_purpose => {
+                Some(format!(
+                    "{server} runs a different service than {me}, possibly because it is on an \
+                     earlier version; {DIFFERENT_SERVICE_HINT}"
+                ))
             }
+            Node::Server(_) if address_book.stage() == Stage::New => Some(format!(
+                "{me} has an empty data directory and does not belong to a cluster yet"
+            )),
             Node::Server(server) if !address_book.is_known(server) => Some(format!(
-                "{server} is not a member of this cluster. Start all initial members with the same member list, and \
-                 additional servers with `--cluster-join`"
+                "{server} is not a member of this cluster. Start all initial members with the same \
+                 member list, and additional servers with `--cluster-join`"
             )),
             Node::Server(_)
-                if is_raft(hello) && matches!(address_book.stage(), Stage::Checking | Stage::Returning) =>
+                if is_raft(hello)
+                    && matches!(address_book.stage(), Stage::Checking | Stage::Returning) =>
             {
                 Some(format!(
                     "{me} has just started and is checking with the other servers that its data is \
-                    up to date"
+                     up to date"
                 ))
             }
             Node::Server(_) if is_raft(hello) && address_book.stage() == Stage::Excluded => {
-                Some(format!("{me} is excluded from the cluster: {}", address_book.exclusion_reason.borrow()))
+                Some(format!(
+                    "{me} is excluded from the cluster: {}",
+                    address_book.exclusion_reason.borrow()
+                ))
             }
             Node::Server(_) => None,
             _ if hello.purpose == Purpose::Kv
@@ -161,8 +171,8 @@ impl Acceptor {
         }
     }
 
-    /// Whether the decision may change soon: the cluster may have just been created or have just added the caller, or
-    /// this server has just started.
+    /// Whether the decision may change soon: the cluster may have just been created or have just
+    /// added the caller, or this server has just started.
     fn decision_may_change(&self, hello: &Hello) -> bool {
         let caller = hello.from.server().filter(|_| hello.purpose != Purpose::Control);
         caller.is_some_and(|server| match self.admission.address_book.stage() {
@@ -185,29 +195,44 @@ impl Acceptor {
     }
 
     /// Handles one connection until it ends.
-    pub(crate) async fn serve(&self, socket: Box<dyn Stream>, address: SocketAddr) -> io::Result<()> {
+    pub(crate) async fn serve(
+        &self,
+        socket: Box<dyn Stream>,
+        address: SocketAddr,
+    ) -> io::Result<()> {
         let admitted = tokio::time::timeout(HANDSHAKE_TIMEOUT, self.admit(socket, address)).await;
-        let admitted = admitted.map_err(|_| io::Error::new(ErrorKind::TimedOut, "handshake timed out"))??;
-        let Some(AdmittedConnection { mut stream, hello, certificate, peer_status, client_handler }) =
-            admitted
+        let admitted =
+            admitted.map_err(|_| io::Error::new(ErrorKind::TimedOut, "handshake timed out"))??;
+        let Some(AdmittedConnection {
+            mut stream,
+            hello,
+            certificate,
+            peer_status,
+            client_handler,
+        }) = admitted
         else {
             return Ok(());
         };
         if peer_status == PeerStatus::Applicant {
             // The server connects again once it is a member.
-            let result =
-                tokio::time::timeout(HANDSHAKE_TIMEOUT, (self.services.applicant)(stream, hello.from));
+            let result = tokio::time::timeout(
+                HANDSHAKE_TIMEOUT,
+                (self.services.applicant)(stream, hello.from),
+            );
             return result.await.unwrap_or(Ok(()));
         }
         if let Some(server) = hello.from.server() {
             stream = Box::new(CountingStream { stream, traffic: self.metrics.etcd.peer(server) });
             if self.admission.tls.is_some() {
                 let admission = self.admission.clone();
-                stream = RevocableStream::wrap(stream, REMOVAL_GRACE, move || admission.is_peer(server));
+                stream =
+                    RevocableStream::wrap(stream, REMOVAL_GRACE, move || admission.is_peer(server));
             }
         }
         let trust_lost = async {
-            Trust::new(self.admission.tls.as_ref()?, certificate).ended_with(tokio::time::sleep).await;
+            Trust::new(self.admission.tls.as_ref()?, certificate)
+                .ended_with(tokio::time::sleep)
+                .await;
             Some(())
         };
         let handler = match hello.purpose {
@@ -227,20 +252,22 @@ impl Acceptor {
         let mut removed = self.admission.address_book.removed.subscribe();
         let result = tokio::select! {
             ended = handler(stream, hello.from) => ended,
-            // The server was removed from the cluster. Closing the connection makes its clients switch to another
-            // server, instead of waiting for a leader.
+            // The server was removed from the cluster. Closing the connection makes its clients
+            // switch to another server, instead of waiting for a leader.
             Ok(_) = removed.wait_for(|removed| *removed && hello.purpose == Purpose::Kv) => Ok(()),
             // Another server is still running, and connects again with its new certificate.
             Some(()) = trust_lost => return Ok(()),
         };
-        if let (Purpose::Raft | Purpose::StoreRaft, Node::Server(server)) = (hello.purpose, hello.from) {
+        if let (Purpose::Raft | Purpose::StoreRaft, Node::Server(server)) =
+            (hello.purpose, hello.from)
+        {
             (self.on_disconnect)(server);
         }
         result
     }
 
-    /// Performs the server's side of the handshake. Returns `None` if the caller was refused, after sending it the
-    /// reason.
+    /// Performs the server's side of the handshake. Returns `None` if the caller was refused, after
+    /// sending it the reason.
     async fn admit(
         &self,
         socket: Box<dyn Stream>,
@@ -250,7 +277,9 @@ impl Acceptor {
         let (mut stream, certificate) = self.accept_tls(socket, address).await?;
         let (hello, extension) = handshake::read_extended_hello(&mut *stream).await?;
         if self.is_stopping.get() && hello.from.server().is_none() {
-            return handshake::refuse(&mut *stream, &NodeError::Stopping.to_string()).await.map(|()| None);
+            return handshake::refuse(&mut *stream, &NodeError::Stopping.to_string())
+                .await
+                .map(|()| None);
         }
         let client_extension: Option<ClientExtension> =
             decode(&extension).ok().filter(|_| hello.from.server().is_none());
@@ -261,7 +290,9 @@ impl Acceptor {
         };
         let is_legacy = client_extension.is_none();
         let wants_client_id = hello.purpose == Purpose::Node
-            && client_extension.as_ref().is_some_and(|client_extension| client_extension.wants_client_id);
+            && client_extension
+                .as_ref()
+                .is_some_and(|client_extension| client_extension.wants_client_id);
         let client = Client {
             address,
             channel,
@@ -276,9 +307,12 @@ impl Acceptor {
         }
         let peer_status = match self.check_caller(&hello, certificate.as_ref(), &extension).await {
             Ok(peer_status) => peer_status,
-            Err(refusal) => return self.refuse(&mut stream, hello.from, refusal).await.map(|()| None),
+            Err(refusal) => {
+                return self.refuse(&mut stream, hello.from, refusal).await.map(|()| None);
+            }
         };
-        if wants_client_id && let Some((reservation, handler)) = self.services.clients.reserve(client.clone())
+        if wants_client_id
+            && let Some((reservation, handler)) = self.services.clients.reserve(client.clone())
         {
             let reply = Reply { answer: Ok(self.welcome()), extension: reservation.to_extension() };
             handshake::reply(&mut *stream, reply).await?;
@@ -316,9 +350,11 @@ impl Acceptor {
         address: Option<SocketAddr>,
     ) -> io::Result<(Box<dyn Stream>, Option<PeerCertificate>)> {
         let Some(tls) = &self.admission.tls else { return Ok((socket, None)) };
-        let result =
-            tls.accept_with(socket, AcceptOptions { http2: false, optional_certificate: true }).await;
-        let (stream, certificate) = result.inspect_err(|error| log_refused_certificate(address, error))?;
+        let result = tls
+            .accept_with(socket, AcceptOptions { http2: false, optional_certificate: true })
+            .await;
+        let (stream, certificate) =
+            result.inspect_err(|error| log_refused_certificate(address, error))?;
         Ok((Box::new(stream), certificate))
     }
 
@@ -336,19 +372,25 @@ impl Acceptor {
         }
         let mut peer_status = PeerStatus::Member;
         let reason = match (certificate, hello.from) {
-            (Some(certificate), Node::Server(server)) if !certificate.is_valid_for(&server_name(server)) => {
-                Some(format!("the caller claims to be {server}, but its certificate is for a different name"))
+            (Some(certificate), Node::Server(server))
+                if !certificate.is_valid_for(&server_name(server)) =>
+            {
+                Some(format!(
+                    "the caller claims to be {server}, but its certificate is for a different name"
+                ))
             }
             (Some(certificate), Node::Server(server)) => match self.refusal_reason(hello) {
                 None => {
                     peer_status = self.admission.peer_status(server, certificate).await;
-                    (!self.may_connect(server, hello, peer_status)).then(|| non_member_message(server))
+                    (!self.may_connect(server, hello, peer_status))
+                        .then(|| non_member_message(server))
                 }
                 reason => reason,
             },
             _ => self.refusal_reason(hello),
         };
-        let is_starting = matches!(self.admission.address_book.stage(), Stage::Checking | Stage::Returning);
+        let is_starting =
+            matches!(self.admission.address_book.stage(), Stage::Checking | Stage::Returning);
         match reason {
             Some(reason) if is_raft(hello) && is_starting => {
                 Err(PeerRefusal { reason, consequence: RefusalAction::AskAgain })
@@ -359,12 +401,18 @@ impl Acceptor {
     }
 
     /// Tells a caller why it is refused, and logs the reason unless it is temporary or repeated.
-    async fn refuse(&self, stream: &mut Box<dyn Stream>, from: Node, refusal: PeerRefusal) -> io::Result<()> {
+    async fn refuse(
+        &self,
+        stream: &mut Box<dyn Stream>,
+        from: Node,
+        refusal: PeerRefusal,
+    ) -> io::Result<()> {
         let PeerRefusal { reason, consequence } = refusal;
         let reply = Reply { answer: Err(reason.clone()), extension: encode(&consequence) };
         handshake::reply(&mut **stream, reply).await?;
-        let is_repeated =
-            |server| self.last_refusals.borrow_mut().insert(server, reason.clone()).as_ref() == Some(&reason);
+        let is_repeated = |server| {
+            self.last_refusals.borrow_mut().insert(server, reason.clone()).as_ref() == Some(&reason)
+        };
         if consequence != RefusalAction::AskAgain && !from.server().is_some_and(is_repeated) {
             tracing::warn!(%from, "refused a connection: {reason}");
         }
@@ -398,9 +446,13 @@ impl Acceptor {
             }
             // Other servers are judged later.
             (Channel::ServerCertificate(certificate), None) if hello.from.server().is_none() => {
-                let is_known =
-                    self.admission.is_member(certificate).await || self.admission.is_applicant(certificate);
-                if is_known { Ok(()) } else { Err(non_member_message(certificate.server_names()).into()) }
+                let is_known = self.admission.is_member(certificate).await
+                    || self.admission.is_applicant(certificate);
+                if is_known {
+                    Ok(())
+                } else {
+                    Err(non_member_message(certificate.server_names()).into())
+                }
             }
             (Channel::NoCertificate | Channel::ServerCertificate(_), Some(_)) => {
                 let session = self.services.clients.sessions.open(client.clone(), false);
@@ -415,9 +467,11 @@ impl Acceptor {
     }
 
     async fn enroll(&self, client: Client, extension: &[u8]) -> Reply {
-        let request =
-            decode(extension).map_err(|error| NodeError::Invalid(format!("invalid join request: {error}")));
-        match async { self.services.clients.sessions.open(client, false).enroll(&request?).await }.await {
+        let request = decode(extension)
+            .map_err(|error| NodeError::Invalid(format!("invalid join request: {error}")));
+        match async { self.services.clients.sessions.open(client, false).enroll(&request?).await }
+            .await
+        {
             Ok(enrollment) => Reply { answer: Ok(self.welcome()), extension: encode(&enrollment) },
             Err(error) => Reply {
                 answer: Err(error.to_string()),

@@ -44,7 +44,11 @@ impl<S: Serve> Serve for InstrumentedService<S> {
     type Req = S::Req;
     type Resp = S::Resp;
 
-    fn serve(self, context: Context, request: S::Req) -> impl Future<Output = Result<S::Resp, ServerError>> {
+    fn serve(
+        self,
+        context: Context,
+        request: S::Req,
+    ) -> impl Future<Output = Result<S::Resp, ServerError>> {
         let span = tracing::debug_span!("request", method = request.name());
         self.0.serve(context, request).instrument(span)
     }
@@ -57,20 +61,31 @@ pub(crate) struct Clients {
 }
 
 impl Clients {
-    /// Returns the handler for a client's connection. `is_legacy` is set for earlier versions, which cannot log in.
-    pub(crate) fn handler(&self, client: Client, is_legacy: bool, purpose: Purpose) -> ConnectionHandler {
+    /// Returns the handler for a client's connection. `is_legacy` is set for earlier versions,
+    /// which cannot log in.
+    pub(crate) fn handler(
+        &self,
+        client: Client,
+        is_legacy: bool,
+        purpose: Purpose,
+    ) -> ConnectionHandler {
         let session = self.sessions.open(client, is_legacy);
         match purpose {
-            Purpose::Kv => {
-                handler(&*self.host, InstrumentedService(KvService::new(self.host.clone(), session).serve()))
-            }
+            Purpose::Kv => handler(
+                &*self.host,
+                InstrumentedService(KvService::new(self.host.clone(), session).serve()),
+            ),
             _ => handler(&*self.host, InstrumentedService(NodeRpc::serve(session))),
         }
     }
 
-    /// Reserves a client ID. Returns it with the handler for the connection, or `None` if this server is not ready.
+    /// Reserves a client ID. Returns it with the handler for the connection, or `None` if this
+    /// server is not ready.
     pub(crate) fn reserve(&self, client: Client) -> Option<(Reservation, ConnectionHandler)> {
         let session = self.sessions.open(client, false);
-        Some((session.reserve()?, handler(&*self.host, InstrumentedService(NodeRpc::serve(session)))))
+        Some((
+            session.reserve()?,
+            handler(&*self.host, InstrumentedService(NodeRpc::serve(session))),
+        ))
     }
 }

@@ -19,7 +19,8 @@ pub(crate) fn serve(listener: Listener, sessions: Sessions) -> (EtcdServer, Sock
     let node = &sessions.node;
     let tls = node.admission.tls.clone();
     let address_book = &node.admission.address_book;
-    let server = EtcdServer::new(&node.router.engine.meter.metrics, &address_book.cluster, node.settings.me);
+    let server =
+        EtcdServer::new(&node.router.engine.meter.metrics, &address_book.cluster, node.settings.me);
     if matches!(node.router.engine.backend, Backend::Lab(_)) {
         tracing::warn!("refusing etcd clients, because this cluster runs the lab service");
     }
@@ -31,14 +32,16 @@ pub(crate) fn serve(listener: Listener, sessions: Sessions) -> (EtcdServer, Sock
         Box::pin(async move {
             let address = Some(address);
             let metrics = sessions.node.router.engine.meter.metrics.clone();
-            let session = |channel| sessions.open(Client { address, channel, credentials: None }, false);
+            let session =
+                |channel| sessions.open(Client { address, channel, credentials: None }, false);
             let traffic = metrics.etcd.clients.clone();
             let Some(tls) = tls else {
                 return server
                     .serve(session(Channel::Plain), CountingStream { stream: socket, traffic })
                     .await;
             };
-            let options = AcceptOptions { http2: true, optional_certificate: metrics.auth_enabled.get() > 0 };
+            let options =
+                AcceptOptions { http2: true, optional_certificate: metrics.auth_enabled.get() > 0 };
             let accepted = timeout(HANDSHAKE_TIMEOUT, tls.accept_with(socket, options)).await;
             let (stream, certificate) = accepted
                 .map_err(|_| io::Error::new(ErrorKind::TimedOut, "handshake timed out"))?

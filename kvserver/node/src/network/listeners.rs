@@ -1,5 +1,5 @@
-//! The listeners for peers and clients. More can be added at run time, because the server's host name may later resolve
-//! to a different address.
+//! The listeners for peers and clients. More can be added at run time, because the server's host
+//! name may later resolve to a different address.
 
 use crate::etcd::EtcdServer;
 use crate::network::acceptor::Acceptor;
@@ -28,10 +28,12 @@ impl Listeners {
     }
 
     pub(crate) fn serve_etcd(&mut self, listener: Listener) {
-        self.etcd.push(etcd_listener::serve(listener, self.acceptor.services.clients.sessions.clone()));
+        self.etcd
+            .push(etcd_listener::serve(listener, self.acceptor.services.clients.sessions.clone()));
     }
 
-    /// Turns new clients away, and asks etcd clients to leave. Completes when their calls have been answered.
+    /// Turns new clients away, and asks etcd clients to leave. Completes when their calls have been
+    /// answered.
     pub(crate) async fn drain_clients(&self) {
         self.acceptor.is_stopping.set(true);
         self.etcd.iter().for_each(|(service, _)| service.shut_down());
@@ -40,7 +42,9 @@ impl Listeners {
 
     /// Closes the sockets, and completes when all connections have ended.
     pub(crate) async fn stop(self) {
-        for server in self.servers.into_iter().chain(self.etcd.into_iter().map(|(_, sockets)| sockets)) {
+        for server in
+            self.servers.into_iter().chain(self.etcd.into_iter().map(|(_, sockets)| sockets))
+        {
             server.stop().await;
         }
     }

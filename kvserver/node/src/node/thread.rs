@@ -39,7 +39,8 @@ pub(super) struct Channels {
     pub(super) stop_receiver: oneshot::Receiver<()>,
 }
 
-/// Sockets that are added while a server is running. They stay open if it restarts within the process.
+/// Sockets that are added while a server is running. They stay open if it restarts within the
+/// process.
 pub(super) struct AddedSockets {
     receiver: mpsc::UnboundedReceiver<TcpListener>,
     listeners: Vec<TcpListener>,
@@ -68,7 +69,8 @@ impl AddedSockets {
     }
 }
 
-/// Runs a server until it fails or is stopped. `startup_sender` receives the listen address, or the startup error.
+/// Runs a server until it fails or is stopped. `startup_sender` receives the listen address, or the
+/// startup error.
 pub(super) fn run(
     settings: &Settings,
     metrics: Arc<Metrics>,
@@ -83,7 +85,9 @@ pub(super) fn run(
         warn_if_shared(&settings.data);
         let trace_file = open_trace(settings, &opened)?;
         let serve = serve(&mut process, opened, &mut channels, startup_sender);
-        let Some(trace_file) = trace_file else { return real::run(serve).map_err(runtime_error())? };
+        let Some(trace_file) = trace_file else {
+            return real::run(serve).map_err(runtime_error())?;
+        };
         let result = trace_file.listen(|| real::run(serve)).map_err(runtime_error())?;
         trace_file.finish().map_err(failed_to("write the trace"))?;
         result
@@ -120,7 +124,8 @@ async fn serve(
             exit = server.wait_for_exit() => break exit,
             // An error means that the handle was dropped, which also stops the server.
             _ = &mut *stopped => {
-                // Otherwise new connections would wait in the sockets' queues until the process exits.
+                // Otherwise new connections would wait in the sockets' queues until the process
+                // exits.
                 etcd.listeners.clear();
                 break server.drain().await;
             }
@@ -153,7 +158,10 @@ async fn serve_local_requests(sessions: Sessions, requests: LocalRequests) {
 }
 
 /// Creates the trace of this start, if the settings ask for one.
-fn open_trace(settings: &Settings, opened: &OpenedState) -> Result<Option<JsonLines<File>>, StartError> {
+fn open_trace(
+    settings: &Settings,
+    opened: &OpenedState,
+) -> Result<Option<JsonLines<File>>, StartError> {
     let Some(prefix) = &settings.trace else { return Ok(None) };
     let mut name = prefix.as_os_str().to_owned();
     name.push(format!("-{}.jsonl", opened.wal.incarnation()));
@@ -171,12 +179,17 @@ fn open_trace(settings: &Settings, opened: &OpenedState) -> Result<Option<JsonLi
     JsonLines::new(file, &header).map(Some).map_err(failed_to("write the trace"))
 }
 
-/// Warns if other accounts can look into the data directory. Earlier versions created its files for everybody.
+/// Warns if other accounts can look into the data directory. Earlier versions created its files for
+/// everybody.
 fn warn_if_shared(folder: &Path) {
     #[cfg(unix)]
-    if folder.metadata().is_ok_and(|metadata| std::os::unix::fs::MetadataExt::mode(&metadata) & 0o055 != 0) {
+    if folder
+        .metadata()
+        .is_ok_and(|metadata| std::os::unix::fs::MetadataExt::mode(&metadata) & 0o055 != 0)
+    {
         tracing::warn!(
-            "other accounts can open the data directory, which holds all values and password hashes. Run `chmod 700 {}`",
+            "other accounts can open the data directory, which holds all values and password \
+             hashes. Run `chmod 700 {}`",
             folder.display()
         );
     }

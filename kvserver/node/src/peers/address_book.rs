@@ -1,19 +1,24 @@
 //! The addresses of the cluster's servers, and its initial members.
 //!
-//! A server is identified by its ID. When it moves, it announces its new address, and the other servers spread that by
-//! gossip. New servers become known in the same way. Membership is separate: it is stored in Raft's log.
+//! A server is identified by its ID. When it moves, it announces its new address, and the other
+//! servers spread that by gossip. New servers become known in the same way. Membership is separate:
+//! it is stored in Raft's log.
 //!
-//! The file `members` contains the IDs of the initial members; it exists as soon as the cluster has been created. The
-//! file `places` has a line for each server: its ID, its address, its start count when it moved to that address, and
-//! its HTTP address if it has one. The file `recovered` exists if the cluster was created from a single server's data
-//! directory, and contains the cluster's new name.
+//! The file `members` contains the IDs of the initial members; it exists as soon as the cluster has
+//! been created. The file `places` has a line for each server: its ID, its address, its start count
+//! when it moved to that address, and its HTTP address if it has one. The file `recovered` exists
+//! if the cluster was created from a single server's data directory, and contains the cluster's new
+//! name.
 //!
-//! Decision: the address of a server that has never moved comes from each server's own settings. Rejected: having every
-//! server announce its address at every start, because with NAT, different peers reach a server at different addresses.
+//! Decision: the address of a server that has never moved comes from each server's own settings.
+//! Rejected: having every server announce its address at every start, because with NAT, different
+//! peers reach a server at different addresses.
 
 use crate::peers::disk_history::{PeerRefusal, RefusalAction};
 use crate::settings::{Service, Settings};
-use crate::storage::cluster_files::{JOINING_FILE, NAME_FILE, OUTDATED_FILE, read_cluster, write_cluster};
+use crate::storage::cluster_files::{
+    JOINING_FILE, NAME_FILE, OUTDATED_FILE, read_cluster, write_cluster,
+};
 use crate::storage::directory::DataDir;
 use crate::storage::stored_backup::{NAME_SEPARATOR, stored_backup};
 use futures::future::join_all;
@@ -56,13 +61,15 @@ pub(crate) enum Stage {
     New,
     /// It is asking a running cluster to add it.
     Joining,
-    /// It has restarted with its data, and is asking the other servers whether that data is up to date.
+    /// It has restarted with its data, and is asking the other servers whether that data is up to
+    /// date.
     Checking,
     /// No server has objected. Before it votes, it asks the others to record this restart.
     Returning,
     /// It has been a member of a cluster, and may still be one.
     Member,
-    /// Its data is outdated, or another server is running with the same data. It neither votes nor follows a leader.
+    /// Its data is outdated, or another server is running with the same data. It neither votes nor
+    /// follows a leader.
     Excluded,
 }
 
@@ -82,15 +89,15 @@ pub(crate) struct InitialCluster {
 pub(crate) struct AddressBook {
     pub(crate) dir: DataDir,
     me: Server,
-    /// The cluster name that the servers use internally. It differs from the configured name if the cluster was
-    /// restored or recovered, to distinguish it from the original cluster.
+    /// The cluster name that the servers use internally. It differs from the configured name if the
+    /// cluster was restored or recovered, to distinguish it from the original cluster.
     pub(crate) cluster: String,
     /// The initial members of the cluster.
     pub(crate) initial_members: Vec<Server>,
     pub(crate) service: Service,
     addresses: RefCell<BTreeMap<Server, ServerAddresses>>,
-    /// The configured addresses of the other servers. These are tried as a fallback, because all servers may have moved
-    /// at the same time.
+    /// The configured addresses of the other servers. These are tried as a fallback, because all
+    /// servers may have moved at the same time.
     configured_addresses: BTreeMap<Server, String>,
     /// The servers that the settings list for the first time.
     pub(crate) new_servers: BTreeSet<Server>,
@@ -111,7 +118,8 @@ pub(crate) struct AddressBook {
     pub(crate) next_start: RefCell<Option<NextStart>>,
     /// Restarts this server from its disk, within the process.
     pub(crate) restart: Notify,
-    /// Whether another server has contacted this one. Until then, a joining server is refused by all the others.
+    /// Whether another server has contacted this one. Until then, a joining server is refused by
+    /// all the others.
     pub(crate) was_contacted: Cell<bool>,
     /// Whether this server has yet to finish joining. That can take several starts.
     pub(crate) is_joining: Cell<bool>,
@@ -131,9 +139,10 @@ pub(crate) enum NextStart {
 }
 
 impl AddressBook {
-    /// Reads the cluster information from the data directory, and stores this server's current address. `initial` is
-    /// what the server learned from the others when it first started. If neither is present, the cluster has not been
-    /// created yet. `is_unused` is true if the server's log has always been empty.
+    /// Reads the cluster information from the data directory, and stores this server's current
+    /// address. `initial` is what the server learned from the others when it first started. If
+    /// neither is present, the cluster has not been created yet. `is_unused` is true if the
+    /// server's log has always been empty.
     pub(crate) fn open(
         settings: &Settings,
         dir: &DataDir,
@@ -147,8 +156,10 @@ impl AddressBook {
             Some(initial) => Some(initial.initial_members.clone()),
             None => read_cluster(dir)?.map(|(members, _)| members),
         };
-        let new_name =
-            initial.as_ref().map(|initial| &initial.cluster).filter(|name| **name != settings.cluster);
+        let new_name = initial
+            .as_ref()
+            .map(|initial| &initial.cluster)
+            .filter(|name| **name != settings.cluster);
         let outdated = dir.read(OUTDATED_FILE)?;
         let (initial_members, stage) = match known_members {
             Some(members) if is_unused && !members.contains(&me) => (members, Stage::Joining),
@@ -162,14 +173,20 @@ impl AddressBook {
         }
         let cluster = match new_name.cloned().or(dir.read(NAME_FILE)?) {
             Some(name) => Some(name.trim_end().to_owned()),
-            None => stored_backup(dir)?.map(|digest| format!("{}{NAME_SEPARATOR}{digest}", settings.cluster)),
+            None => stored_backup(dir)?
+                .map(|digest| format!("{}{NAME_SEPARATOR}{digest}", settings.cluster)),
         };
         let text = dir.read("places")?.unwrap_or_default();
         let lines = text.lines().filter(|line| !line.trim().is_empty());
-        let known = lines.map(|line| parse_entry(line).ok_or_else(|| dir.invalid_line_error("places", line)));
+        let known = lines
+            .map(|line| parse_entry(line).ok_or_else(|| dir.invalid_line_error("places", line)));
         let mut addresses: BTreeMap<_, _> = known.collect::<Result<_, _>>()?;
-        let newly_listed =
-            settings.members.keys().copied().filter(|server| !addresses.contains_key(server)).collect();
+        let newly_listed = settings
+            .members
+            .keys()
+            .copied()
+            .filter(|server| !addresses.contains_key(server))
+            .collect();
         for (server, address) in
             initial.iter().flat_map(|initial| &initial.addresses).chain(&settings.members)
         {
@@ -177,8 +194,11 @@ impl AddressBook {
             addresses.entry(*server).or_insert(entry);
         }
         let address = settings.members.get(&me).cloned().unwrap_or_default();
-        let own_entry =
-            addresses.entry(me).or_insert(ServerAddresses { address: address.clone(), http: None, start: 0 });
+        let own_entry = addresses.entry(me).or_insert(ServerAddresses {
+            address: address.clone(),
+            http: None,
+            start: 0,
+        });
         // While a server is joining, others may have stored a wrong address for it.
         if own_entry.address != address
             || own_entry.http.as_ref().is_some_and(|http| settings.http.as_ref() != Some(http))
@@ -253,8 +273,8 @@ impl AddressBook {
         }
     }
 
-    /// Excludes this server from the cluster, for a reason that another server has reported. If its data is outdated,
-    /// that fact is persisted across restarts.
+    /// Excludes this server from the cluster, for a reason that another server has reported. If its
+    /// data is outdated, that fact is persisted across restarts.
     fn exclude(&self, reason: &str, is_outdated: bool) {
         if !matches!(self.stage(), Stage::Checking | Stage::Returning | Stage::Member) {
             return;
@@ -264,7 +284,8 @@ impl AddressBook {
             tracing::error!("cannot record that the data is outdated: {error}");
         }
         if self.stage() == Stage::Member {
-            // Raft already has connections, so restart. The other servers will then report the reason again.
+            // Raft already has connections, so restart. The other servers will then report the
+            // reason again.
             return self.restart.notify_one();
         }
         self.exclusion_reason.replace(reason.to_owned());
@@ -351,7 +372,8 @@ impl AddressBook {
         self.addresses.borrow().clone()
     }
 
-    /// Merges newer information from another server: addresses, and whether this server is a member.
+    /// Merges newer information from another server: addresses, and whether this server is a
+    /// member.
     pub(crate) fn merge_gossip(&self, gossip: Gossip) -> io::Result<()> {
         let before = self.entries();
         for (server, entry) in gossip.addresses {
@@ -359,7 +381,9 @@ impl AddressBook {
             match addresses.get_mut(&server) {
                 _ if server == self.me => {}
                 Some(known) if known.start > entry.start => {}
-                Some(known) if known.start == entry.start => known.http = entry.http.or(known.http.take()),
+                Some(known) if known.start == entry.start => {
+                    known.http = entry.http.or(known.http.take())
+                }
                 _ => drop(addresses.insert(server, entry)),
             }
         }
@@ -369,14 +393,18 @@ impl AddressBook {
         if *self.addresses.borrow() == before { Ok(()) } else { self.save() }
     }
 
-    /// Updates whether this server has been removed, according to its own log and to servers with a longer log.
+    /// Updates whether this server has been removed, according to its own log and to servers with a
+    /// longer log.
     pub(crate) fn update_removed(&self, raft: &Raft) {
         let state = raft.state();
-        let is_member = raft.members().all().contains(&self.me) && self.removed_at.get() <= state.last_index;
+        let is_member =
+            raft.members().all().contains(&self.me) && self.removed_at.get() <= state.last_index;
         // A leader that is being removed remains the leader until the change is complete.
         let has_joined = self.stage() == Stage::Member && !self.is_joining.get();
         let removed = !is_member && state.role != Role::Leader && has_joined;
-        if self.removed.send_if_modified(|before| std::mem::replace(before, removed) != removed) && removed {
+        if self.removed.send_if_modified(|before| std::mem::replace(before, removed) != removed)
+            && removed
+        {
             tracing::warn!("removed from the cluster: stop this server and delete its data");
         }
     }
@@ -385,18 +413,23 @@ impl AddressBook {
         let addresses = self.addresses.borrow();
         let format_line = |(server, entry): (&Server, &ServerAddresses)| {
             let http = entry.http.as_deref().unwrap_or_default();
-            format!("{server} {} {} {http}", entry.address, entry.start).trim_end().to_owned() + "\n"
+            format!("{server} {} {} {http}", entry.address, entry.start).trim_end().to_owned()
+                + "\n"
         };
         self.dir.write("places", &addresses.iter().map(format_line).collect::<String>())
     }
 }
 
-/// Whether two addresses lead to the same socket, however they are spelled. A name that does not resolve in time equals
-/// only itself.
+/// Whether two addresses lead to the same socket, however they are spelled. A name that does not
+/// resolve in time equals only itself.
 async fn is_same_address(first: &str, second: &str) -> bool {
     const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
     let lookup = async |address| {
-        timeout(LOOKUP_TIMEOUT, system::resolve(address)).await.ok().and_then(Result::ok).unwrap_or_default()
+        timeout(LOOKUP_TIMEOUT, system::resolve(address))
+            .await
+            .ok()
+            .and_then(Result::ok)
+            .unwrap_or_default()
     };
     first.eq_ignore_ascii_case(second) || {
         let (first_sockets, second_sockets) = tokio::join!(lookup(first), lookup(second));

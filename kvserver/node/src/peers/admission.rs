@@ -1,14 +1,15 @@
 //! Decides whether to accept another server, regardless of which of the two opened the connection.
 //!
-//! A restarted server is accepted unless there is evidence against it: its recorded history (`disk_history.rs`), or
-//! another running server with the same data. To detect the latter, its last known address is probed first. A refused
-//! server receives the reason and then stops participating in the cluster: see `returning.rs`.
+//! A restarted server is accepted unless there is evidence against it: its recorded history
+//! (`disk_history.rs`), or another running server with the same data. To detect the latter, its
+//! last known address is probed first. A refused server receives the reason and then stops
+//! participating in the cluster: see `returning.rs`.
 //!
 //! Invariants
-//! - As long as the server with the original disk responds, it remains the accepted instance, and nothing is stored
-//!   about the copy.
-//! - Two incarnations of a server are never both accepted, unless the second has everything that the first
-//!   acknowledged.
+//! - As long as the server with the original disk responds, it remains the accepted instance, and
+//!   nothing is stored about the copy.
+//! - Two incarnations of a server are never both accepted, unless the second has everything that
+//!   the first acknowledged.
 
 use crate::peers::address_book::{AddressBook, Stage};
 use crate::peers::disk_history::{
@@ -33,11 +34,12 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// The timeouts for connecting to a former address and for the response. Links may be slow, and encryption needs
-/// several round trips.
+/// The timeouts for connecting to a former address and for the response. Links may be slow, and
+/// encryption needs several round trips.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_millis(700);
 pub(crate) const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a handshake waits for a probe. The caller waits for one second in total, and then retries.
+/// How long a handshake waits for a probe. The caller waits for one second in total, and then
+/// retries.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(400);
 /// The interval between checks for a result.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -67,7 +69,8 @@ pub(crate) struct Admission {
     /// Set when Raft starts.
     pub(crate) raft: OnceCell<Raft>,
     pub(crate) roster: Roster,
-    /// The servers whose IDs were unused when this one met them, and that are not voters yet. They may ask to join.
+    /// The servers whose IDs were unused when this one met them, and that are not voters yet. They
+    /// may ask to join.
     pub(super) applicants: RefCell<BTreeMap<Server, Applicant>>,
     probes: RefCell<BTreeMap<Server, Probe>>,
 }
@@ -90,8 +93,8 @@ impl Admission {
         })
     }
 
-    /// Checks another server within the given time. `address` is the address that this server dialled, or `None` for an
-    /// incoming connection.
+    /// Checks another server within the given time. `address` is the address that this server
+    /// dialled, or `None` for an incoming connection.
     pub(crate) async fn check(
         self: &Rc<Self>,
         server: Server,
@@ -107,8 +110,8 @@ impl Admission {
         self.disks.compare(server, identity, history).map(drop)
     }
 
-    /// Checks another server and records its incarnation. `address` is the address that this server dialled, or `None`
-    /// for an incoming connection.
+    /// Checks another server and records its incarnation. `address` is the address that this server
+    /// dialled, or `None` for an incoming connection.
     pub(crate) async fn admit(
         self: &Rc<Self>,
         server: Server,
@@ -126,13 +129,16 @@ impl Admission {
     /// Returns this server's handshake extension: its encoded disk history.
     pub(crate) fn encoded_history(&self) -> Vec<u8> {
         encode(&DiskHistory {
-            is_participating: !matches!(self.address_book.stage(), Stage::Checking | Stage::Excluded),
+            is_participating: !matches!(
+                self.address_book.stage(),
+                Stage::Checking | Stage::Excluded
+            ),
             ..self.disks.history.clone()
         })
     }
 
-    /// Records what a follower has acknowledged to this leader. This is valid only if the follower syncs to disk before
-    /// it replies.
+    /// Records what a follower has acknowledged to this leader. This is valid only if the follower
+    /// syncs to disk before it replies.
     fn record_acks(&self, server: Server) {
         if self.disks.has_reported(server)
             && let Some(raft) = self.raft.get()
@@ -149,9 +155,13 @@ impl Admission {
         hello: &Hello,
         address: &str,
     ) -> io::Result<Box<dyn Stream>> {
-        let (stream, reply, certificate) =
-            handshake::call_with_certificate(socket, hello, &self.encoded_history(), self.tls.as_ref())
-                .await?;
+        let (stream, reply, certificate) = handshake::call_with_certificate(
+            socket,
+            hello,
+            &self.encoded_history(),
+            self.tls.as_ref(),
+        )
+        .await?;
         let to_denial = |PeerRefusal { reason, consequence }| {
             // Temporary refusals are not reported to operators.
             let is_temporary = consequence == RefusalAction::AskAgain;
@@ -161,7 +171,8 @@ impl Admission {
             )
         };
         let welcome = reply.answer.map_err(|reason| {
-            let refusal = PeerRefusal { reason, consequence: decode(&reply.extension).unwrap_or_default() };
+            let refusal =
+                PeerRefusal { reason, consequence: decode(&reply.extension).unwrap_or_default() };
             self.address_book.handle_refusal(&refusal);
             to_denial(refusal)
         })?;
@@ -170,7 +181,8 @@ impl Admission {
             // A restored cluster may reach a listed server before that one asks to join.
             self.accept_applicant(welcome.server, certificate);
         }
-        let result = self.admit(welcome.server, &welcome.card, history.as_ref(), Some(address)).await;
+        let result =
+            self.admit(welcome.server, &welcome.card, history.as_ref(), Some(address)).await;
         result.map_err(to_denial)?;
         let (Some(tls), Some(certificate)) = (&self.tls, certificate) else { return Ok(stream) };
         self.roster.set_key(welcome.server, &certificate.key());
@@ -178,8 +190,8 @@ impl Admission {
         Ok(RevocableStream::wrap(stream, Duration::ZERO, move || trust.holds()))
     }
 
-    /// Refuses a restarted server if the previously accepted incarnation is still running at its last address. The
-    /// probe continues after the timeout, so the caller can retry.
+    /// Refuses a restarted server if the previously accepted incarnation is still running at its
+    /// last address. The probe continues after the timeout, so the caller can retry.
     async fn check_for_original(
         self: &Rc<Self>,
         server: Server,
@@ -195,14 +207,19 @@ impl Admission {
         }
         let deadline = Instant::now() + timeout;
         loop {
-            let (started_at, result) =
-                match self.probes.borrow().get(&server).filter(|probe| probe.identity == identity) {
-                    Some(Probe { started_at, result, .. }) => (Some(*started_at), result.clone()),
-                    None => (None, None),
-                };
+            let (started_at, result) = match self
+                .probes
+                .borrow()
+                .get(&server)
+                .filter(|probe| probe.identity == identity)
+            {
+                Some(Probe { started_at, result, .. }) => (Some(*started_at), result.clone()),
+                None => (None, None),
+            };
             match result {
                 Some((finished_at, result))
-                    if finished_at.elapsed() < if result.is_ok() { RESULT_TTL } else { PROBE_TIMEOUT } =>
+                    if finished_at.elapsed()
+                        < if result.is_ok() { RESULT_TTL } else { PROBE_TIMEOUT } =>
                 {
                     return result;
                 }
@@ -214,7 +231,8 @@ impl Admission {
                     let admission = self.clone();
                     let addresses = addresses.clone();
                     tokio::task::spawn_local(async move {
-                        let result = admission.find_original(server, identity, addresses, started_at).await;
+                        let result =
+                            admission.find_original(server, identity, addresses, started_at).await;
                         if let Some(probe) = admission.probes.borrow_mut().get_mut(&server)
                             && probe.identity == identity
                         {
@@ -224,7 +242,8 @@ impl Admission {
                 }
             }
             if Instant::now() >= deadline {
-                let reason = format!("{server} has restarted, and its former address has not responded yet");
+                let reason =
+                    format!("{server} has restarted, and its former address has not responded yet");
                 return Err(PeerRefusal { reason, consequence: RefusalAction::AskAgain });
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -238,22 +257,26 @@ impl Admission {
         addresses: BTreeSet<String>,
         started_at: Instant,
     ) -> Result<(), PeerRefusal> {
-        let probes =
-            addresses.into_iter().map(async |address| (self.probe_address(server, &address).await, address));
+        let probes = addresses
+            .into_iter()
+            .map(async |address| (self.probe_address(server, &address).await, address));
         for (result, address) in join_all(probes).await {
             let consequence = result.action_for(identity);
-            if consequence == RefusalAction::AskAgain && started_at.elapsed() > UNRESPONSIVE_TIMEOUT {
+            if consequence == RefusalAction::AskAgain && started_at.elapsed() > UNRESPONSIVE_TIMEOUT
+            {
                 continue;
             }
             let reason = match consequence {
                 RefusalAction::None | RefusalAction::Outdated => continue,
                 RefusalAction::Duplicate => format!(
-                    "another instance of {server} is running at {address} with the same data, so this one is a \
-                     copy. To create a separate cluster from the copy, stop it and run `kvserver recover`"
+                    "another instance of {server} is running at {address} with the same data, so \
+                     this one is a copy. To create a separate cluster from the copy, stop it and \
+                     run `kvserver recover`"
                 ),
                 RefusalAction::AskAgain => format!(
-                    "{server} previously ran at {address}, where a process is accepting connections but not \
-                     responding. It may be a paused server with the same data; stop it"
+                    "{server} previously ran at {address}, where a process is accepting \
+                     connections but not responding. It may be a paused server with the same data; \
+                     stop it"
                 ),
             };
             return Err(PeerRefusal { reason, consequence });
@@ -273,11 +296,12 @@ impl Admission {
             purpose: Purpose::Node,
             card: None,
         };
-        match timeout(CHECK_TIMEOUT, handshake::call(socket, &hello, &[], self.tls.as_ref())).await {
+        match timeout(CHECK_TIMEOUT, handshake::call(socket, &hello, &[], self.tls.as_ref())).await
+        {
             Ok(Ok((_, reply))) => {
                 // Earlier versions do not report whether they are participating.
-                let is_participating =
-                    decode::<DiskHistory>(&reply.extension).map_or(true, |history| history.is_participating);
+                let is_participating = decode::<DiskHistory>(&reply.extension)
+                    .map_or(true, |history| history.is_participating);
                 match reply.answer {
                     Ok(welcome) if is_participating => ProbeResult::Running((&welcome.card).into()),
                     _ => ProbeResult::NotRunning,

@@ -41,8 +41,9 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
-    /// Returns what the peer knows about its cluster, and which service it runs. Older servers create their cluster
-    /// without waiting for the others, so their cluster is always considered created.
+    /// Returns what the peer knows about its cluster, and which service it runs. Older servers
+    /// create their cluster without waiting for the others, so their cluster is always considered
+    /// created.
     pub(crate) async fn cluster_info(&self) -> Result<(ClusterView, Service), QueryError> {
         let fetch_status = async || self.node.status(context()).await.map_err(QueryError::Rpc);
         query_server(|| self.control.clone(), fetch_status).await
@@ -63,7 +64,8 @@ pub(crate) struct Peers {
     etcd_addresses: RefCell<BTreeMap<Server, Option<String>>>,
 }
 
-/// Whether the current request comes from another server. It is not forwarded again: that server finds the leader.
+/// Whether the current request comes from another server. It is not forwarded again: that server
+/// finds the leader.
 pub(crate) fn is_forwarded() -> bool {
     incoming().is_some_and(|incoming| incoming.from.server().is_some())
 }
@@ -76,10 +78,15 @@ impl Peers {
 
     /// Returns the other members, and the clients for them.
     pub(crate) fn members(&self) -> impl Iterator<Item = (Server, &Peer)> {
-        self.raft.members().all().into_iter().filter_map(|member| Some((member, self.clients.get(&member)?)))
+        self.raft
+            .members()
+            .all()
+            .into_iter()
+            .filter_map(|member| Some((member, self.clients.get(&member)?)))
     }
 
-    /// Returns the leader if it is another server, to which the current request should be forwarded.
+    /// Returns the leader if it is another server, to which the current request should be
+    /// forwarded.
     pub(crate) fn remote_leader(&self) -> Result<Option<Server>, NodeError> {
         match self.raft.state().leader_id {
             Some(leader) if leader == self.me => Ok(None),
@@ -106,7 +113,9 @@ impl Peers {
     pub(crate) async fn etcd_addresses(&self) -> BTreeMap<Server, Option<String>> {
         let requests = self.members().map(async |(server, peer)| {
             // Servers that are down keep their last known address. Earlier versions have none.
-            if let Ok(Ok(address)) = timeout(RESPONSE_TIMEOUT / 2, peer.node.etcd_address(context())).await {
+            if let Ok(Ok(address)) =
+                timeout(RESPONSE_TIMEOUT / 2, peer.node.etcd_address(context())).await
+            {
                 self.etcd_addresses.borrow_mut().insert(server, address);
             }
         });
@@ -116,13 +125,13 @@ impl Peers {
 }
 
 /// The reason that a restarted server gives for refusing requests.
-pub(crate) const JUST_STARTED_REASON: &str =
-    "this server has just started and is checking with the other servers that its data is up to date";
+pub(crate) const JUST_STARTED_REASON: &str = "this server has just started and is checking with the other servers that its data is up to date";
 
 /// For each peer, the reason why connections to or from it are refused.
 pub(crate) type Refusals = Rc<RefCell<BTreeMap<Server, String>>>;
 
-/// Connects to a server at its current address. Records why a connection was refused, and logs each reason once.
+/// Connects to a server at its current address. Records why a connection was refused, and logs each
+/// reason once.
 struct PeerConnector {
     hello: Hello,
     to: Server,
@@ -165,7 +174,8 @@ impl PeerConnector {
         let addresses = admission.address_book.addresses_of(*to);
         let attempt = attempts.replace(attempts.get().wrapping_add(1));
         let address = addresses.get(attempt % addresses.len().max(1));
-        let address = address.ok_or_else(|| io::Error::new(ErrorKind::NotFound, "the address is unknown"))?;
+        let address =
+            address.ok_or_else(|| io::Error::new(ErrorKind::NotFound, "the address is unknown"))?;
         let result = system::connect(address).await;
         // Other connections also go to servers that have left the cluster.
         if result.is_err() && hello.purpose == Purpose::StoreRaft {
@@ -177,8 +187,11 @@ impl PeerConnector {
             return Handshake::new(hello.clone(), admission.tls.clone()).perform(socket).await;
         }
         let stream = admission.call(socket, hello, address).await;
-        let refusal =
-            stream.as_ref().err().filter(|error| is_refusal(error.kind())).map(io::Error::to_string);
+        let refusal = stream
+            .as_ref()
+            .err()
+            .filter(|error| is_refusal(error.kind()))
+            .map(io::Error::to_string);
         let previous = match &refusal {
             Some(refusal) => refusals.borrow_mut().insert(*to, refusal.clone()),
             // The connection was accepted, or the other server is down.
@@ -197,9 +210,13 @@ impl Connector for PeerConnector {
     }
 }
 
-/// Whether one of the two servers refused the connection, because of the handshake or a certificate.
+/// Whether one of the two servers refused the connection, because of the handshake or a
+/// certificate.
 fn is_refusal(kind: ErrorKind) -> bool {
-    matches!(kind, ErrorKind::PermissionDenied | ErrorKind::ConnectionAborted | ErrorKind::InvalidData)
+    matches!(
+        kind,
+        ErrorKind::PermissionDenied | ErrorKind::ConnectionAborted | ErrorKind::InvalidData
+    )
 }
 
 /// The store's connections to all other servers.
@@ -233,13 +250,22 @@ impl Dialer<'_> {
     /// Returns the connections that the store needs: to Raft, to replicas, and for leases.
     pub(crate) fn store_connections(&self) -> StoreConnections {
         StoreConnections {
-            raft: self.peer_ids().map(|server| (server, self.endpoint(server, Purpose::StoreRaft))).collect(),
+            raft: self
+                .peer_ids()
+                .map(|server| (server, self.endpoint(server, Purpose::StoreRaft)))
+                .collect(),
             replicas: self
                 .peer_ids()
                 .map(|server| (server, self.endpoint(server, Purpose::Replica)))
                 .collect(),
-            leases: self.peer_ids().map(|server| (server, self.endpoint(server, Purpose::Store))).collect(),
-            kv: self.peer_ids().map(|server| (server, self.endpoint(server, Purpose::Kv))).collect(),
+            leases: self
+                .peer_ids()
+                .map(|server| (server, self.endpoint(server, Purpose::Store)))
+                .collect(),
+            kv: self
+                .peer_ids()
+                .map(|server| (server, self.endpoint(server, Purpose::Kv)))
+                .collect(),
         }
     }
 
@@ -261,7 +287,8 @@ impl Dialer<'_> {
         }
     }
 
-    /// Returns all possible peer IDs. The membership can change, and an unused connection costs nothing.
+    /// Returns all possible peer IDs. The membership can change, and an unused connection costs
+    /// nothing.
     fn peer_ids(&self) -> impl Iterator<Item = Server> {
         let me = self.settings.me;
         (1..=u8::MAX).map(Server).filter(move |server| *server != me)
@@ -273,14 +300,17 @@ impl Dialer<'_> {
         Resp: DeserializeOwned + 'static,
     {
         let from = self.settings.me.into();
-        // Until servers belong to the same cluster, they only know the cluster name from the settings.
+        // Until servers belong to the same cluster, they only know the cluster name from the
+        // settings.
         let is_control = purpose == Purpose::Control;
         let admission = self.admission.clone();
         let cluster =
-            if is_control { &self.settings.cluster } else { &admission.address_book.cluster }.clone();
+            if is_control { &self.settings.cluster } else { &admission.address_book.cluster }
+                .clone();
         let identity = Some(admission.disks.identity.clone());
         let hello = Hello { cluster: Some(cluster), from, to: Some(to), purpose, card: identity };
-        let options = tcp::Options { call_timeout: Duration::from_secs(10), ..tcp::Options::default() };
+        let options =
+            tcp::Options { call_timeout: Duration::from_secs(10), ..tcp::Options::default() };
         let connector = PeerConnector {
             hello,
             to,

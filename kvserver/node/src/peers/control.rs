@@ -1,9 +1,9 @@
-//! Requests about the cluster itself, which servers can exchange even before they belong to one: whether it has been
-//! created, and which servers are about to stop.
+//! Requests about the cluster itself, which servers can exchange even before they belong to one:
+//! whether it has been created, and which servers are about to stop.
 //!
-//! Decision: a separate purpose in the handshake. Rejected: adding calls to [`PeerRpc`](crate::peers::peer_rpc::PeerRpc),
-//! because an older server closes the connection on an unknown call, and all other in-flight requests on it would be
-//! lost.
+//! Decision: a separate purpose in the handshake. Rejected: adding calls to
+//! [`PeerRpc`](crate::peers::peer_rpc::PeerRpc), because an older server closes the connection on
+//! an unknown call, and all other in-flight requests on it would be lost.
 
 use crate::peers::disk_history::{DiskHistory, DiskIdentity, PeerRefusal};
 use crate::settings::Service;
@@ -35,13 +35,17 @@ pub(crate) struct ClusterView {
 }
 
 impl From<NodeStatus> for ClusterView {
-    /// Converts an older server's status. Older servers do not report the disk IDs they have on record, but they do
-    /// reject servers whose disk has changed.
+    /// Converts an older server's status. Older servers do not report the disk IDs they have on
+    /// record, but they do reject servers whose disk has changed.
     fn from(status: NodeStatus) -> ClusterView {
         ClusterView {
             created: true,
             initial_members: status.founders,
-            addresses: status.members.into_iter().map(|member| (member.server, member.address)).collect(),
+            addresses: status
+                .members
+                .into_iter()
+                .map(|member| (member.server, member.address))
+                .collect(),
             disks: BTreeMap::new(),
             cluster: status.cluster,
         }
@@ -70,12 +74,13 @@ fn was_closed(error: &RpcError) -> bool {
 /// A client for one server.
 pub(crate) type ControlClient = ControlRpcClient<End<ControlRpcRequest, ControlRpcResponse>>;
 
-/// Returns what a server knows about its cluster, and which service it runs. `fetch_status` fetches the server's status, a
-/// call that all versions support. `connect_control` returns a connection to the same server; it must open a new one each time
-/// if the address can route to different servers.
+/// Returns what a server knows about its cluster, and which service it runs. `fetch_status` fetches
+/// the server's status, a call that all versions support. `connect_control` returns a connection to
+/// the same server; it must open a new one each time if the address can route to different servers.
 ///
 /// # Errors
-/// Returns an error if any of the requests fails, in which case the caller must not assume anything about the server.
+/// Returns an error if any of the requests fails, in which case the caller must not assume anything
+/// about the server.
 pub(crate) async fn query_server(
     connect_control: impl Fn() -> ControlClient,
     fetch_status: impl AsyncFn() -> Result<NodeStatus, QueryError>,
@@ -88,8 +93,9 @@ pub(crate) async fn query_server(
                 let service = connect_control.service(context()).await;
                 return service.map(|service| (view, service)).map_err(QueryError::Rpc);
             }
-            // Older servers close the connection on this request but respond to other requests. A server that is
-            // shutting down also closes it, but does not respond to the next request.
+            // Older servers close the connection on this request but respond to other requests. A
+            // server that is shutting down also closes it, but does not respond to the next
+            // request.
             (Err(error), None) if was_closed(&error) => {
                 legacy_view = Some(ClusterView::from(fetch_status().await?))
             }
@@ -104,14 +110,16 @@ pub(crate) async fn query_server(
 pub(crate) trait ControlRpc {
     /// Returns what this server knows about its cluster.
     async fn view() -> ClusterView;
-    /// Records that a server has permission to stop within `within_ms`; 0 revokes the permission. Returns the other
-    /// servers that have permission to stop.
+    /// Records that a server has permission to stop within `within_ms`; 0 revokes the permission.
+    /// Returns the other servers that have permission to stop.
     async fn stops(server: Server, within_ms: u64) -> BTreeSet<Server>;
     /// Returns the service that this server runs.
     async fn service() -> Service;
-    /// Returns the reason, if any, why this server cannot migrate from the lab service to the store.
+    /// Returns the reason, if any, why this server cannot migrate from the lab service to the
+    /// store.
     async fn cannot_migrate() -> Option<String>;
-    /// Asks whether a restarted server with existing data may rejoin the cluster. Nothing is stored.
+    /// Asks whether a restarted server with existing data may rejoin the cluster. Nothing is
+    /// stored.
     async fn may_return(
         server: Server,
         identity: ServerIdentity,

@@ -1,13 +1,14 @@
-//! Determines whether a restarted server still has everything that it acknowledged to other servers.
+//! Determines whether a restarted server still has everything that it acknowledged to other
+//! servers.
 //!
-//! A disk that was wiped or rolled back has lost votes and entries. If its server participated in the cluster,
-//! committed entries could be lost. If a disk is cloned, both copies might start. Each server therefore stores, for
-//! every peer, its last accepted start and the index up to which its log was committed and durable. A restarted server
-//! must continue from that state.
+//! A disk that was wiped or rolled back has lost votes and entries. If its server participated in
+//! the cluster, committed entries could be lost. If a disk is cloned, both copies might start. Each
+//! server therefore stores, for every peer, its last accepted start and the index up to which its
+//! log was committed and durable. A restarted server must continue from that state.
 //!
-//! The restarted server first asks all peers whether it may rejoin, and only then has them record its start. One case
-//! cannot be detected: a clone that is partitioned from the running original, along with every server it can reach. To
-//! those servers, the original appears to be gone.
+//! The restarted server first asks all peers whether it may rejoin, and only then has them record
+//! its start. One case cannot be detected: a clone that is partitioned from the running original,
+//! along with every server it can reach. To those servers, the original appears to be gone.
 //!
 //! This module does no I/O.
 
@@ -34,8 +35,8 @@ impl From<&ServerIdentity> for DiskIdentity {
 /// The history of a server's disk, as reported by that server. Earlier versions do not report it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DiskHistory {
-    /// False while the server is asking whether it may rejoin, and after it has been excluded. While this is false,
-    /// peers do not record this start, and it does not block other starts.
+    /// False while the server is asking whether it may rejoin, and after it has been excluded.
+    /// While this is false, peers do not record this start, and it does not block other starts.
     pub(crate) is_participating: bool,
     /// Earlier starts with their random numbers.
     pub(crate) starts: Vec<(u32, u64)>,
@@ -118,7 +119,9 @@ impl ProbeResult {
     /// Returns the action that the restarted server `new` must take, given this result.
     pub(crate) fn action_for(self, new: DiskIdentity) -> RefusalAction {
         match self {
-            ProbeResult::Running(other) if other.disk == new.disk && other != new => RefusalAction::Duplicate,
+            ProbeResult::Running(other) if other.disk == new.disk && other != new => {
+                RefusalAction::Duplicate
+            }
             ProbeResult::Unresponsive => RefusalAction::AskAgain,
             ProbeResult::Running(_) | ProbeResult::NotRunning => RefusalAction::None,
         }
@@ -143,7 +146,11 @@ impl KnownServer {
             return Err(Conflict::EarlierStart);
         }
         let Some(history) = history else { return Ok(StartStatus::Restarted) };
-        if history.starts.iter().any(|(start, nonce)| *start == previous.start && *nonce != previous.nonce) {
+        if history
+            .starts
+            .iter()
+            .any(|(start, nonce)| *start == previous.start && *nonce != previous.nonce)
+        {
             return Err(Conflict::Diverged);
         }
         if history.last_index < self.confirmed_index {

@@ -1,8 +1,9 @@
 //! Stores the disk identity and last accepted start of every peer; see `disk_history.rs`.
 //!
-//! The file `disks` has one line per peer: its ID, its disk ID, how many times it has started from this disk, the
-//! random number of the last start, the address at which it was reached (`-` if unknown), and the index up to which its
-//! log was committed and durable. Earlier versions read and write only the first four fields.
+//! The file `disks` has one line per peer: its ID, its disk ID, how many times it has started from
+//! this disk, the random number of the last start, the address at which it was reached (`-` if
+//! unknown), and the index up to which its log was committed and durable. Earlier versions read and
+//! write only the first four fields.
 
 use crate::peers::disk_history::{
     Conflict, DiskHistory, DiskIdentity, KnownServer, PeerRefusal, RefusalAction, StartStatus,
@@ -46,8 +47,11 @@ fn parse(line: &str) -> Option<(Server, KnownServer)> {
     let server = fields.next()?.parse().ok()?;
     let disk = u64::from_str_radix(fields.next()?, 16).ok()?;
     let incarnation = fields.next()?.parse().ok()?;
-    let identity =
-        DiskIdentity { disk, start: incarnation, nonce: u64::from_str_radix(fields.next()?, 16).ok()? };
+    let identity = DiskIdentity {
+        disk,
+        start: incarnation,
+        nonce: u64::from_str_radix(fields.next()?, 16).ok()?,
+    };
     let address = fields.next().filter(|address| *address != "-").map(str::to_owned);
     let confirmed = fields.next().map_or(Some(0), |index| index.parse().ok())?;
     Some((server, KnownServer { identity, address, confirmed_index: confirmed }))
@@ -55,7 +59,11 @@ fn parse(line: &str) -> Option<(Server, KnownServer)> {
 
 impl Disks {
     /// Reads the file in the data directory, if it exists.
-    pub(crate) fn open(dir: &DataDir, identity: ServerIdentity, history: DiskHistory) -> io::Result<Disks> {
+    pub(crate) fn open(
+        dir: &DataDir,
+        identity: ServerIdentity,
+        history: DiskHistory,
+    ) -> io::Result<Disks> {
         let text = dir.read(FILE)?.unwrap_or_default();
         let lines = text.lines().filter(|line| !line.trim().is_empty());
         let known = lines
@@ -74,7 +82,8 @@ impl Disks {
         })
     }
 
-    /// Compares a server against its stored record. Returns that record if the server has restarted.
+    /// Compares a server against its stored record. Returns that record if the server has
+    /// restarted.
     ///
     /// # Errors
     /// Returns an error if the server must not participate in the cluster.
@@ -86,8 +95,9 @@ impl Disks {
     ) -> Result<Option<KnownServer>, PeerRefusal> {
         if identity.members != self.identity.members {
             let reason = format!(
-                "{server} has a different list of initial members ({}) than this server ({}). Give all initial \
-                 members the same list, and start additional servers with `--cluster-join`",
+                "{server} has a different list of initial members ({}) than this server ({}). Give \
+                 all initial members the same list, and start additional servers with \
+                 `--cluster-join`",
                 format_servers(&identity.members),
                 format_servers(&self.identity.members)
             );
@@ -135,8 +145,13 @@ impl Disks {
         }
         self.known_servers.borrow_mut().insert(server, record);
         let save_result = match self.save() {
-            // The file will be written later. Refusing the server would be worse than forgetting its start.
-            Err(error) if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => Ok(()),
+            // The file will be written later. Refusing the server would be worse than forgetting
+            // its start.
+            Err(error)
+                if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) =>
+            {
+                Ok(())
+            }
             save_result => save_result,
         };
         save_result.map_err(|error| {
@@ -148,8 +163,8 @@ impl Disks {
         })
     }
 
-    /// Records that a server's log is committed and durable up to `index`. The server either reported this for its
-    /// current start or acknowledged it to this leader.
+    /// Records that a server's log is committed and durable up to `index`. The server either
+    /// reported this for its current start or acknowledged it to this leader.
     pub(crate) fn confirm(&self, server: Server, identity: Option<DiskIdentity>, index: Index) {
         if let Some(record) = self.known_servers.borrow_mut().get_mut(&server)
             && identity.is_none_or(|identity| identity == record.identity)
@@ -215,7 +230,8 @@ impl Disks {
         self.prepare_save()()
     }
 
-    /// Returns a function that writes the current content, unless a later version has already been written.
+    /// Returns a function that writes the current content, unless a later version has already been
+    /// written.
     fn prepare_save(&self) -> impl FnOnce() -> io::Result<()> + Send + 'static {
         self.saved_at.set(Instant::now());
         self.version.set(self.version.get() + 1);
@@ -223,10 +239,10 @@ impl Disks {
         let written = self.written_version.clone();
         let folder = self.dir.folder.clone();
         let known = self.known_servers.borrow();
-        let format_line = |(server, KnownServer { identity, address, confirmed_index: confirmed }): (
-            &Server,
-            &KnownServer,
-        )| {
+        let format_line = |(
+            server,
+            KnownServer { identity, address, confirmed_index: confirmed },
+        ): (&Server, &KnownServer)| {
             let DiskIdentity { disk, start, nonce } = identity;
             let address = address.as_deref().unwrap_or("-");
             format!("{server} {disk:016x} {start} {nonce:016x} {address} {confirmed}\n")
@@ -248,14 +264,17 @@ fn describe_conflict(server: Server, conflict: Conflict) -> String {
     let cause = match conflict {
         Conflict::OtherDisk => "its disk has been replaced or wiped".to_owned(),
         Conflict::EarlierStart => "its data is older than the data from its last run".to_owned(),
-        Conflict::Diverged => "a server has since been started from another copy of its data".to_owned(),
+        Conflict::Diverged => {
+            "a server has since been started from another copy of its data".to_owned()
+        }
         Conflict::LostEntries { last_index, confirmed } => {
             format!("its log ends at entry {last_index}, but it had acknowledged entry {confirmed}")
         }
     };
     format!(
-        "{server} may have lost votes and entries that it had acknowledged: {cause}. Start it with the data \
-         directory it last used, not with a copy or backup. If that directory is lost, replace {server}: start a \
-         server with a new ID, an empty data directory and `--cluster-replace {server}`"
+        "{server} may have lost votes and entries that it had acknowledged: {cause}. Start it with \
+         the data directory it last used, not with a copy or backup. If that directory is lost, \
+         replace {server}: start a server with a new ID, an empty data directory and \
+         `--cluster-replace {server}`"
     )
 }

@@ -20,8 +20,9 @@ impl Peers {
         join_all(servers.into_iter().map(|server| self.gossip_with(server))).await;
     }
 
-    /// Returns the servers to exchange addresses with: all known servers, except those whose address now belongs to a
-    /// member. Former members are included so that they learn of their removal.
+    /// Returns the servers to exchange addresses with: all known servers, except those whose
+    /// address now belongs to a member. Former members are included so that they learn of their
+    /// removal.
     fn gossip_targets(&self) -> Vec<Server> {
         let address_book = &self.admission.address_book;
         let members = self.raft.members().all();
@@ -36,7 +37,8 @@ impl Peers {
 
     pub(crate) async fn gossip_with(&self, server: Server) {
         let Ok(peer) = self.get(server) else { return };
-        let request = peer.internal.gossip(context(), gossip(&self.admission.address_book, &self.raft));
+        let request =
+            peer.internal.gossip(context(), gossip(&self.admission.address_book, &self.raft));
         // A former member is told the news, but not believed.
         if let Ok(Ok(peer_gossip)) = timeout(RESPONSE_TIMEOUT, request).await
             && self.admission.is_peer(server)

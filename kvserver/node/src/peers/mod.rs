@@ -1,4 +1,5 @@
-//! The other servers: their addresses, the connections to them, and whether a restarted one may take part.
+//! The other servers: their addresses, the connections to them, and whether a restarted one may
+//! take part.
 
 pub(crate) mod address_book;
 pub(crate) mod admission;

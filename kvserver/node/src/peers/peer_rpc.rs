@@ -1,7 +1,7 @@
 //! Non-Raft requests between servers: snapshot file transfers, and gossip about server addresses.
 //!
-//! The Raft message only identifies a snapshot. The file is fetched separately, chunk by chunk, so that it does not
-//! delay other messages.
+//! The Raft message only identifies a snapshot. The file is fetched separately, chunk by chunk, so
+//! that it does not delay other messages.
 
 use crate::peers::address_book::{AddressBook, Gossip};
 use crate::peers::admission::Admission;
@@ -36,9 +36,15 @@ pub(crate) struct PeerService {
 }
 
 impl PeerRpc for PeerService {
-    async fn piece(self, _: Context, descriptor: Descriptor, offset: u64) -> Result<Vec<u8>, String> {
+    async fn piece(
+        self,
+        _: Context,
+        descriptor: Descriptor,
+        offset: u64,
+    ) -> Result<Vec<u8>, String> {
         let snapshots = self.snapshots;
-        let read = labrpc::system::run_blocking(move || snapshots.chunk(&descriptor, offset, CHUNK_BYTES));
+        let read =
+            labrpc::system::run_blocking(move || snapshots.chunk(&descriptor, offset, CHUNK_BYTES));
         read.await.and_then(|chunk| chunk).map_err(|error| error.to_string())
     }
 
@@ -80,14 +86,16 @@ mod tests {
     use crate::peers::address_book::ServerAddresses;
     use raft::core::{Membership, Server};
 
-    /// The messages as encoded by the build at commit 780dd1a. That format is deployed, so this constant must never
-    /// change.
-    const RELEASED_ENCODING: &str = "000102030401010206000005 01 0201020101610101680101020203 00000107 00010177 01 0201020101610101680101020203";
+    /// The messages as encoded by the build at commit 780dd1a. That format is deployed, so this
+    /// constant must never change.
+    const RELEASED_ENCODING: &str = "000102030401010206000005 01 0201020101610101680101020203 \
+                                     00000107 00010177 01 0201020101610101680101020203";
 
     #[test]
     fn wire_format_matches_the_released_version() {
         let make_gossip = || {
-            let entry = ServerAddresses { address: "a".to_owned(), http: Some("h".to_owned()), start: 1 };
+            let entry =
+                ServerAddresses { address: "a".to_owned(), http: Some("h".to_owned()), start: 1 };
             Gossip { addresses: [(Server(1), entry)].into(), members: [Server(2)].into(), index: 3 }
         };
         let members = Some(Box::new(Membership::of([Server(6)])));
@@ -104,13 +112,14 @@ mod tests {
             PeerRpcResponse::Gossip(make_gossip()),
         ];
         let bytes = requests.iter().map(labrpc::encode).chain(responses.iter().map(labrpc::encode));
-        let to_hex = |bytes: Vec<u8>| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+        let to_hex =
+            |bytes: Vec<u8>| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
         let encodings: Vec<String> = bytes.map(to_hex).collect();
         assert_eq!(
             encodings.join(" "),
             RELEASED_ENCODING,
-            "servers of two versions would misunderstand each other during an upgrade. Restore the order \
-             and the types of fields and calls, and add new ones at the end"
+            "servers of two versions would misunderstand each other during an upgrade. Restore the \
+             order and the types of fields and calls, and add new ones at the end"
         );
     }
 }

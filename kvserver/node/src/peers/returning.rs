@@ -1,10 +1,12 @@
-//! Rejoining the cluster after a restart. Before a server with data votes, it asks its peers whether it still has all
-//! the data from its last run.
+//! Rejoining the cluster after a restart. Before a server with data votes, it asks its peers
+//! whether it still has all the data from its last run.
 //!
-//! Unreachable servers cannot object, because a majority must be able to make progress. A disk rollback is therefore
-//! detected only if one of the servers that respond has newer information than the disk.
+//! Unreachable servers cannot object, because a majority must be able to make progress. A disk
+//! rollback is therefore detected only if one of the servers that respond has newer information
+//! than the disk.
 //!
-//! Once a rollback has been detected, the reason is persisted in the `outdated` file in the data directory.
+//! Once a rollback has been detected, the reason is persisted in the `outdated` file in the data
+//! directory.
 
 use crate::peers::address_book::Stage;
 use crate::peers::admission::{Admission, CHECK_TIMEOUT};
@@ -17,8 +19,8 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// The timeout for connecting to another server. A server that has not accepted the connection by then is considered
-/// down.
+/// The timeout for connecting to another server. A server that has not accepted the connection by
+/// then is considered down.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(600);
 /// The delay between rounds while a peer is still unable to decide.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -39,8 +41,8 @@ impl Peers {
                 return;
             }
             address_book.start_returning();
-            // The peers now record this start. If another instance of this server got there first, they refuse this
-            // one.
+            // The peers now record this start. If another instance of this server got there first,
+            // they refuse this one.
             let exchanges = responses.into_iter().map(|(server, _)| self.gossip_with(server));
             join_all(exchanges).await;
             if address_book.stage() == Stage::Returning {
@@ -49,7 +51,8 @@ impl Peers {
         }
     }
 
-    /// Asks all peers whether this server may rejoin. Returns those that responded, each with its refusal, if any.
+    /// Asks all peers whether this server may rejoin. Returns those that responded, each with its
+    /// refusal, if any.
     async fn query_peers(&self) -> Vec<(Server, Option<PeerRefusal>)> {
         let Admission { address_book, disks, .. } = &*self.admission;
         let requests = self.members().map(async |(server, peer)| {

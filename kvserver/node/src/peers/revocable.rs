@@ -18,7 +18,11 @@ pub(crate) struct RevocableStream<F> {
 }
 
 impl<F: FnMut() -> bool + Unpin + 'static> RevocableStream<F> {
-    pub(crate) fn wrap(stream: Box<dyn Stream>, grace_period: Duration, is_allowed: F) -> Box<dyn Stream> {
+    pub(crate) fn wrap(
+        stream: Box<dyn Stream>,
+        grace_period: Duration,
+        is_allowed: F,
+    ) -> Box<dyn Stream> {
         Box::new(RevocableStream { stream, is_allowed, grace_period, close_timer: None })
     }
 }
@@ -38,8 +42,16 @@ impl<F: FnMut() -> bool + Unpin> AsyncRead for RevocableStream<F> {
             buffer.set_filled(filled);
         }
         let grace_period = self.grace_period;
-        ready!(self.close_timer.get_or_insert_with(|| Box::pin(sleep(grace_period))).as_mut().poll(context));
-        Poll::Ready(Err(io::Error::new(ErrorKind::PermissionDenied, "the other server is no longer trusted")))
+        ready!(
+            self.close_timer
+                .get_or_insert_with(|| Box::pin(sleep(grace_period)))
+                .as_mut()
+                .poll(context)
+        );
+        Poll::Ready(Err(io::Error::new(
+            ErrorKind::PermissionDenied,
+            "the other server is no longer trusted",
+        )))
     }
 }
 

@@ -1,12 +1,14 @@
-//! Decides what the holder of a server's certificate may do. Without TLS there are no certificates, and nothing to decide.
+//! Decides what the holder of a server's certificate may do. Without TLS there are no certificates,
+//! and nothing to decide.
 //!
 //! Invariants
-//! - A certificate has a server's rights only if it names a member, and has the key that this member uses. An earlier
-//!   server with the same ID therefore has none.
+//! - A certificate has a server's rights only if it names a member, and has the key that this
+//!   member uses. An earlier server with the same ID therefore has none.
 //! - A certificate for an ID that has never been used may only ask to join.
 //!
-//! Decision: a member's key is the one that it presents at its own address. Rejected: a list of revoked certificates,
-//! which would miss servers that were removed by an earlier version, and those of the cluster from which a backup came.
+//! Decision: a member's key is the one that it presents at its own address. Rejected: a list of
+//! revoked certificates, which would miss servers that were removed by an earlier version, and
+//! those of the cluster from which a backup came.
 
 use crate::peers::address_book::Stage;
 use crate::peers::admission::{Admission, Applicant, CONNECT_TIMEOUT};
@@ -19,7 +21,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// How long a silent applicant is remembered. A server that is cut off could miss that it was added and removed again.
+/// How long a silent applicant is remembered. A server that is cut off could miss that it was added
+/// and removed again.
 const APPLICANT_TTL: Duration = Duration::from_secs(300);
 
 /// What a server that connects may do.
@@ -27,7 +30,8 @@ const APPLICANT_TTL: Duration = Duration::from_secs(300);
 pub(crate) enum PeerStatus {
     /// Everything.
     Member,
-    /// Everything, provided that it has restarted from the member's disk. Its key is new, and so is its address.
+    /// Everything, provided that it has restarted from the member's disk. Its key is new, and so is
+    /// its address.
     Moved,
     /// Only what joining takes.
     Applicant,
@@ -38,8 +42,9 @@ pub(crate) enum PeerStatus {
 /// Explains why a certificate is refused.
 pub(crate) fn non_member_message(server: impl std::fmt::Display) -> String {
     format!(
-        "the certificate for {server} does not belong to a member of this cluster. To add a removed server again, run \
-         `kv cluster join`. A new machine needs an ID that has never been used"
+        "the certificate for {server} does not belong to a member of this cluster. To add a \
+         removed server again, run `kv cluster join`. A new machine needs an ID that has never \
+         been used"
     )
 }
 
@@ -79,7 +84,8 @@ impl Admission {
         is_first_or_retry && certificate.is_valid_for(&server_name(server))
     }
 
-    /// Remembers a server that may join, because its ID soon counts as used. Returns whether it may.
+    /// Remembers a server that may join, because its ID soon counts as used. Returns whether it
+    /// may.
     pub(crate) fn accept_applicant(&self, server: Server, certificate: &PeerCertificate) -> bool {
         let may_join = self.may_join(server, certificate);
         if may_join {
@@ -102,8 +108,13 @@ impl Admission {
         (1..=u8::MAX).any(|id| self.may_join(Server(id), certificate))
     }
 
-    /// Judges the certificate of a caller that claims to be this server, and whose certificate has that name.
-    pub(crate) async fn peer_status(&self, server: Server, certificate: &PeerCertificate) -> PeerStatus {
+    /// Judges the certificate of a caller that claims to be this server, and whose certificate has
+    /// that name.
+    pub(crate) async fn peer_status(
+        &self,
+        server: Server,
+        certificate: &PeerCertificate,
+    ) -> PeerStatus {
         if !self.is_peer(server) {
             return if self.accept_applicant(server, certificate) {
                 PeerStatus::Applicant
@@ -127,7 +138,10 @@ impl Admission {
         self.tls.as_ref().and_then(|tls| tls.key()) == Some(certificate.key())
     }
 
-    fn members_in_certificate(&self, certificate: &PeerCertificate) -> impl Iterator<Item = Server> {
+    fn members_in_certificate(
+        &self,
+        certificate: &PeerCertificate,
+    ) -> impl Iterator<Item = Server> {
         self.members().into_iter().filter(|member| certificate.is_valid_for(&server_name(member)))
     }
 
@@ -141,8 +155,9 @@ impl Admission {
     /// Whether a client's certificate is a member's. Asks the member if the key is unknown.
     pub(crate) async fn is_member(&self, certificate: &PeerCertificate) -> bool {
         if !self.is_known_member(certificate) {
-            let others =
-                self.members_in_certificate(certificate).filter(|member| *member != self.address_book.me());
+            let others = self
+                .members_in_certificate(certificate)
+                .filter(|member| *member != self.address_book.me());
             join_all(others.map(|member| self.discover_key(member))).await;
         }
         self.is_known_member(certificate)
@@ -154,7 +169,8 @@ impl Admission {
         Some(key)
     }
 
-    /// Returns the certificate that a server presents at its address. That works even if it would refuse this server.
+    /// Returns the certificate that a server presents at its address. That works even if it would
+    /// refuse this server.
     pub(crate) async fn fetch_certificate(&self, server: Server) -> Option<PeerCertificate> {
         let tls = self.tls.as_ref()?;
         let fetch = async |address: String| {

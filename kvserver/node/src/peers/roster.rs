@@ -1,5 +1,5 @@
-//! What a server remembers about who its members are, beyond its own log: what other members have reported, and the key
-//! that each server uses. Both are stored in the file `roster`.
+//! What a server remembers about who its members are, beyond its own log: what other members have
+//! reported, and the key that each server uses. Both are stored in the file `roster`.
 
 use crate::storage::directory::DataDir;
 use kv_cluster::tls::KeyId;
@@ -20,7 +20,8 @@ struct Report {
 
 #[derive(Default, Serialize, Deserialize)]
 struct RosterState {
-    /// Without it, a server that has missed a change would refuse the new leader, and never catch up.
+    /// Without it, a server that has missed a change would refuse the new leader, and never catch
+    /// up.
     newest: Report,
     keys: BTreeMap<Server, KeyId>,
 }
@@ -39,13 +40,17 @@ pub(crate) struct Roster {
 
 impl Roster {
     pub(crate) fn open(dir: &DataDir) -> io::Result<Roster> {
-        let stored = dir
-            .read(FILE)?
-            .map(|text| serde_json::from_str(&text).map_err(|_| dir.invalid_line_error(FILE, &text)));
-        Ok(Roster { state: RefCell::new(stored.transpose()?.unwrap_or_default()), dir: dir.clone() })
+        let stored = dir.read(FILE)?.map(|text| {
+            serde_json::from_str(&text).map_err(|_| dir.invalid_line_error(FILE, &text))
+        });
+        Ok(Roster {
+            state: RefCell::new(stored.transpose()?.unwrap_or_default()),
+            dir: dir.clone(),
+        })
     }
 
-    /// Returns the members according to the newest information. Both count if it is unclear which is newer.
+    /// Returns the members according to the newest information. Both count if it is unclear which
+    /// is newer.
     pub(crate) fn members(&self, mut local: LocalView) -> BTreeSet<Server> {
         let Report { index, members } = &self.state.borrow().newest;
         if *index > local.last_index {

@@ -11,7 +11,8 @@ pub enum RequestError {
     NoSpace,
     /// The request may or may not take effect.
     #[error(
-        "the leader failed before it replied, so the outcome is unknown. Check the data before you retry"
+        "the leader failed before it replied, so the outcome is unknown. Check the data before you \
+         retry"
     )]
     Unknown,
 }

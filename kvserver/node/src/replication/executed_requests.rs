@@ -1,8 +1,8 @@
 //! Executes each request at most once, even if the log contains it several times.
 //!
-//! The server that accepts a request assigns it a number, and proposes it again if it gets no response. The same server
-//! responds to the client when it executes the first of those entries. Results therefore do not need to be stored, only
-//! the numbers of in-flight requests.
+//! The server that accepts a request assigns it a number, and proposes it again if it gets no
+//! response. The same server responds to the client when it executes the first of those entries.
+//! Results therefore do not need to be stored, only the numbers of in-flight requests.
 
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,8 +34,9 @@ struct ExecutedNumbers {
 }
 
 impl ExecutedRequests {
-    /// Records a request as executed. Returns whether this is its first execution. Requests from an earlier run of a
-    /// server are refused: no client is waiting for them, and they may already have been executed.
+    /// Records a request as executed. Returns whether this is its first execution. Requests from an
+    /// earlier run of a server are refused: no client is waiting for them, and they may already
+    /// have been executed.
     pub fn record_if_new(&mut self, id: &RequestId) -> bool {
         let executed = self.0.entry(id.server).or_default();
         if id.start < executed.start {
@@ -58,7 +59,8 @@ impl ExecutedRequests {
         self.0.get(&server).map_or(0, |executed| executed.start)
     }
 
-    /// Whether a request from the server's latest run was executed. Valid only until the request has been answered.
+    /// Whether a request from the server's latest run was executed. Valid only until the request
+    /// has been answered.
     pub fn was_executed(&self, server: u8, number: u64) -> bool {
         self.0.get(&server).is_some_and(|executed| executed.numbers.contains(&number))
     }

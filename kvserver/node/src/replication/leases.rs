@@ -1,13 +1,15 @@
 //! Expires leases that clients do not renew.
 //!
-//! Only the leader tracks time, and it expires a lease through a log entry. A new leader resets the time to live (TTL)
-//! of every lease.
+//! Only the leader tracks time, and it expires a lease through a log entry. A new leader resets the
+//! time to live (TTL) of every lease.
 //!
 //! Invariants
-//! - A lease lasts at least as long as its holder was promised, measured from the holder's request. A renewal succeeds
-//!   only after a quorum has confirmed the leader, so any later leader starts its timers after the renewal.
-//! - An expiry ends only the lease that was timed, never a later one with the same ID. The entry names just the ID, and
-//!   earlier versions must be able to execute it, so the leader keeps grants of that ID from getting ahead of it.
+//! - A lease lasts at least as long as its holder was promised, measured from the holder's request.
+//!   A renewal succeeds only after a quorum has confirmed the leader, so any later leader starts
+//!   its timers after the renewal.
+//! - An expiry ends only the lease that was timed, never a later one with the same ID. The entry
+//!   names just the ID, and earlier versions must be able to execute it, so the leader keeps grants
+//!   of that ID from getting ahead of it.
 
 use crate::replication::rpc::NotAccepted;
 use crate::replication::store_machine::Entry;
@@ -33,12 +35,14 @@ const EXPIRY_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout for a response from the leader.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The lease requests that servers send to the leader. The order and encoding of released calls must not change.
+/// The lease requests that servers send to the leader. The order and encoding of released calls
+/// must not change.
 #[tarpc::service]
 pub trait StoreRpc {
     /// Resets the TTL of these leases. Returns each TTL in seconds; 0 if the lease does not exist.
     async fn renew(leases: Vec<LeaseId>) -> Result<Vec<i64>, NotAccepted>;
-    /// Returns a lease's remaining and granted TTL in seconds, or `None` if the lease does not exist.
+    /// Returns a lease's remaining and granted TTL in seconds, or `None` if the lease does not
+    /// exist.
     async fn remaining(lease: LeaseId) -> Result<Option<(i64, i64)>, NotAccepted>;
 }
 
@@ -101,7 +105,8 @@ impl Deadlines {
 }
 
 impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
-    /// Starts tracking leases on this replica's server. `peers` are the connections to the other servers.
+    /// Starts tracking leases on this replica's server. `peers` are the connections to the other
+    /// servers.
     pub fn start(
         host: Rc<dyn Host>,
         me: Server,
@@ -120,8 +125,14 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
                         .is_some_and(|lease| reserved_ids.contains(&lease))
             }
         });
-        let leases =
-            Leases(Rc::new(Shared { me, host: host.clone(), replica, peers, deadlines, reserved_ids }));
+        let leases = Leases(Rc::new(Shared {
+            me,
+            host: host.clone(),
+            replica,
+            peers,
+            deadlines,
+            reserved_ids,
+        }));
         let tracker = leases.clone();
         host.spawn(Box::pin(async move { tracker.track_expiry().await }));
         leases
@@ -142,11 +153,13 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
             } else if self.deadlines.borrow().term == state.term {
                 self.expire_due_leases(state.term).await;
             } else if self.replica.confirm().await.is_ok() && self.is_leader_in(state.term) {
-                // At this point, this server has executed everything that earlier leaders committed.
-                let leases: Vec<LeaseId> = self
-                    .replica
-                    .with_log(|log| log.machine.as_mut().store.leases().map(|(id, _)| id).collect());
-                *self.deadlines.borrow_mut() = Deadlines { term: state.term, ..Deadlines::default() };
+                // At this point, this server has executed everything that earlier leaders
+                // committed.
+                let leases: Vec<LeaseId> = self.replica.with_log(|log| {
+                    log.machine.as_mut().store.leases().map(|(id, _)| id).collect()
+                });
+                *self.deadlines.borrow_mut() =
+                    Deadlines { term: state.term, ..Deadlines::default() };
                 for lease in leases {
                     self.reset_ttl(lease);
                 }
@@ -160,7 +173,9 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
 
     /// Removes the timers of revoked leases, and starts those of new ones.
     fn update_timers(&self) {
-        for lease in self.replica.with_log(|log| std::mem::take(&mut log.machine.as_mut().changed_leases)) {
+        for lease in
+            self.replica.with_log(|log| std::mem::take(&mut log.machine.as_mut().changed_leases))
+        {
             self.deadlines.borrow_mut().remove(lease);
             self.deadlines.borrow_mut().expiring.remove(&lease);
             self.reset_ttl(lease);
@@ -183,7 +198,11 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         let due: Vec<LeaseId> = {
             let deadlines = &mut *self.deadlines.borrow_mut();
             let now = self.host.now();
-            let due = deadlines.by_time.iter().take_while(|(deadline, _)| *deadline <= now).take(MAX_BATCH);
+            let due = deadlines
+                .by_time
+                .iter()
+                .take_while(|(deadline, _)| *deadline <= now)
+                .take(MAX_BATCH);
             let due: Vec<LeaseId> = due.map(|(_, lease)| *lease).collect();
             due.iter().for_each(|lease| deadlines.remove(*lease));
             deadlines.expiring.extend(&due);
@@ -202,25 +221,32 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         };
         let deadline = self.host.now() + EXPIRY_TIMEOUT;
         // A revocation and a new grant may be on their way into the log.
-        let flush_result = select(Box::pin(self.replica.flush()), self.host.sleep_until(deadline)).await;
+        let flush_result =
+            select(Box::pin(self.replica.flush()), self.host.sleep_until(deadline)).await;
         if let Either::Left((Ok(()), _)) = flush_result {
-            let expire =
-                async |lease| self.replica.execute(&encode(&Entry::Expiry { lease, term }), deadline).await;
+            let expire = async |lease| {
+                self.replica.execute(&encode(&Entry::Expiry { lease, term }), deadline).await
+            };
             join_all(still_expiring().into_iter().map(expire)).await;
         }
         self.reserved_ids.borrow_mut().clear();
-        // These entries may still be committed, so their leases cannot be renewed. Try again at the next check.
+        // These entries may still be committed, so their leases cannot be renewed. Try again at the
+        // next check.
         for lease in still_expiring() {
             self.deadlines.borrow_mut().set(lease, self.host.now());
         }
     }
 
-    /// Renews leases. `deadline` is a time on the host's clock. Returns each lease's TTL in seconds, counted from this
-    /// call; 0 if the lease has expired.
+    /// Renews leases. `deadline` is a time on the host's clock. Returns each lease's TTL in
+    /// seconds, counted from this call; 0 if the lease has expired.
     ///
     /// # Errors
     /// Returns an error if no leader confirmed the renewal in time.
-    pub async fn renew(&self, leases: Vec<LeaseId>, deadline: Duration) -> Result<Vec<i64>, RequestError> {
+    pub async fn renew(
+        &self,
+        leases: Vec<LeaseId>,
+        deadline: Duration,
+    ) -> Result<Vec<i64>, RequestError> {
         self.call_leader(deadline, async |leader| match leader {
             None => self.renew_as_leader(&leases).await,
             Some(end) => StoreRpcClient::from(end)
@@ -231,7 +257,8 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         .await
     }
 
-    /// Returns a lease's remaining and granted TTL in seconds, or `None` if the lease does not exist.
+    /// Returns a lease's remaining and granted TTL in seconds, or `None` if the lease does not
+    /// exist.
     ///
     /// # Errors
     /// Returns an error if no leader responded in time.
@@ -264,7 +291,8 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
                 let moved = pin!(replica.raft().moved());
                 let interruption = select(moved, host.sleep_until(host.now() + RESPONSE_TIMEOUT));
                 if is_reachable
-                    && let Either::Left((Ok(response), _)) = select(pin!(call(remote)), interruption).await
+                    && let Either::Left((Ok(response), _)) =
+                        select(pin!(call(remote)), interruption).await
                 {
                     return response;
                 }
@@ -278,14 +306,18 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
         }
     }
 
-    /// Checks that a quorum confirms this server as the leader after this call begins, and that the server is already
-    /// tracking the leases.
+    /// Checks that a quorum confirms this server as the leader after this call begins, and that the
+    /// server is already tracking the leases.
     async fn confirm_leadership(&self) -> Result<(), NotAccepted> {
         self.replica.confirm().await?;
         let (term, is_leader) = self.replica.raft().get_state();
         self.update_timers();
         // A newly elected leader may not be tracking the leases yet.
-        if is_leader && self.deadlines.borrow().term == term { Ok(()) } else { Err(NotAccepted::NotLeader) }
+        if is_leader && self.deadlines.borrow().term == term {
+            Ok(())
+        } else {
+            Err(NotAccepted::NotLeader)
+        }
     }
 
     async fn renew_as_leader(&self, leases: &[LeaseId]) -> Result<Vec<i64>, NotAccepted> {
@@ -310,7 +342,11 @@ impl<M: Machine + AsMut<StoreMachine>> StoreRpc for Leases<M> {
         self.renew_as_leader(&leases).await
     }
 
-    async fn remaining(self, _: Context, lease: LeaseId) -> Result<Option<(i64, i64)>, NotAccepted> {
+    async fn remaining(
+        self,
+        _: Context,
+        lease: LeaseId,
+    ) -> Result<Option<(i64, i64)>, NotAccepted> {
         self.ttl_as_leader(lease).await
     }
 }

@@ -4,7 +4,8 @@ use crate::replication::entry::decode_entry;
 use crate::replication::{ExecutedRequests, RequestId};
 use raft::core::{Index, Snap, Term};
 
-/// A replicated state machine. It must be deterministic: its state may depend only on the executed commands.
+/// A replicated state machine. It must be deterministic: its state may depend only on the executed
+/// commands.
 pub trait Machine: 'static {
     /// The response to a command.
     type Answer: 'static;
@@ -12,7 +13,8 @@ pub trait Machine: 'static {
     /// Executes the command of this entry.
     fn execute(&mut self, entry: LogEntry<'_>, command: &[u8]) -> Self::Answer;
 
-    /// Called for an entry that must not be executed: a duplicate of an earlier request, or an entry without a request.
+    /// Called for an entry that must not be executed: a duplicate of an earlier request, or an
+    /// entry without a request.
     fn skip(&mut self, _: LogEntry<'_>) {}
 
     /// Replaces the machine in `log` with the one restored from a snapshot.
@@ -60,7 +62,10 @@ impl<M: Machine> Log<M> {
     }
 
     /// Executes an entry unless it is a duplicate. Returns `None` if the entry contains no request.
-    pub(crate) fn execute(&mut self, entry: LogEntry<'_>) -> Option<(RequestId, Execution<M::Answer>)> {
+    pub(crate) fn execute(
+        &mut self,
+        entry: LogEntry<'_>,
+    ) -> Option<(RequestId, Execution<M::Answer>)> {
         self.applied = (entry.index, entry.term);
         let Some((id, command)) = decode_entry(entry.bytes) else {
             self.machine.skip(entry);
@@ -104,10 +109,11 @@ mod tests {
 
     #[test]
     fn a_machine_sees_every_entry_once() {
-        let encode_request =
-            |start, number| encode_entry(&RequestId { server: 1, start, number, answered_below: 0 }, b"x");
-        // A request and its duplicate; a request from the next run; a late request from the first run; an entry without
-        // a request.
+        let encode_request = |start, number| {
+            encode_entry(&RequestId { server: 1, start, number, answered_below: 0 }, b"x")
+        };
+        // A request and its duplicate; a request from the next run; a late request from the first
+        // run; an entry without a request.
         let entries = [
             encode_request(1, 1),
             encode_request(1, 1),

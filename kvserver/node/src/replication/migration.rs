@@ -4,10 +4,11 @@
 //! requests of the lab service ─▶ migration entry ─▶ possibly more of them ─▶ entries of replicas
 //! ```
 //!
-//! Up to the migration entry, the lab service executes the log. The store then starts with that service's keys and
-//! sessions. The result depends only on that state and on the migration entry, so it is byte-for-byte identical on
-//! every server. Leaders may have proposed more lab service requests before they knew that the migration entry was
-//! committed. The store executes those requests with the same results.
+//! Up to the migration entry, the lab service executes the log. The store then starts with that
+//! service's keys and sessions. The result depends only on that state and on the migration entry,
+//! so it is byte-for-byte identical on every server. Leaders may have proposed more lab service
+//! requests before they knew that the migration entry was committed. The store executes those
+//! requests with the same results.
 
 use crate::replication::entry::MARKER;
 use crate::replication::store_machine::Sessions;
@@ -18,8 +19,8 @@ use raftlab_types::{KvCall, Op};
 use std::collections::BTreeMap;
 use std::io;
 
-/// Identifies the migration entry; follows the first byte common to all replica entries. Older servers cannot decode
-/// the entry, so they skip it.
+/// Identifies the migration entry; follows the first byte common to all replica entries. Older
+/// servers cannot decode the entry, so they skip it.
 const MIGRATION_MARKER: &[u8] = b"\0the store takes over";
 
 /// Returns the migration entry. The migrated keys get this revision.
@@ -36,14 +37,15 @@ pub fn read_migration_entry(entry: &[u8]) -> Option<Revision> {
 /// Returns the request in a lab service entry, or `None` for any other entry.
 pub fn lab_request(entry: &[u8]) -> Option<Entry> {
     // This is the encoding of `Request` in released versions.
-    let (op, call) =
-        decode::<(Op, KvCall)>(entry).ok().filter(|_| !crate::replication::is_replica_entry(entry))?;
+    let (op, call) = decode::<(Op, KvCall)>(entry)
+        .ok()
+        .filter(|_| !crate::replication::is_replica_entry(entry))?;
     (!call.is_get()).then_some(Entry::Numbered(op, call))
 }
 
 impl StoreMachine {
-    /// Creates a store from a snapshot of the lab service in its released format: the keys with their values, and the
-    /// last write of each client.
+    /// Creates a store from a snapshot of the lab service in its released format: the keys with
+    /// their values, and the last write of each client.
     ///
     /// # Errors
     /// Returns an error if the snapshot has a different format.

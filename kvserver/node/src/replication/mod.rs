@@ -4,8 +4,9 @@
 //! request ─▶ Replica::execute ─▶ the leader's Raft ─▶ log ─▶ Machine::execute, on every server ─▶ answer
 //! ```
 //!
-//! [`Replica`] is independent of the store and replicates any [`Machine`]. [`StoreMachine`] is the store as a machine;
-//! [`Watcher`] delivers its events, and [`Leases`] expires leases that are not renewed.
+//! [`Replica`] is independent of the store and replicates any [`Machine`]. [`StoreMachine`] is the
+//! store as a machine; [`Watcher`] delivers its events, and [`Leases`] expires leases that are not
+//! renewed.
 
 mod entry;
 mod error;
@@ -28,7 +29,9 @@ pub use log::{Log, LogEntry, Machine};
 pub use migration::{lab_request, migration_entry, read_migration_entry};
 pub(crate) use replica::ConfirmedBy;
 pub use replica::Replica;
-pub use rpc::{NotAccepted, ReplicaEnd, ReplicaRpc, ReplicaRpcRequest, ReplicaRpcResponse, SERVICE};
+pub use rpc::{
+    NotAccepted, ReplicaEnd, ReplicaRpc, ReplicaRpcRequest, ReplicaRpcResponse, SERVICE,
+};
 pub(crate) use sessions::required_access;
 pub use snapshot::{Part, SnapshotParts, is_store_snapshot, load, save};
 pub use store_machine::{Entry, EntryResult, StoreMachine};

@@ -1,14 +1,14 @@
 //! Accepts requests on any server and executes them on all servers, each at most once.
 //!
 //! Invariants:
-//! - A request is answered by the server that accepted it, after that server has executed it, so later reads on that
-//!   server see its effect.
-//! - All servers compute the same response. If a request gets no response, it takes effect at most once, and the client
-//!   is told that the outcome is unknown.
+//! - A request is answered by the server that accepted it, after that server has executed it, so
+//!   later reads on that server see its effect.
+//! - All servers compute the same response. If a request gets no response, it takes effect at most
+//!   once, and the client is told that the outcome is unknown.
 //!
-//! Decision: followers forward log entries, not requests. Reason: the leader only has to maintain the log, and a lost
-//! response does no harm because the entry can be proposed again. Rejected: sessions that store results, which would
-//! hold memory for every client forever.
+//! Decision: followers forward log entries, not requests. Reason: the leader only has to maintain
+//! the log, and a lost response does no harm because the entry can be proposed again. Rejected:
+//! sessions that store results, which would hold memory for every client forever.
 
 mod proposals;
 mod reads;
@@ -38,8 +38,8 @@ use tokio::sync::{Notify, mpsc};
 
 /// The delay between attempts, unless an event triggers the next one sooner.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
-/// The timeout for a response from another server. After a timeout, that server may still have appended the entry to
-/// its log.
+/// The timeout for a response from another server. After a timeout, that server may still have
+/// appended the entry to its log.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A server's replica of a state machine. Clones share the same replica.
@@ -74,8 +74,8 @@ pub struct Shared<M: Machine> {
     space_check: OnceCell<CommandCheck>,
     /// Checks whether a command must stay out of the log for the moment.
     delay_check: OnceCell<CommandCheck>,
-    /// Whether reads are confirmed through log entries. Needed if Raft cannot confirm reads because lab 3A is not
-    /// implemented.
+    /// Whether reads are confirmed through log entries. Needed if Raft cannot confirm reads because
+    /// lab 3A is not implemented.
     confirms_by_entries: Cell<bool>,
     reads: reads::Queue,
     proposals: proposals::Queue,
@@ -101,13 +101,14 @@ struct State<M: Machine> {
 enum Outcome<A> {
     Answer(A),
     Failed(RequestError),
-    /// It was not executed, because the cluster knows of a higher-numbered run of this server, whose clock may have
-    /// been ahead at the time.
+    /// It was not executed, because the cluster knows of a higher-numbered run of this server,
+    /// whose clock may have been ahead at the time.
     Outdated,
 }
 
 impl<A> Outcome<A> {
-    /// It was executed, but this server received its effect through a snapshot, so the response is lost.
+    /// It was executed, but this server received its effect through a snapshot, so the response is
+    /// lost.
     const LOST: Self = Outcome::Failed(RequestError::Unknown);
 }
 
@@ -115,7 +116,8 @@ impl<M: Machine> State<M> {
     fn deliver(&mut self, me: Server, delivery: Delivery) {
         match delivery {
             Delivery::Command { index, term, command } => {
-                let Some((id, execution)) = self.log.execute(LogEntry { index, term, bytes: &command })
+                let Some((id, execution)) =
+                    self.log.execute(LogEntry { index, term, bytes: &command })
                 else {
                     return;
                 };
@@ -123,7 +125,9 @@ impl<M: Machine> State<M> {
                     return;
                 }
                 match execution {
-                    Execution::Executed(answer) => self.complete(id.number, Outcome::Answer(answer)),
+                    Execution::Executed(answer) => {
+                        self.complete(id.number, Outcome::Answer(answer))
+                    }
                     Execution::Duplicate => {}
                     Execution::Outdated => self.start_new_incarnation(me, || Outcome::Outdated),
                 }
@@ -133,24 +137,25 @@ impl<M: Machine> State<M> {
                 self.log.applied = (snap.index, snap.term);
                 let last_start = self.log.executed.last_incarnation(me.0);
                 if last_start > self.incarnation {
-                    // Some requests may have been executed before the server that took the snapshot learned of that
-                    // run.
+                    // Some requests may have been executed before the server that took the snapshot
+                    // learned of that run.
                     return self.start_new_incarnation(me, || Outcome::LOST);
                 }
                 let is_current = last_start == self.incarnation;
-                let is_lost = |number: &u64| is_current && self.log.executed.was_executed(me.0, *number);
+                let is_lost =
+                    |number: &u64| is_current && self.log.executed.was_executed(me.0, *number);
                 let numbers: Vec<u64> = self.waiters.keys().copied().filter(is_lost).collect();
                 numbers.into_iter().for_each(|number| self.complete(number, Outcome::LOST));
             }
         }
     }
 
-    /// Starts a new run, because the other servers know of a higher-numbered run of this server and refuse requests
-    /// from the current one.
+    /// Starts a new run, because the other servers know of a higher-numbered run of this server and
+    /// refuse requests from the current one.
     fn start_new_incarnation(&mut self, me: Server, outcome: impl Fn() -> Outcome<M::Answer>) {
         self.incarnation = self.log.executed.last_incarnation(me.0) + 1 + self.jitter;
-        // The other pending requests' entries will be refused too. Requests that were executed have already been
-        // answered.
+        // The other pending requests' entries will be refused too. Requests that were executed have
+        // already been answered.
         let waiters = std::mem::take(&mut self.waiters);
         waiters.into_values().for_each(|waiter| waiter.finish(outcome()));
     }
@@ -163,7 +168,8 @@ impl<M: Machine> State<M> {
 }
 
 impl<M: Machine> Replica<M> {
-    /// Starts a replica. `start_raft` starts its Raft server, which passes deliveries to the given function.
+    /// Starts a replica. `start_raft` starts its Raft server, which passes deliveries to the given
+    /// function.
     ///
     /// # Errors
     /// Returns any error from `start_raft`.
@@ -177,8 +183,8 @@ impl<M: Machine> Replica<M> {
         let jitter = host.draw(0..=(1 << 20) - 1);
         let state = State {
             log: Log { machine, executed: ExecutedRequests::default(), applied: (0, 0) },
-            // Higher than in all earlier runs, unless the clock was set back. In that case the first request reveals
-            // the conflict.
+            // Higher than in all earlier runs, unless the clock was set back. In that case the
+            // first request reveals the conflict.
             incarnation: ((host.now().as_millis() as u64) << 20) + jitter,
             jitter,
             last_number: 0,
@@ -218,15 +224,15 @@ impl<M: Machine> Replica<M> {
         self.raft.get().expect("Raft is set before the server handles requests")
     }
 
-    /// Sets the function that decides whether this server, as the leader, has disk space for a command. Only the first
-    /// call has an effect.
+    /// Sets the function that decides whether this server, as the leader, has disk space for a
+    /// command. Only the first call has an effect.
     pub fn set_space_check(&self, has_space: impl Fn(&[u8]) -> bool + 'static) {
         // Fails if the function is already set.
         let _ = self.space_check.set(Box::new(has_space));
     }
 
-    /// Sets the function that decides whether this server, as the leader, turns a command away for now. Its sender then
-    /// retries. Only the first call has an effect.
+    /// Sets the function that decides whether this server, as the leader, turns a command away for
+    /// now. Its sender then retries. Only the first call has an effect.
     pub(crate) fn set_delay_check(&self, must_wait: impl Fn(&[u8]) -> bool + 'static) {
         // Fails if the function is already set.
         let _ = self.delay_check.set(Box::new(must_wait));
@@ -237,8 +243,8 @@ impl<M: Machine> Replica<M> {
         self.confirms_by_entries.set(true);
     }
 
-    /// Confirms that this server is the leader. On success, it has executed everything that was committed before this
-    /// call.
+    /// Confirms that this server is the leader. On success, it has executed everything that was
+    /// committed before this call.
     ///
     /// # Errors
     /// Returns an error if the server is not the leader, or if a quorum does not respond.
@@ -254,19 +260,22 @@ impl<M: Machine> Replica<M> {
         self.flush().await
     }
 
-    /// Waits until this leader has executed every entry that it accepted before this call, committed or not.
+    /// Waits until this leader has executed every entry that it accepted before this call,
+    /// committed or not.
     pub(crate) async fn flush(&self) -> Result<(), NotAccepted> {
         let (index, term) =
             self.append(vec![EMPTY_ENTRY.to_vec()]).await.pop().ok_or(NotAccepted::Unknown)??;
-        match select(pin!(self.wait_until_executed(index)), pin!(self.wait_for_term_end(term))).await {
+        match select(pin!(self.wait_until_executed(index)), pin!(self.wait_for_term_end(term)))
+            .await
+        {
             // If the term has not changed, the executed entry is the one proposed above.
             Either::Left(_) if self.raft().get_state() == (term, true) => Ok(()),
             _ => Err(NotAccepted::NotLeader),
         }
     }
 
-    /// Sets the function that decides whether a server runs an earlier release, which would close the connection if it
-    /// received one of the newer calls. Only the first call has an effect.
+    /// Sets the function that decides whether a server runs an earlier release, which would close
+    /// the connection if it received one of the newer calls. Only the first call has an effect.
     pub fn set_version_check(&self, is_older: impl Fn(Server) -> bool + 'static) {
         // Fails if the function is already set.
         let _ = self.version_check.set(Box::new(is_older));
@@ -292,8 +301,8 @@ impl<M: Machine> Replica<M> {
         self.executed.notified()
     }
 
-    /// Executes a command. Gives up when the host's clock reaches `deadline`, or at `accept_by` if no leader has accepted
-    /// the command by then.
+    /// Executes a command. Gives up when the host's clock reaches `deadline`, or at `accept_by` if
+    /// no leader has accepted the command by then.
     ///
     /// # Errors
     /// Returns an error if no leader accepted the command, or the outcome is unknown.
@@ -316,7 +325,11 @@ impl<M: Machine> Replica<M> {
     ///
     /// # Errors
     /// Returns an error if no leader accepted the command, or the outcome is unknown.
-    pub async fn execute(&self, command: &[u8], deadline: Duration) -> Result<M::Answer, RequestError> {
+    pub async fn execute(
+        &self,
+        command: &[u8],
+        deadline: Duration,
+    ) -> Result<M::Answer, RequestError> {
         self.execute_until(command, deadline, deadline).await
     }
 
@@ -355,8 +368,8 @@ impl<M: Machine> Replica<M> {
         }
     }
 
-    /// Returns how far this server has got in the log. The machine never sees Raft's own entries, but a read must wait
-    /// for them too: a membership change decides whose certificates are valid.
+    /// Returns how far this server has got in the log. The machine never sees Raft's own entries,
+    /// but a read must wait for them too: a membership change decides whose certificates are valid.
     fn executed_index(&self) -> Index {
         self.state.borrow().log.applied.0.max(self.raft().state().commit_index)
     }
@@ -385,9 +398,14 @@ impl<M: Machine> ReplicaRpc for Replica<M> {
         self.append(vec![entry]).await.pop().unwrap_or(Err(NotAccepted::Unknown))
     }
 
-    async fn propose_all(self, _: Context, entries: Vec<ByteBuf>) -> Vec<Result<(Index, Term), NotAccepted>> {
+    async fn propose_all(
+        self,
+        _: Context,
+        entries: Vec<ByteBuf>,
+    ) -> Vec<Result<(Index, Term), NotAccepted>> {
         let results = self.append(entries.into_iter().map(ByteBuf::into_vec).collect()).await;
-        // The follower answers its clients when it executes the entries. It needs the results only for retries.
+        // The follower answers its clients when it executes the entries. It needs the results only
+        // for retries.
         if results.iter().all(Result::is_ok) {
             allow_delayed_reply();
         }

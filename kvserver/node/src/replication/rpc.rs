@@ -19,18 +19,21 @@ pub enum NotAccepted {
     NoSpace,
 }
 
-/// The requests that servers send to the leader. The order and encoding of released calls must not change.
+/// The requests that servers send to the leader. The order and encoding of released calls must not
+/// change.
 #[tarpc::service]
 pub trait ReplicaRpc {
-    /// Proposes an entry. Returns its index and term; the entry is committed only if it is executed at this index in
-    /// this term.
+    /// Proposes an entry. Returns its index and term; the entry is committed only if it is executed
+    /// at this index in this term.
     async fn propose(entry: Vec<u8>) -> Result<(Index, Term), NotAccepted>;
-    /// Confirms that the server is the leader. Returns the index of its last executed entry. A server that has executed
-    /// up to this index has seen everything that was committed before the call.
+    /// Confirms that the server is the leader. Returns the index of its last executed entry. A
+    /// server that has executed up to this index has seen everything that was committed before the
+    /// call.
     async fn read() -> Result<Index, NotAccepted>;
     /// Like `propose`, for several entries.
     async fn propose_all(entries: Vec<ByteBuf>) -> Vec<Result<(Index, Term), NotAccepted>>;
-    /// Like `read`. The caller also confirms that it is still in this term, as a reply to a heartbeat would.
+    /// Like `read`. The caller also confirms that it is still in this term, as a reply to a
+    /// heartbeat would.
     async fn read_in_term(term: Term) -> Result<Index, NotAccepted>;
 }
 

@@ -1,7 +1,8 @@
-//! Operations of the unversioned protocol, in which keys and values are text and a key with an empty value does not
-//! exist.
+//! Operations of the unversioned protocol, in which keys and values are text and a key with an
+//! empty value does not exist.
 //!
-//! Invariant: they have the same effects as in earlier versions, so existing logs and clients remain valid.
+//! Invariant: they have the same effects as in earlier versions, so existing logs and clients
+//! remain valid.
 
 use crate::replication::StoreMachine;
 use kv_store::auth::{Access, Caller};
@@ -11,7 +12,8 @@ use raftlab_types::{KvCall, KvOutcome, Op};
 /// The maximum total size of a key and its value after an append.
 const MAX_VALUE_BYTES: usize = 1 << 20;
 
-/// Returns the access that an operation needs. The outcomes of an append and a compare-and-swap depend on the value.
+/// Returns the access that an operation needs. The outcomes of an append and a compare-and-swap
+/// depend on the value.
 pub(crate) fn required_access(call: &KvCall) -> Access {
     match call {
         KvCall::Get { .. } => Access::Read,
@@ -28,7 +30,12 @@ impl StoreMachine {
     }
 
     /// Executes an operation unless it is a duplicate.
-    pub(crate) fn execute_deduplicated(&mut self, caller: &Caller, op: Op, call: &KvCall) -> KvOutcome {
+    pub(crate) fn execute_deduplicated(
+        &mut self,
+        caller: &Caller,
+        op: Op,
+        call: &KvCall,
+    ) -> KvOutcome {
         let auth = self.store.auth();
         if auth.enabled && self.store.authorize(caller, Requirement::Login).is_err() {
             // An earlier attempt may have been executed while the login was still valid.
@@ -36,10 +43,12 @@ impl StoreMachine {
         }
         let user = caller.name().filter(|_| auth.enabled);
         // The first attempt may have been executed before authentication was enabled.
-        let tables = user.and_then(|user| self.user_sessions.get(user)).into_iter().chain([&self.sessions]);
+        let tables =
+            user.and_then(|user| self.user_sessions.get(user)).into_iter().chain([&self.sessions]);
         match tables.filter_map(|table| table.0.get(&op.client_id)).max_by_key(|(last, _)| *last) {
             Some((last, outcome)) if *last == op.op_id => return outcome.clone(),
-            // A late retry. The client has moved on to its next operation and is no longer waiting for a response.
+            // A late retry. The client has moved on to its next operation and is no longer waiting
+            // for a response.
             Some((last, _)) if *last > op.op_id => return KvOutcome::Unknown {},
             _ => {}
         }
@@ -52,7 +61,8 @@ impl StoreMachine {
         outcome
     }
 
-    /// Returns to a single table of sessions if authentication has been disabled, because retries are anonymous then.
+    /// Returns to a single table of sessions if authentication has been disabled, because retries
+    /// are anonymous then.
     pub(crate) fn merge_sessions(&mut self) {
         if self.store.auth().enabled {
             return;
@@ -83,7 +93,8 @@ impl StoreMachine {
             KvCall::Get { .. } => return KvOutcome::Value { value: self.text(call.key()) },
             KvCall::Put { value, .. } => (value.into(), KvOutcome::Done {}),
             KvCall::Append { value, .. }
-                if key.len() + current.len() + value.len() > MAX_VALUE_BYTES && !current.is_empty() =>
+                if key.len() + current.len() + value.len() > MAX_VALUE_BYTES
+                    && !current.is_empty() =>
             {
                 return KvOutcome::Swapped { swapped: false };
             }

@@ -1,7 +1,8 @@
 //! Snapshots of the whole store as a stream of parts, written while commands continue to execute.
 //!
-//! The server thread only collects references to keys and values, and another thread encodes and writes them. A
-//! snapshot therefore needs memory for only a few parts, regardless of the store's size.
+//! The server thread only collects references to keys and values, and another thread encodes and
+//! writes them. A snapshot therefore needs memory for only a few parts, regardless of the store's
+//! size.
 
 use crate::replication::store_machine::{Entry, EntryResult, Sessions};
 use crate::replication::{ExecutedRequests, Log, LogEntry, Machine, StoreMachine, lab_request};
@@ -16,8 +17,8 @@ use std::io::{self, Read, Write};
 /// The approximate size of the keys and values in one part.
 const PART_BYTES: usize = 1 << 18;
 
-/// The magic bytes that start a snapshot. Snapshots of the earlier service start with a postcard-encoded number, which
-/// can never be these bytes.
+/// The magic bytes that start a snapshot. Snapshots of the earlier service start with a
+/// postcard-encoded number, which can never be these bytes.
 const MAGIC: &[u8; 16] = b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\xffstore\n";
 
 /// Whether a snapshot with these first bytes contains a store.
@@ -28,7 +29,8 @@ pub fn is_store_snapshot(first_bytes: &[u8]) -> bool {
 /// A part of a snapshot. It may be empty.
 pub struct Part(Option<Content>);
 
-/// Invariant: the encoding never changes, because it is persisted in files. New variants are added at the end.
+/// Invariant: the encoding never changes, because it is persisted in files. New variants are added
+/// at the end.
 #[derive(Serialize, Deserialize)]
 enum Content {
     /// The metadata; the first part.
@@ -54,10 +56,15 @@ impl SnapshotParts {
         let StoreMachine { store, sessions, user_sessions, .. } = log.machine.as_mut();
         let snapshot = store.snapshot();
         let first = Content::Head(log.executed.clone(), sessions.clone(), snapshot.head.clone());
-        SnapshotParts { first_part: Some(Part(Some(first))), user_sessions: user_sessions.clone(), snapshot }
+        SnapshotParts {
+            first_part: Some(Part(Some(first))),
+            user_sessions: user_sessions.clone(),
+            snapshot,
+        }
     }
 
-    /// Leaves out the key that signs tokens, so that whoever has a backup cannot log in to the running cluster.
+    /// Leaves out the key that signs tokens, so that whoever has a backup cannot log in to the
+    /// running cluster.
     pub fn without_token_key(mut self) -> SnapshotParts {
         if let Some(auth) = &mut self.snapshot.auth {
             auth.token_key = Secret::default();
@@ -68,17 +75,22 @@ impl SnapshotParts {
     /// Returns the next part, or `None` at the end.
     ///
     /// # Errors
-    /// Returns an error if the store has been replaced by another server's snapshot, in which case this snapshot cannot
-    /// be completed.
+    /// Returns an error if the store has been replaced by another server's snapshot, in which case
+    /// this snapshot cannot be completed.
     pub fn next(&mut self, machine: &StoreMachine) -> io::Result<Option<Part>> {
         if let Some(first) = self.first_part.take() {
             return Ok(Some(first));
         }
         if !self.snapshot.metadata.is_empty() {
-            return Ok(Some(Part(Some(Content::Metadata(std::mem::take(&mut self.snapshot.metadata))))));
+            return Ok(Some(Part(Some(Content::Metadata(std::mem::take(
+                &mut self.snapshot.metadata,
+            ))))));
         }
         if let Some(auth) = self.snapshot.auth.take() {
-            return Ok(Some(Part(Some(Content::Auth(auth, std::mem::take(&mut self.user_sessions))))));
+            return Ok(Some(Part(Some(Content::Auth(
+                auth,
+                std::mem::take(&mut self.user_sessions),
+            )))));
         }
         match self.snapshot.next(&machine.store, PART_BYTES) {
             Next::Part(keys) => Ok(Some(Part(Some(Content::Keys(keys))))),
@@ -166,8 +178,12 @@ pub fn load(mut reader: impl Read) -> io::Result<Log<StoreMachine>> {
             Content::Head(..) => {}
         }
     }
-    let machine =
-        StoreMachine { store: builder.finish(), sessions, user_sessions, ..StoreMachine::default() };
+    let machine = StoreMachine {
+        store: builder.finish(),
+        sessions,
+        user_sessions,
+        ..StoreMachine::default()
+    };
     Ok(Log { machine, executed, applied: (0, 0) })
 }
 

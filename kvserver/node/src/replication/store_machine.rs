@@ -11,13 +11,14 @@ use tokio::sync::oneshot;
 
 /// A log entry for the store.
 ///
-/// Invariant: the encoding never changes, because it is persisted in logs. New variants are added at the end.
+/// Invariant: the encoding never changes, because it is persisted in logs. New variants are added
+/// at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Entry {
     /// A client's command.
     Command(Command),
-    /// A lease has expired. Valid only if the leader of the entry's term proposed it, because a new leader resets the
-    /// time to live of all leases.
+    /// A lease has expired. Valid only if the leader of the entry's term proposed it, because a new
+    /// leader resets the time to live of all leases.
     Expiry {
         /// The expired lease.
         lease: LeaseId,
@@ -26,7 +27,8 @@ pub enum Entry {
     },
     /// An operation of the unversioned protocol.
     Call(KvCall),
-    /// Like `Call`, but from a client that numbers its operations and may retry them on another server.
+    /// Like `Call`, but from a client that numbers its operations and may retry them on another
+    /// server.
     Numbered(Op, KvCall),
     /// A request of this caller. Any other request is anonymous.
     As(Caller, Box<Entry>),
@@ -48,7 +50,8 @@ impl Entry {
         }
     }
 
-    /// Whether the entry frees space or needs none: it deletes keys, compacts revisions or ends a lease.
+    /// Whether the entry frees space or needs none: it deletes keys, compacts revisions or ends a
+    /// lease.
     pub fn frees_space(&self) -> bool {
         match self {
             Entry::Command(Command::Do(operation) | Command::DoOverlapping(operation)) => {
@@ -68,8 +71,8 @@ impl Entry {
     /// Decodes the command of a log entry.
     ///
     /// # Panics
-    /// Panics if the command is invalid. This cannot happen, because servers only propose entries that all members can
-    /// decode.
+    /// Panics if the command is invalid. This cannot happen, because servers only propose entries
+    /// that all members can decode.
     pub fn decode(command: &[u8]) -> Entry {
         decode(command).expect("all members can decode the proposed entries")
     }
@@ -95,8 +98,8 @@ pub struct StoreMachine {
     pub store: Store,
     /// The sessions of clients that use the unversioned protocol.
     pub(crate) sessions: Sessions,
-    /// The sessions of each user while authentication is enabled. Clients choose their own IDs, so with a single table
-    /// one user could make another's write look like a duplicate.
+    /// The sessions of each user while authentication is enabled. Clients choose their own IDs, so
+    /// with a single table one user could make another's write look like a duplicate.
     pub(crate) user_sessions: BTreeMap<String, Sessions>,
     /// The watchers that have received all events and are waiting for the next one.
     pub(crate) watchers: Waiters<oneshot::Sender<Revision>>,
@@ -105,7 +108,8 @@ pub struct StoreMachine {
 }
 
 impl StoreMachine {
-    /// Replaces the machine with one restored from a snapshot. Watchers then read the events that they missed.
+    /// Replaces the machine with one restored from a snapshot. Watchers then read the events that
+    /// they missed.
     pub fn replace_with(&mut self, restored: StoreMachine) {
         *self = restored;
     }
@@ -115,14 +119,17 @@ impl StoreMachine {
         self.execute_as(&Caller::Anonymous, term, entry)
     }
 
-    /// Checks the permissions here, in the order of the log, so that no write follows the revocation of its permission.
+    /// Checks the permissions here, in the order of the log, so that no write follows the
+    /// revocation of its permission.
     fn execute_as(&mut self, caller: &Caller, term: Term, entry: Entry) -> EntryResult {
         match entry {
             Entry::As(caller, request) => self.execute_as(&caller, term, *request),
             Entry::Command(command) => {
                 let authorization = self.store.authorize(caller, Requirement::Command(&command));
                 EntryResult::Store(
-                    authorization.map_err(CommandError::from).and_then(|()| self.execute_command(&command)),
+                    authorization
+                        .map_err(CommandError::from)
+                        .and_then(|()| self.execute_command(&command)),
                 )
             }
             Entry::Expiry { lease, term: timer_term } if timer_term == term => {
@@ -130,20 +137,24 @@ impl StoreMachine {
             }
             Entry::Expiry { .. } => EntryResult::Store(Err(CommandError::NoLease)),
             Entry::Call(call) => EntryResult::Call(self.execute_call(caller, &call)),
-            Entry::Numbered(op, call) => EntryResult::Call(self.execute_deduplicated(caller, op, &call)),
+            Entry::Numbered(op, call) => {
+                EntryResult::Call(self.execute_deduplicated(caller, op, &call))
+            }
         }
     }
 
     pub(crate) fn execute_command(&mut self, command: &Command) -> Result<Answer, CommandError> {
         let before = self.store.revision();
         let answer = self.store.execute(command)?;
-        if let Command::Grant { lease, .. } | Command::GrantNegative { lease, .. } | Command::Revoke(lease) =
-            command
+        if let Command::Grant { lease, .. }
+        | Command::GrantNegative { lease, .. }
+        | Command::Revoke(lease) = command
         {
             self.changed_leases.push(*lease);
         }
         if let Command::Auth(_) = command {
-            // Every watcher checks its permission again. Sending fails if the watcher no longer exists.
+            // Every watcher checks its permission again. Sending fails if the watcher no longer
+            // exists.
             self.watchers.take_all().for_each(|watcher| _ = watcher.send(answer.revision + 1));
             self.merge_sessions();
         }

@@ -1,7 +1,8 @@
 //! Delivers the events for a key range in order, without gaps or duplicates.
 //!
-//! A watcher has no buffer: it reads the store's history from its current position, so a slow watcher uses no memory
-//! and blocks nothing. If the history that it needs has been compacted, it gets an error.
+//! A watcher has no buffer: it reads the store's history from its current position, so a slow
+//! watcher uses no memory and blocks nothing. If the history that it needs has been compacted, it
+//! gets an error.
 
 use crate::replication::{Machine, Replica, StoreMachine};
 use kv_store::auth::{Access, Caller};
@@ -33,8 +34,8 @@ impl Watcher {
         Watcher { caller, ..self }
     }
 
-    /// Returns the revision to resume from: all earlier events have been delivered. It also advances when other keys
-    /// change, so that a watcher does not fall behind compaction.
+    /// Returns the revision to resume from: all earlier events have been delivered. It also
+    /// advances when other keys change, so that a watcher does not fall behind compaction.
     pub fn next_revision<M>(&mut self, replica: &Replica<M>) -> Revision
     where
         M: Machine + AsMut<StoreMachine>,
@@ -56,15 +57,16 @@ impl Watcher {
     /// Waits for the next events. Events of one revision are always returned together.
     ///
     /// # Errors
-    /// Returns an error if some of the events have been compacted, or as soon as the caller may not read the keys.
+    /// Returns an error if some of the events have been compacted, or as soon as the caller may not
+    /// read the keys.
     pub async fn events<M>(&mut self, replica: &Replica<M>) -> Result<Vec<Event>, CommandError>
     where
         M: Machine + AsMut<StoreMachine>,
     {
         loop {
             if let Some(notification) = &mut self.notification {
-                // None of these keys changed before the revision in the notification. The channel closes without a
-                // notification when the whole store is replaced.
+                // None of these keys changed before the revision in the notification. The channel
+                // closes without a notification when the whole store is replaced.
                 self.next_revision = notification
                     .await
                     .map_or(self.next_revision, |revision| revision.max(self.next_revision));

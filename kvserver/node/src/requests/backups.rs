@@ -13,7 +13,8 @@ use tokio::time::Instant;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The maximum size of a part in bytes.
 const MAX_PART_BYTES: usize = 1 << 20;
-/// The maximum number of backups in progress. Each prevents the store from freeing compacted revisions.
+/// The maximum number of backups in progress. Each prevents the store from freeing compacted
+/// revisions.
 const MAX_BACKUPS: usize = 4;
 
 struct Backup {
@@ -21,7 +22,8 @@ struct Backup {
     revision: Revision,
     /// The number of parts sent.
     parts_sent: u64,
-    /// Encoded data that has not been sent yet. A key with a long history can exceed the size of a part.
+    /// Encoded data that has not been sent yet. A key with a long history can exceed the size of a
+    /// part.
     unsent_bytes: Vec<u8>,
     last_request: Instant,
 }
@@ -42,7 +44,13 @@ impl Backups {
         let revision = store.with_store(kv_store::Store::revision);
         backups.insert(
             id,
-            Backup { parts, revision, parts_sent: 0, unsent_bytes: Vec::new(), last_request: Instant::now() },
+            Backup {
+                parts,
+                revision,
+                parts_sent: 0,
+                unsent_bytes: Vec::new(),
+                last_request: Instant::now(),
+            },
         );
         Ok(())
     }
@@ -52,8 +60,8 @@ impl Backups {
         self.0.borrow_mut().retain(|_, backup| backup.last_request.elapsed() < IDLE_TIMEOUT);
     }
 
-    /// Returns the next part, given that the client has `parts_received` parts, or `None` at the end. If a response was
-    /// lost, the backup cannot be resumed.
+    /// Returns the next part, given that the client has `parts_received` parts, or `None` at the
+    /// end. If a response was lost, the backup cannot be resumed.
     pub(crate) fn next(
         &self,
         store: &StoreServer,
@@ -61,8 +69,9 @@ impl Backups {
         parts_received: u64,
     ) -> Result<Option<BackupPart>, NodeError> {
         let mut backups = self.0.borrow_mut();
-        let resume_error =
-            || NodeError::Invalid("this server cannot resume the backup; start a new one".to_owned());
+        let resume_error = || {
+            NodeError::Invalid("this server cannot resume the backup; start a new one".to_owned())
+        };
         let backup = backups
             .get_mut(&id)
             .filter(|backup| backup.parts_sent == parts_received)

@@ -1,7 +1,7 @@
 //! Determines which commands all members of the cluster can decode.
 //!
-//! Invariant: a command introduced in this version is appended to the log only when no member runs an earlier version,
-//! which would halt on that entry.
+//! Invariant: a command introduced in this version is appended to the log only when no member runs
+//! an earlier version, which would halt on that entry.
 
 use crate::peers::connections::RESPONSE_TIMEOUT;
 use crate::requests::router::Router;
@@ -22,24 +22,28 @@ impl Router {
             return Ok(());
         }
         let known = &self.known_commands;
-        let is_supported =
-            |server: &Server| known.borrow().get(server).is_some_and(|kinds| *kinds >= required_kinds);
+        let is_supported = |server: &Server| {
+            known.borrow().get(server).is_some_and(|kinds| *kinds >= required_kinds)
+        };
         let members = self.engine.raft().members().all();
         let others = || members.iter().copied().filter(|member| *member != self.peers.me);
         join_all(others().filter(|member| !is_supported(member)).map(async |member| {
             let Ok(peer) = self.peers.get(member) else { return };
-            if let Ok(Ok(kinds)) = timeout(RESPONSE_TIMEOUT, peer.node.known_commands(context())).await {
+            if let Ok(Ok(kinds)) =
+                timeout(RESPONSE_TIMEOUT, peer.node.known_commands(context())).await
+            {
                 known.borrow_mut().insert(member, kinds);
             }
         }))
         .await;
-        let unconfirmed_members: Vec<Server> = others().filter(|member| !is_supported(member)).collect();
+        let unconfirmed_members: Vec<Server> =
+            others().filter(|member| !is_supported(member)).collect();
         if unconfirmed_members.is_empty() {
             return Ok(());
         }
         Err(NodeError::Invalid(format!(
-            "this request requires all servers to run this version. Start or upgrade the servers that are \
-             unresponsive or running an earlier version ({}), then retry",
+            "this request requires all servers to run this version. Start or upgrade the servers \
+             that are unresponsive or running an earlier version ({}), then retry",
             format_servers(&unconfirmed_members)
         )))
     }

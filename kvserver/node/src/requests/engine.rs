@@ -1,7 +1,8 @@
-//! The entry point for key/value requests: refuses writes while the disk is nearly full, passes the rest to the service
-//! that this server runs, and records their metrics.
+//! The entry point for key/value requests: refuses writes while the disk is nearly full, passes the
+//! rest to the service that this server runs, and records their metrics.
 //!
-//! A cluster keeps its initial service until it [migrates to the store](crate::membership::migration).
+//! A cluster keeps its initial service until it [migrates to the
+//! store](crate::membership::migration).
 
 use crate::replication::RequestError;
 use crate::requests::store_server::StoreServer;
@@ -89,16 +90,20 @@ impl Engine {
         }
     }
 
-    /// Whether the leader's disk has no space for the request. Deletions are accepted, because they free space.
+    /// Whether the leader's disk has no space for the request. Deletions are accepted, because they
+    /// free space.
     fn lacks_space(&self, request: &Request) -> bool {
         let needs_space = !matches!(request.call, KvCall::Get { .. } | KvCall::Delete { .. });
-        let is_space_low =
-            if self.meter.is_leader.get() { self.wal.space().low } else { self.meter.leader_disk_full.get() };
+        let is_space_low = if self.meter.is_leader.get() {
+            self.wal.space().low
+        } else {
+            self.meter.leader_disk_full.get()
+        };
         needs_space && is_space_low
     }
 
-    /// Executes a store operation and records its metrics. Returns `None` if too many operations are in progress or the
-    /// leader's disk is full.
+    /// Executes a store operation and records its metrics. Returns `None` if too many operations
+    /// are in progress or the leader's disk is full.
     pub(crate) async fn run_metered(
         &self,
         request: &Request,

@@ -1,4 +1,5 @@
-//! Connects the lab service's state machine to the server's metrics, snapshot files and size limits.
+//! Connects the lab service's state machine to the server's metrics, snapshot files and size
+//! limits.
 
 use crate::storage::disk_machine::{DiskMachine, NextSnapshot};
 use crate::storage::meter::Meter;
@@ -45,11 +46,16 @@ pub(crate) fn is_too_long(call: &KvCall, outcome: &KvOutcome) -> bool {
     matches!((call, outcome), (KvCall::Append { .. }, KvOutcome::Swapped { swapped: false }))
 }
 
-/// If an append would make a value too large for a request, returns a failing compare-and-swap to execute instead. That
-/// way all servers behave the same, and the state machine remembers the result for retries.
+/// If an append would make a value too large for a request, returns a failing compare-and-swap to
+/// execute instead. That way all servers behave the same, and the state machine remembers the
+/// result for retries.
 fn replace_oversized_append(machine: &Machine, request: &Request) -> Option<KvCall> {
     let KvCall::Append { key, value } = &request.call else { return None };
     let current = machine.keys().get(key)?;
     let is_oversized = key.len() + current.len() + value.len() > MAX_OPERATION_BYTES;
-    is_oversized.then(|| KvCall::Cas { key: key.clone(), from: format!("{current}?"), to: String::new() })
+    is_oversized.then(|| KvCall::Cas {
+        key: key.clone(),
+        from: format!("{current}?"),
+        to: String::new(),
+    })
 }

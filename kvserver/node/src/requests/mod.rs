@@ -1,4 +1,5 @@
-//! The path of a request, from `engine` to the store or the lab service, and the snapshots of their state.
+//! The path of a request, from `engine` to the store or the lab service, and the snapshots of their
+//! state.
 
 pub(crate) mod backups;
 mod capabilities;

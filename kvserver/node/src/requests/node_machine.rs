@@ -59,7 +59,11 @@ impl Machine for NodeMachine {
         }
         if self.recorder.is_enabled() {
             let LogEntry { index, bytes, .. } = entry;
-            self.recorder.record(Event::StoreExecuted { index, operation: xxh3_64(bytes) }, None, None);
+            self.recorder.record(
+                Event::StoreExecuted { index, operation: xxh3_64(bytes) },
+                None,
+                None,
+            );
         }
     }
 
@@ -82,8 +86,8 @@ impl Machine for NodeMachine {
 }
 
 impl NodeMachine {
-    /// Determines the service to which an entry belongs. At the migration entry, the store replaces the lab service and
-    /// converts its data.
+    /// Determines the service to which an entry belongs. At the migration entry, the store replaces
+    /// the lab service and converts its data.
     fn migrate(&mut self, entry: &[u8]) {
         match &mut self.epoch {
             Epoch::New if is_replica_entry(entry) => self.epoch = Epoch::Store,
@@ -109,27 +113,41 @@ impl NodeMachine {
         }
     }
 
-    fn execute_entry(&mut self, LogEntry { index, term, bytes }: LogEntry<'_>, entry: Entry) -> EntryResult {
+    fn execute_entry(
+        &mut self,
+        LogEntry { index, term, bytes }: LogEntry<'_>,
+        entry: Entry,
+    ) -> EntryResult {
         let started_at = Instant::now();
         let kind = match entry.request() {
             Entry::Call(call) | Entry::Numbered(_, call) => Kind::from_call(call),
             Entry::Command(_) | Entry::Expiry { .. } | Entry::As(..) => Kind::Store,
         };
         let traced_request = match entry.request() {
-            Entry::Numbered(op, call) if self.recorder.is_enabled() => Some((*op, Box::new(call.clone()))),
+            Entry::Numbered(op, call) if self.recorder.is_enabled() => {
+                Some((*op, Box::new(call.clone())))
+            }
             _ => None,
         };
         let answer = self.store.execute_entry(term, entry);
         self.publish_auth();
         if self.recorder.is_enabled() {
             let operation_hash = xxh3_64(bytes);
-            // The judge does not model permissions. It can skip a denied request, which has no effect.
+            // The judge does not model permissions. It can skip a denied request, which has no
+            // effect.
             let is_denied = self.store.store.auth().enabled
-                && matches!(answer, EntryResult::Call(KvOutcome::Failed {} | KvOutcome::Unknown {}));
+                && matches!(
+                    answer,
+                    EntryResult::Call(KvOutcome::Failed {} | KvOutcome::Unknown {})
+                );
             let event = match (traced_request, &answer) {
-                (Some((op, call)), EntryResult::Call(outcome)) if !is_denied => {
-                    Event::Executed { index, operation: operation_hash, op, call, outcome: outcome.clone() }
-                }
+                (Some((op, call)), EntryResult::Call(outcome)) if !is_denied => Event::Executed {
+                    index,
+                    operation: operation_hash,
+                    op,
+                    call,
+                    outcome: outcome.clone(),
+                },
                 _ => Event::StoreExecuted { index, operation: operation_hash },
             };
             self.recorder.record(event, None, None);

@@ -11,7 +11,8 @@ use kvclient::protocol::KvCall;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// The maximum time that a watch request waits for a response. Connection timeouts are longer than this.
+/// The maximum time that a watch request waits for a response. Connection timeouts are longer than
+/// this.
 const MAX_WATCH_TIME: Duration = Duration::from_secs(5);
 
 impl Router {
@@ -32,7 +33,11 @@ impl Router {
         }
     }
 
-    pub(crate) async fn execute_as(&self, caller: &Caller, command: Command) -> StoreResult<Answer> {
+    pub(crate) async fn execute_as(
+        &self,
+        caller: &Caller,
+        command: Command,
+    ) -> StoreResult<Answer> {
         if command.needs() > Command::KINDS_IN_FIRST_VERSION {
             Box::pin(self.check_supported(&command)).await?;
         }
@@ -87,8 +92,8 @@ impl Router {
     }
 }
 
-/// Omits the previous key/value pairs if the events would exceed the message size limit. A single deletion may have
-/// removed thousands of large values.
+/// Omits the previous key/value pairs if the events would exceed the message size limit. A single
+/// deletion may have removed thousands of large values.
 fn omit_previous_if_too_large(mut events: Vec<Event>) -> Vec<Event> {
     const MAX_BYTES: usize = 8 << 20;
     if events.iter().map(Event::value_bytes).sum::<usize>() > MAX_BYTES {

@@ -1,7 +1,7 @@
 //! Operations from programs that have no session. This server acts as the client on their behalf.
 //!
-//! Invariant: each client ID has at most one operation in progress, and its operation numbers increase even if the ID
-//! changes owner, so no operation is mistaken for a retry of another.
+//! Invariant: each client ID has at most one operation in progress, and its operation numbers
+//! increase even if the ID changes owner, so no operation is mistaken for a retry of another.
 
 use crate::requests::engine::{Backend, Engine};
 use crate::requests::lab_hooks::{VALUE_TOO_LONG_MESSAGE, is_too_long};
@@ -26,10 +26,10 @@ const LOCAL_EXECUTION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The client IDs that a server assigns.
 ///
-/// The state machine remembers client IDs forever, including those assigned before a server lost its disk, so the
-/// server cannot rely on a counter on disk. Instead, client IDs start at a random position, and operation numbers are
-/// derived from the time. No client completes a million operations per millisecond, so a later owner of an ID always
-/// has higher numbers.
+/// The state machine remembers client IDs forever, including those assigned before a server lost
+/// its disk, so the server cannot rely on a counter on disk. Instead, client IDs start at a random
+/// position, and operation numbers are derived from the time. No client completes a million
+/// operations per millisecond, so a later owner of an ID always has higher numbers.
 pub(crate) struct ClientIds {
     /// The IDs for clients.
     clients: RangeInclusive<u32>,
@@ -48,8 +48,9 @@ pub(crate) struct ClientIds {
 impl ClientIds {
     pub(crate) fn new(server: Server, host: &dyn Host) -> ClientIds {
         let [clients, server] = client_ids(server.0);
-        let random_position =
-            |ids: &RangeInclusive<u32>| Cell::new(host.draw(0..=u64::from(ids.end() - ids.start())) as u32);
+        let random_position = |ids: &RangeInclusive<u32>| {
+            Cell::new(host.draw(0..=u64::from(ids.end() - ids.start())) as u32)
+        };
         ClientIds {
             next_client_position: random_position(&clients),
             next_id_position: random_position(&server),
@@ -60,8 +61,8 @@ impl ClientIds {
         }
     }
 
-    /// Assigns an ID to a client, either recycled or new. After eight million assignments, IDs wrap around; an ID's
-    /// previous owner is then told that the outcome of its operation is unknown.
+    /// Assigns an ID to a client, either recycled or new. After eight million assignments, IDs wrap
+    /// around; an ID's previous owner is then told that the outcome of its operation is unknown.
     pub(crate) fn lease(&self) -> ClientIdLease {
         let returned = self.returned_ids.borrow_mut().pop_first();
         let (client_id, last) =
@@ -70,8 +71,8 @@ impl ClientIds {
         ClientIdLease { client_id, last_op: initial_op_number().max(last) }
     }
 
-    /// Reclaims the ID of a client that has finished and knows the outcome of its last operation. Any requests still in
-    /// flight have no effect, so the ID can be assigned again.
+    /// Reclaims the ID of a client that has finished and knows the outcome of its last operation.
+    /// Any requests still in flight have no effect, so the ID can be assigned again.
     pub(crate) fn reclaim(&self, ClientIdLease { client_id, last_op }: ClientIdLease) {
         // A higher number would leave the next owner too few operation numbers.
         if self.clients.contains(&client_id) && last_op < u64::MAX / 2 {
@@ -81,7 +82,8 @@ impl ClientIds {
 
     fn take_local_id(&self) -> (u32, u64) {
         let idle_id = self.idle_ids.borrow_mut().pop();
-        idle_id.unwrap_or_else(|| (next_id(&self.server, &self.next_id_position), initial_op_number()))
+        idle_id
+            .unwrap_or_else(|| (next_id(&self.server, &self.next_id_position), initial_op_number()))
     }
 }
 
@@ -93,7 +95,8 @@ fn next_id(ids: &RangeInclusive<u32>, counter: &Cell<u32>) -> u32 {
     ids.start() + position
 }
 
-/// Returns the milliseconds since the Unix epoch, scaled to allow a million operations per millisecond.
+/// Returns the milliseconds since the Unix epoch, scaled to allow a million operations per
+/// millisecond.
 fn initial_op_number() -> u64 {
     let since_epoch = labrpc::system::unix_time();
     (since_epoch.as_millis() as u64) << 20
@@ -131,8 +134,8 @@ pub(crate) async fn operate(
     }
     let index = match executed {
         Some(executed) => {
-            // This ensures that a subsequent read from this server sees the write. It usually takes only one round
-            // trip.
+            // This ensures that a subsequent read from this server sees the write. It usually takes
+            // only one round trip.
             let _ = timeout(LOCAL_EXECUTION_TIMEOUT, executed).await;
             engine.applied_index()
         }
@@ -151,8 +154,9 @@ async fn operate_store(
 ) -> Result<OperationResult, NodeError> {
     let request = Request { op: Op { client_id: 0, op_id: 0 }, call };
     request.check_size().map_err(|error| NodeError::TooLarge(error.to_string()))?;
-    let Some(result) =
-        engine.run_metered(&request, store.operate(caller, request.call.clone(), OPERATION_TIMEOUT)).await
+    let Some(result) = engine
+        .run_metered(&request, store.operate(caller, request.call.clone(), OPERATION_TIMEOUT))
+        .await
     else {
         return Err(store.rejection_error());
     };
@@ -163,8 +167,8 @@ async fn operate_store(
     Ok(OperationResult { outcome, index: engine.applied_index() })
 }
 
-/// Retries until the outcome is known or the timeout expires. All attempts have the same operation ID, so the operation
-/// is executed at most once.
+/// Retries until the outcome is known or the timeout expires. All attempts have the same operation
+/// ID, so the operation is executed at most once.
 async fn request_with_retries(
     engine: &Engine,
     host: &Rc<dyn Host>,
@@ -197,8 +201,8 @@ mod tests {
     use kvserver::Machine;
     use labrpc::real::{HostOptions, RealHost};
 
-    /// Returns the IDs for a new run of server 3. The random starting position is the same every time, which is
-    /// unlikely in practice but possible.
+    /// Returns the IDs for a new run of server 3. The random starting position is the same every
+    /// time, which is unlikely in practice but possible.
     fn new_client_ids() -> ClientIds {
         let options = HostOptions { seed: Some(1), ..HostOptions::default() };
         let host = RealHost::without_disk(Server(3).into(), 1, options, false)
@@ -250,8 +254,8 @@ mod tests {
         assert_eq!(put(&mut machine, second.client_id, second.last_op, "2").as_deref(), Some("2"));
         // A late retry by the ID's previous owner.
         assert_eq!(put(&mut machine, first.client_id, future_op, "1").as_deref(), Some("2"));
-        // Clients are never assigned another server's IDs, IDs for this server's own use, or IDs whose operation
-        // numbers are exhausted.
+        // Clients are never assigned another server's IDs, IDs for this server's own use, or IDs
+        // whose operation numbers are exhausted.
         let foreign_ids = [ids.take_local_id().0, *client_ids(4)[0].start()]
             .map(|client_id| ClientIdLease { client_id, last_op: 1 });
         let last = ClientIdLease { last_op: u64::MAX, ..second };

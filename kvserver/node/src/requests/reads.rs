@@ -23,8 +23,8 @@ enum ReadTarget {
 }
 
 impl Router {
-    /// Returns an upper bound on the staleness of this leader's state, in milliseconds: the time since it last heard
-    /// from a majority.
+    /// Returns an upper bound on the staleness of this leader's state, in milliseconds: the time
+    /// since it last heard from a majority.
     fn leader_staleness_ms(&self) -> u64 {
         let Router { host, engine, .. } = self;
         let members = engine.raft().members();
@@ -37,7 +37,9 @@ impl Router {
         let mut quorum_time = now;
         let mut earlier_contacts = contacts.into_iter();
         while !members.is_quorum(&quorum) {
-            let Some((time, server)) = earlier_contacts.next() else { return now.as_millis() as u64 };
+            let Some((time, server)) = earlier_contacts.next() else {
+                return now.as_millis() as u64;
+            };
             quorum_time = time;
             quorum.insert(server);
         }
@@ -93,21 +95,25 @@ impl Router {
         }
     }
 
-    /// Returns the on-disk data if this may be the last surviving server. In that case, the tail of the log exists only
-    /// on disk.
+    /// Returns the on-disk data if this may be the last surviving server. In that case, the tail of
+    /// the log exists only on disk.
     pub(crate) async fn disk_fallback(
         &self,
         consistency: Consistency,
     ) -> Result<Option<Rc<(DiskMachine, Index)>>, NodeError> {
         let Router { engine, disk_copy, .. } = self;
         let raft = engine.raft();
-        if consistency != Consistency::Stale || raft.state().leader_id.is_some() || raft.has_joined() {
+        if consistency != Consistency::Stale
+            || raft.state().leader_id.is_some()
+            || raft.has_joined()
+        {
             return Ok(None);
         }
         let disk_state = Box::pin(disk_copy.get(&engine.wal)).await;
-        let disk_state =
-            disk_state.map_err(|error| NodeError::Invalid(format!("cannot read the disk: {error}")))?;
-        // The caller was authorized by the users in memory, so that is all it may see if the disk has others.
+        let disk_state = disk_state
+            .map_err(|error| NodeError::Invalid(format!("cannot read the disk: {error}")))?;
+        // The caller was authorized by the users in memory, so that is all it may see if the disk
+        // has others.
         let has_other_users = match (&disk_state.0, &engine.backend) {
             (DiskMachine::Store(log), Backend::Store(store)) => {
                 let disk_version = log.machine.store.auth().version();
@@ -123,8 +129,9 @@ impl Router {
         let Router { host, engine, .. } = self;
         let raft = engine.raft();
         let leader = raft.state().leader_id;
-        let local_target =
-            |age_ms| ReadTarget::Local(ReadInfo { consistency, index: self.engine.applied_index(), age_ms });
+        let local_target = |age_ms| {
+            ReadTarget::Local(ReadInfo { consistency, index: self.engine.applied_index(), age_ms })
+        };
         if consistency == Consistency::Stale {
             let age = match leader {
                 Some(leader) if leader == self.peers.me => Some(self.leader_staleness_ms()),
@@ -136,20 +143,25 @@ impl Router {
             Some(leader) if leader != self.peers.me => match &engine.backend {
                 // The server fetches only the leader's read index, and serves the read itself.
                 Backend::Store(store) => {
-                    let catch_up_result = store.replica.catch_up(host.now() + CONFIRMATION_TIMEOUT).await;
+                    let catch_up_result =
+                        store.replica.catch_up(host.now() + CONFIRMATION_TIMEOUT).await;
                     catch_up_result.map(|()| local_target(Some(0))).map_err(|_| NodeError::NoLeader)
                 }
                 Backend::Lab(_) => Ok(ReadTarget::Leader(leader)),
             },
-            // A new leader does not know what its predecessors committed until a majority has confirmed its leadership
-            // for the first time.
+            // A new leader does not know what its predecessors committed until a majority has
+            // confirmed its leadership for the first time.
             Some(_)
-                if consistency == Consistency::Leader && self.confirmed_term.get() == raft.state().term =>
+                if consistency == Consistency::Leader
+                    && self.confirmed_term.get() == raft.state().term =>
             {
                 Ok(local_target(Some(self.leader_staleness_ms())))
             }
             Some(_) => {
-                match timeout(CONFIRMATION_TIMEOUT, Box::pin(engine.confirm_leadership())).await.ok() {
+                match timeout(CONFIRMATION_TIMEOUT, Box::pin(engine.confirm_leadership()))
+                    .await
+                    .ok()
+                {
                     Some(true) => {
                         self.confirmed_term.set(raft.state().term);
                         Ok(local_target(Some(0)))

@@ -1,7 +1,7 @@
 //! Compacts old revisions automatically, by their age or their number.
 //!
-//! The store has no clock, so every server notes which revision was current when. After a restart, it counts all
-//! revisions as new, which keeps them longer but never shorter.
+//! The store has no clock, so every server notes which revision was current when. After a restart,
+//! it counts all revisions as new, which keeps them longer but never shorter.
 
 use crate::requests::router::Router;
 use crate::settings::Settings;
@@ -12,7 +12,8 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// A revision outlives its age limit by at most the limit divided by this number, or by one interval.
+/// A revision outlives its age limit by at most the limit divided by this number, or by one
+/// interval.
 const STEPS_PER_AGE: u32 = 10;
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -21,8 +22,14 @@ const INTERVAL: Duration = Duration::from_secs(1);
 struct Timeline(VecDeque<(Duration, Revision)>);
 
 impl Timeline {
-    /// Notes the current revision. Returns the latest one known to have been current at least `max_age` ago.
-    fn advance(&mut self, now: Duration, revision: Revision, max_age: Duration) -> Option<Revision> {
+    /// Notes the current revision. Returns the latest one known to have been current at least
+    /// `max_age` ago.
+    fn advance(
+        &mut self,
+        now: Duration,
+        revision: Revision,
+        max_age: Duration,
+    ) -> Option<Revision> {
         if self.0.back().is_none_or(|(time, _)| now - *time >= max_age / STEPS_PER_AGE) {
             self.0.push_back((now, revision));
         }
@@ -33,7 +40,8 @@ impl Timeline {
 }
 
 impl Router {
-    /// Compacts the revisions that exceed one of the configured limits, while this server is the leader.
+    /// Compacts the revisions that exceed one of the configured limits, while this server is the
+    /// leader.
     pub(crate) async fn enforce_retention(self: Rc<Self>, settings: Rc<Settings>) {
         let mut timeline = Timeline::default();
         loop {
@@ -43,10 +51,13 @@ impl Router {
                 let age_cutoff = settings
                     .max_history_age
                     .and_then(|age| timeline.advance(self.host.now(), store.revision(), age));
-                let count_cutoff = settings.max_history_revisions.map(|count| store.oldest_of_latest(count));
+                let count_cutoff =
+                    settings.max_history_revisions.map(|count| store.oldest_of_latest(count));
                 age_cutoff.max(count_cutoff).filter(|revision| *revision > store.compacted())
             });
-            if let Some(revision) = cutoff.filter(|_| server.replica.raft().state().role == Role::Leader) {
+            if let Some(revision) =
+                cutoff.filter(|_| server.replica.raft().state().role == Role::Leader)
+            {
                 // If this fails, the next round tries again.
                 let _ = server.command(&Caller::Server, Command::Compact(revision)).await;
             }
@@ -64,8 +75,11 @@ mod tests {
             let mut timeline = Timeline::default();
             // One revision per second.
             for now in 0..300 {
-                let cutoff =
-                    timeline.advance(Duration::from_secs(now), now as Revision, Duration::from_secs(age));
+                let cutoff = timeline.advance(
+                    Duration::from_secs(now),
+                    now as Revision,
+                    Duration::from_secs(age),
+                );
                 let retained_seconds = cutoff.map_or(now, |cutoff| now - cutoff as u64);
                 assert!(
                     retained_seconds >= age.min(now) && retained_seconds <= age + age / 10,

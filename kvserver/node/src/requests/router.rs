@@ -1,4 +1,5 @@
-//! Takes requests from any protocol to the service. Its reads are in `reads`, and its writes in `on_behalf`.
+//! Takes requests from any protocol to the service. Its reads are in `reads`, and its writes in
+//! `on_behalf`.
 
 use crate::peers::connections::Peers;
 use crate::requests::backups::Backups;
@@ -55,8 +56,8 @@ impl Router {
             _ if self.is_removed() => Err(NodeError::Removed),
             Backend::Store(store) => Ok(store),
             Backend::Lab(_) => Err(NodeError::Invalid(
-                "this cluster runs the lab service, which has no revisions. To migrate to the store, run \
-                 `kv cluster finalize-upgrade`"
+                "this cluster runs the lab service, which has no revisions. To migrate to the \
+                 store, run `kv cluster finalize-upgrade`"
                     .to_owned(),
             )),
         }
@@ -70,7 +71,12 @@ impl Router {
     /// Returns the store once it has executed everything that was committed before this call.
     pub(crate) async fn caught_up_store(&self) -> Result<&StoreServer, NodeError> {
         let store = self.store()?;
-        store.replica.catch_up(self.deadline()).await.map(|()| store).map_err(|_| NodeError::NoLeader)
+        store
+            .replica
+            .catch_up(self.deadline())
+            .await
+            .map(|()| store)
+            .map_err(|_| NodeError::NoLeader)
     }
 
     /// Returns the milliseconds since a server was last heard from.
@@ -83,7 +89,9 @@ impl Router {
     pub(crate) async fn is_leader_full(&self) -> bool {
         match self.engine.raft().state().leader_id {
             Some(leader) if leader == self.peers.me => self.engine.wal.space().low,
-            Some(leader) => self.peers.status(leader).await.is_some_and(|status| status.disk.nearly_full),
+            Some(leader) => {
+                self.peers.status(leader).await.is_some_and(|status| status.disk.nearly_full)
+            }
             None => false,
         }
     }

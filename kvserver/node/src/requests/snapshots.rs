@@ -1,13 +1,14 @@
 //! When snapshots are taken, and how they are transferred between servers.
 //!
-//! A snapshot of the store is written while the store keeps executing commands. For the lab service, another thread
-//! builds the snapshot from the data on disk: the last snapshot and the log after it. Raft is not notified until
-//! `trailing_entries` more entries have been added, so that slightly lagging followers can still catch up from the log.
+//! A snapshot of the store is written while the store keeps executing commands. For the lab
+//! service, another thread builds the snapshot from the data on disk: the last snapshot and the log
+//! after it. Raft is not notified until `trailing_entries` more entries have been added, so that
+//! slightly lagging followers can still catch up from the log.
 //!
 //! Invariant: Raft is notified of a snapshot only once its file is on this server's disk.
 //!
-//! Decision: lab service snapshots are built from the data on disk. Rejected: cloning the machine, because cloning
-//! 270,000 keys blocked the server's thread for 0.8 s on a busy host.
+//! Decision: lab service snapshots are built from the data on disk. Rejected: cloning the machine,
+//! because cloning 270,000 keys blocked the server's thread for 0.8 s on a busy host.
 
 use crate::peers::address_book::AddressBook;
 use crate::peers::connections::Peers;
@@ -25,8 +26,8 @@ use labrpc::system::run_blocking;
 use labrpc::{Host, context, refuse};
 use raft::core::reserved::split_snapshot;
 use raft::core::{
-    AppendArgs, AppendReply, Index, InstallArgs, InstallReply, Role, Server, Snap, TimeoutArgs, TimeoutReply,
-    VoteArgs, VoteReply, Write,
+    AppendArgs, AppendReply, Index, InstallArgs, InstallReply, Role, Server, Snap, TimeoutArgs,
+    TimeoutReply, VoteArgs, VoteReply, Write,
 };
 use raft::storage::Store;
 use raft::{Raft, RaftRpc, RaftService};
@@ -70,18 +71,24 @@ impl Snapshotter {
         let mut last_error = String::new();
         loop {
             // Cannot fail, because this task also holds a sender.
-            let _ =
-                tokio::time::timeout(CHECK_INTERVAL, requests.wait_for(|is_requested| *is_requested)).await;
+            let _ = tokio::time::timeout(
+                CHECK_INTERVAL,
+                requests.wait_for(|is_requested| *is_requested),
+            )
+            .await;
             wal.committed(engine.raft().state().commit_index);
             if self.engine.meter.is_leader.get() {
                 let progress = engine.raft().heard().into_iter();
-                for (peer, progress) in progress.filter(|(_, progress)| !progress.round_trip.is_zero()) {
+                for (peer, progress) in
+                    progress.filter(|(_, progress)| !progress.round_trip.is_zero())
+                {
                     self.engine.meter.metrics.record_round_trip(peer, progress.round_trip);
                 }
             }
-            // When the disk is nearly full, the space used by deleted data is not freed until the next snapshot.
-            let is_low =
-                wal.space().low && engine.raft().state().commit_index > engine.raft().snapshot_index();
+            // When the disk is nearly full, the space used by deleted data is not freed until the
+            // next snapshot.
+            let is_low = wal.space().low
+                && engine.raft().state().commit_index > engine.raft().snapshot_index();
             let should_reclaim = is_low && last_reclaim.elapsed() > MIN_RECLAIM_INTERVAL;
             if should_reclaim {
                 last_reclaim = Instant::now();
@@ -112,12 +119,14 @@ impl Snapshotter {
         }
     }
 
-    /// Whether this leader cannot commit anything because a follower needs the snapshot that the leader started from,
-    /// which has no file. Raft does not accept a second snapshot at the same index, and there is no later index.
+    /// Whether this leader cannot commit anything because a follower needs the snapshot that the
+    /// leader started from, which has no file. Raft does not accept a second snapshot at the same
+    /// index, and there is no later index.
     async fn is_stuck(&self, index: Index) -> bool {
         let is_stuck = || {
             let state = self.engine.raft().state();
-            let is_fileless = self.fileless_snapshot.as_ref().is_some_and(|snapshot| index <= snapshot.index);
+            let is_fileless =
+                self.fileless_snapshot.as_ref().is_some_and(|snapshot| index <= snapshot.index);
             is_fileless && state.role == Role::Leader && state.commit_index <= index
         };
         if is_stuck() {
@@ -146,19 +155,20 @@ impl Snapshotter {
         std::future::pending().await
     }
 
-    /// Whether the log is long enough for a snapshot. The threshold varies by server, so that they do not all take
-    /// snapshots at once.
+    /// Whether the log is long enough for a snapshot. The threshold varies by server, so that they
+    /// do not all take snapshots at once.
     fn is_due(&self) -> bool {
         let raft = self.engine.raft();
         let threshold = self.settings.snapshot_bytes.max(raft.snapshot_bytes());
         raft.live_bytes() > threshold + threshold / 4 * u64::from(self.settings.me.0 % 4)
     }
 
-    /// Whether the log has grown so much since the snapshot at `index` that followers are unlikely to need earlier
-    /// entries.
+    /// Whether the log has grown so much since the snapshot at `index` that followers are unlikely
+    /// to need earlier entries.
     fn can_compact(&self, index: Index) -> bool {
         let raft = self.engine.raft();
-        let is_long = raft.live_bytes() > 4 * self.settings.snapshot_bytes.max(raft.snapshot_bytes());
+        let is_long =
+            raft.live_bytes() > 4 * self.settings.snapshot_bytes.max(raft.snapshot_bytes());
         raft.state().commit_index >= index.saturating_add(self.settings.trailing_entries) || is_long
     }
 
@@ -166,9 +176,11 @@ impl Snapshotter {
     async fn take_store_snapshot(&self, store: &StoreServer) -> io::Result<Option<Descriptor>> {
         let started_at = Instant::now();
         let raft = store.replica.raft();
-        let (mut parts, applied) = store.replica.with_log(|log| (SnapshotParts::begin(log), log.applied));
+        let (mut parts, applied) =
+            store.replica.with_log(|log| (SnapshotParts::begin(log), log.applied));
         let state = raft.state();
-        // A leader's internal entries change nothing. If the log ends with one, the snapshot covers it, too.
+        // A leader's internal entries change nothing. If the log ends with one, the snapshot covers
+        // it, too.
         let is_all_committed = state.commit_index == state.last_index;
         let position = if is_all_committed { (state.last_index, state.last_term) } else { applied };
         let snapshot_index = raft.snapshot_index();
@@ -205,7 +217,8 @@ impl Snapshotter {
         let write = run_blocking(move || -> io::Result<_> {
             let saved = disk.read().map_err(io::Error::other)?;
             let mut index = commit_index.min(saved.log.last_index());
-            // From the migration entry on, a snapshot would contain the store, which the lab service cannot read.
+            // From the migration entry on, a snapshot would contain the store, which the lab
+            // service cannot read.
             if is_lab && migration_entry_index(&saved.log) > 0 {
                 index = index.min(migration_entry_index(&saved.log) - 1);
             }
@@ -238,8 +251,8 @@ pub(crate) fn has_no_file(data: &[u8]) -> bool {
     split_snapshot(data).1.is_empty()
 }
 
-/// Intercepts Raft requests from other servers, so that a snapshot's file is on this server before Raft receives the
-/// snapshot.
+/// Intercepts Raft requests from other servers, so that a snapshot's file is on this server before
+/// Raft receives the snapshot.
 #[derive(Clone)]
 pub(crate) struct RaftInterceptor(Rc<InterceptorState>);
 
@@ -270,7 +283,14 @@ impl RaftInterceptor {
     ) -> Self {
         let raft = engine.raft().service();
         let is_fetching = Cell::new(false);
-        RaftInterceptor(Rc::new(InterceptorState { raft, engine, peers, next_snapshot, is_fetching, host }))
+        RaftInterceptor(Rc::new(InterceptorState {
+            raft,
+            engine,
+            peers,
+            next_snapshot,
+            is_fetching,
+            host,
+        }))
     }
 
     /// Starts fetching a snapshot file from `leader`, unless a transfer is already in progress.
@@ -291,7 +311,8 @@ impl RaftInterceptor {
     async fn fetch_now(&self, leader: Server, data: &[u8]) -> io::Result<()> {
         let InterceptorState { peers, engine, next_snapshot, .. } = &**self;
         let snapshots = engine.wal.snapshots();
-        let leader_client = &peers.get(leader).map_err(|_| io::Error::other("it is not a member"))?.internal;
+        let leader_client =
+            &peers.get(leader).map_err(|_| io::Error::other("it is not a member"))?.internal;
         let rpc_error = |error| io::Error::other(kv_cluster::describe_rpc_error(&error));
         if has_no_file(data) {
             return leader_client.make(context()).await.map_err(rpc_error);
@@ -304,7 +325,8 @@ impl RaftInterceptor {
             "fetching a snapshot from {leader}"
         );
         while receiver.offset() < descriptor.length {
-            let response = leader_client.piece(context(), descriptor.clone(), receiver.offset()).await;
+            let response =
+                leader_client.piece(context(), descriptor.clone(), receiver.offset()).await;
             let chunk = response.map_err(rpc_error)?.map_err(io::Error::other)?;
             debug_assert!(chunk.len() <= CHUNK_BYTES);
             receiver = run_blocking(move || receiver.append(&chunk).map(|()| receiver)).await??;
@@ -339,9 +361,9 @@ impl RaftRpc for RaftInterceptor {
 
     async fn append_entries(self, cx: Context, args: AppendArgs) -> AppendReply {
         if !args.entries.is_empty() && self.engine.wal.space().free_bytes < Disk::MIN_FREE_BYTES {
-            // A full disk would stop the log, and the server with it. By refusing the entries, this server lets the
-            // others continue, and catches up once it has space. This happens only if something else fills the disk,
-            // because leaders start refusing writes much earlier.
+            // A full disk would stop the log, and the server with it. By refusing the entries, this
+            // server lets the others continue, and catches up once it has space. This happens only
+            // if something else fills the disk, because leaders start refusing writes much earlier.
             refuse(ErrorKind::StorageFull, "this server's disk is nearly full".to_owned()).await
         }
         let received_at = Instant::now();

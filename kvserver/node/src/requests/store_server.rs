@@ -1,4 +1,5 @@
-//! Runs the versioned store on this server's Raft, including support for clients that do not use revisions.
+//! Runs the versioned store on this server's Raft, including support for clients that do not use
+//! revisions.
 
 use crate::peers::connections::StoreConnections;
 use crate::replication::{ConfirmedBy, Entry, EntryResult, Leases, Replica, RequestError};
@@ -62,7 +63,9 @@ fn to_response(result: Result<KvOutcome, RequestError>) -> Response {
     match result {
         Ok(outcome) => Response::Done(outcome),
         Err(RequestError::NoSpace) => not_applied(Refusal::Busy),
-        Err(error) => Response::Refused { why: Refusal::NoQuorum, taken: error == RequestError::Unknown },
+        Err(error) => {
+            Response::Refused { why: Refusal::NoQuorum, taken: error == RequestError::Unknown }
+        }
     }
 }
 
@@ -92,7 +95,9 @@ impl StoreServer {
         if !raft::can_read() {
             replica.confirm_by_entries();
         }
-        replica.set_space_check(move |command| !wal.space().low || Entry::decode(command).frees_space());
+        replica.set_space_check(move |command| {
+            !wal.space().low || Entry::decode(command).frees_space()
+        });
         let leases = Leases::start(host.clone(), me, replica.clone(), leases);
         let to_remote = |(to, end)| (to, Remote::new(host.clone(), to, end));
         let peers = Rc::new(kv.into_iter().map(to_remote).collect());
@@ -113,9 +118,11 @@ impl StoreServer {
         self.replica.with_machine(|machine| f(&machine.store.store))
     }
 
-    /// Encodes a request. Earlier versions cannot decode its caller, but there are none once a user has been created.
+    /// Encodes a request. Earlier versions cannot decode its caller, but there are none once a user
+    /// has been created.
     fn encode(&self, caller: &Caller, entry: Entry) -> Vec<u8> {
-        let includes_caller = *caller != Caller::Anonymous && self.with_store(|store| store.auth().is_used());
+        let includes_caller =
+            *caller != Caller::Anonymous && self.with_store(|store| store.auth().is_used());
         encode(&if includes_caller { Entry::As(caller.clone(), Box::new(entry)) } else { entry })
     }
 
@@ -129,15 +136,19 @@ impl StoreServer {
 
     /// Returns the error for a request that did not get a slot.
     pub(crate) fn rejection_error(&self) -> protocol::NodeError {
-        if self.is_stopping.get() { protocol::NodeError::Stopping } else { protocol::NodeError::Busy }
+        if self.is_stopping.get() {
+            protocol::NodeError::Stopping
+        } else {
+            protocol::NodeError::Busy
+        }
     }
 
     fn record(&self, event: Event) {
         self.host.recorder().record(event, None, None);
     }
 
-    /// Records the arrival of a request from a client or from another server. Returns its operation, and whether it is
-    /// a get.
+    /// Records the arrival of a request from a client or from another server. Returns its
+    /// operation, and whether it is a get.
     fn record_arrival(&self, request: &Request, forwarded_by: Option<Server>) -> (Op, bool) {
         let op = request.op;
         let is_get = request.call.is_get();
@@ -197,7 +208,11 @@ impl StoreServer {
             Response::Refused { taken: true, .. } => KvOutcome::Unknown {},
             Response::Refused { taken: false, .. } => KvOutcome::Failed {},
         };
-        self.record(if is_get { Event::GetResult { op, outcome } } else { Event::PutResult { op, outcome } });
+        self.record(if is_get {
+            Event::GetResult { op, outcome }
+        } else {
+            Event::PutResult { op, outcome }
+        });
         response
     }
 
@@ -212,8 +227,8 @@ impl StoreServer {
         to_response(self.execute(caller, Entry::Numbered(request.op, request.call), deadline).await)
     }
 
-    /// Forwards a get to the leader. This server could serve the read itself, but then the trace would not show that
-    /// leadership was confirmed.
+    /// Forwards a get to the leader. This server could serve the read itself, but then the trace
+    /// would not show that leadership was confirmed.
     async fn get(&self, caller: &Caller, request: Request, deadline: Duration) -> Response {
         loop {
             let moved = self.replica.raft().moved();
@@ -229,9 +244,14 @@ impl StoreServer {
                     let term = self.replica.raft().state().term;
                     let forwarded = self.peers[&leader].forward(&request, deadline);
                     match select(pin!(forwarded), pin!(moved)).await {
-                        Either::Left((Some(Response::Done(outcome)), _)) => return Response::Done(outcome),
-                        // A forwarded get does not name its caller, so the leader has only confirmed its leadership.
-                        Either::Left((Some(_), _)) if self.with_store(|store| store.auth().enabled) => {
+                        Either::Left((Some(Response::Done(outcome)), _)) => {
+                            return Response::Done(outcome);
+                        }
+                        // A forwarded get does not name its caller, so the leader has only
+                        // confirmed its leadership.
+                        Either::Left((Some(_), _))
+                            if self.with_store(|store| store.auth().enabled) =>
+                        {
                             let read = self.read(caller, request.call.key(), deadline).await;
                             if self.replica.raft().state().term == term {
                                 return to_response(read);
@@ -254,8 +274,8 @@ impl StoreServer {
         }
     }
 
-    /// Executes an operation for a client that does not number its operations. Returns `None` if too many requests are
-    /// waiting.
+    /// Executes an operation for a client that does not number its operations. Returns `None` if
+    /// too many requests are waiting.
     pub(crate) async fn operate(
         &self,
         caller: &Caller,
@@ -282,7 +302,10 @@ impl StoreServer {
         if let Command::Do(operation) = &command
             && operation.only_reads()
         {
-            self.replica.catch_up(self.host.now() + LEADER_TIMEOUT).await.map_err(to_client_error)?;
+            self.replica
+                .catch_up(self.host.now() + LEADER_TIMEOUT)
+                .await
+                .map_err(to_client_error)?;
             return Ok(self.with_store(|store| {
                 store.authorize(caller, Requirement::Operation(operation))?;
                 store.execute_read_only(operation)
@@ -303,7 +326,12 @@ impl StoreServer {
         }
     }
 
-    async fn read(&self, caller: &Caller, key: &str, deadline: Duration) -> Result<KvOutcome, RequestError> {
+    async fn read(
+        &self,
+        caller: &Caller,
+        key: &str,
+        deadline: Duration,
+    ) -> Result<KvOutcome, RequestError> {
         self.replica.catch_up(deadline).await.map(|()| self.value(caller, key))
     }
 
@@ -322,7 +350,10 @@ impl StoreServer {
 
     fn value(&self, caller: &Caller, key: &str) -> KvOutcome {
         let keys = Keys::One(key.into());
-        if self.with_store(|store| store.authorize(caller, Requirement::Keys(Access::Read, &keys))).is_err() {
+        if self
+            .with_store(|store| store.authorize(caller, Requirement::Keys(Access::Read, &keys)))
+            .is_err()
+        {
             return KvOutcome::Failed {};
         }
         KvOutcome::Value { value: self.replica.with_machine(|machine| machine.store.text(key)) }
@@ -341,8 +372,8 @@ impl StoreServer {
         }
     }
 
-    /// Announces this server's start to its peers until each has received the announcement or this server knows a
-    /// leader. This prompts the leader to bring it up to date immediately.
+    /// Announces this server's start to its peers until each has received the announcement or this
+    /// server knows a leader. This prompts the leader to bring it up to date immediately.
     async fn announce(self) {
         let members = self.replica.raft().members().all();
         let mut pending: Vec<&Remote> =

@@ -15,24 +15,25 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The settings of one server. `cluster`, `members` and the timing settings must be the same on all servers of a
-/// cluster.
+/// The settings of one server. `cluster`, `members` and the timing settings must be the same on all
+/// servers of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// The name of the cluster. Servers from other clusters are rejected.
     pub cluster: String,
     /// The ID of this server.
     pub me: Server,
-    /// The initial members of the cluster, each with its address (`host:port`) for peers and clients. Once the cluster
-    /// has been created, only this server's own entry is authoritative; for other servers, their announced addresses
-    /// are tried first, with these as a fallback.
+    /// The initial members of the cluster, each with its address (`host:port`) for peers and
+    /// clients. Once the cluster has been created, only this server's own entry is authoritative;
+    /// for other servers, their announced addresses are tried first, with these as a fallback.
     pub members: BTreeMap<Server, String>,
-    /// The addresses of servers in a running cluster. On its first start, this server asks them to add it.
+    /// The addresses of servers in a running cluster. On its first start, this server asks them to
+    /// add it.
     pub join: Vec<String>,
     /// The server to remove when this one is added.
     pub replaces: Option<Server>,
-    /// The intended number of servers. If the cluster has more than this and one stays down, that server is removed.
-    /// `None` disables automatic removal.
+    /// The intended number of servers. If the cluster has more than this and one stays down, that
+    /// server is removed. `None` disables automatic removal.
     pub size: Option<usize>,
     /// The address on which this server listens for servers and clients: `address:port`.
     pub listen: String,
@@ -40,13 +41,15 @@ pub struct Settings {
     pub http: Option<String>,
     /// The etcd client address announced to other servers; `None` if there is no etcd listener.
     pub etcd: Option<String>,
-    /// The service for a new cluster; `None` selects the store. An existing cluster keeps its service.
+    /// The service for a new cluster; `None` selects the store. An existing cluster keeps its
+    /// service.
     pub service: Option<Service>,
     /// The data directory.
     pub data: PathBuf,
     /// The interval between a leader's heartbeats.
     pub heartbeat: Duration,
-    /// A follower starts an election if it has not heard from the leader for between one and two times this duration.
+    /// A follower starts an election if it has not heard from the leader for between one and two
+    /// times this duration.
     pub election_timeout: Duration,
     /// The maximum number of entries per message.
     pub max_entries: usize,
@@ -62,10 +65,11 @@ pub struct Settings {
     pub fsync: bool,
     /// The size of the log's files. Each is filled with zeros before it is used.
     pub segment_bytes: u64,
-    /// The free disk space below which writes are refused. The default is enough for two log segments and a snapshot.
+    /// The free disk space below which writes are refused. The default is enough for two log
+    /// segments and a snapshot.
     pub reserve_bytes: Option<u64>,
-    /// The server's certificate and key, and the cluster's CA. If set, all connections are encrypted, and only clients
-    /// with a certificate or a password are accepted.
+    /// The server's certificate and key, and the cluster's CA. If set, all connections are
+    /// encrypted, and only clients with a certificate or a password are accepted.
     pub tls: Option<Files>,
     /// The private key of the cluster's CA. Servers that have it accept join tokens.
     pub authority_key: Option<PathBuf>,
@@ -77,7 +81,12 @@ pub struct Settings {
 
 impl Settings {
     /// Returns the default settings of server `me` in a cluster of these members.
-    pub fn new(cluster: &str, me: Server, members: BTreeMap<Server, String>, data: PathBuf) -> Settings {
+    pub fn new(
+        cluster: &str,
+        me: Server,
+        members: BTreeMap<Server, String>,
+        data: PathBuf,
+    ) -> Settings {
         Settings {
             cluster: cluster.to_owned(),
             me,
@@ -107,8 +116,8 @@ impl Settings {
         }
     }
 
-    /// Validates the settings as far as possible without touching the data directory or the ports. Returns the TLS
-    /// configuration.
+    /// Validates the settings as far as possible without touching the data directory or the ports.
+    /// Returns the TLS configuration.
     ///
     /// # Errors
     /// Returns an error if the timing settings are inconsistent or a certificate cannot be used.

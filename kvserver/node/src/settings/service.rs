@@ -6,22 +6,25 @@ use std::fmt;
 use std::str::FromStr;
 
 /// The remedy for a server that runs a different service.
-pub(crate) const DIFFERENT_SERVICE_HINT: &str = "start it with the same version as the other servers. If it already \
-    runs that version, start it with an empty data directory and with `--cluster-join` instead of `--service`";
+pub(crate) const DIFFERENT_SERVICE_HINT: &str = "start it with the same version as the other \
+    servers. If it already runs that version, start it with an empty data directory and with \
+    `--cluster-join` instead of `--service`";
 
 /// The service that a cluster runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Service {
-    /// The store with revisions, transactions, leases and watches. The only student code it uses is Raft.
+    /// The store with revisions, transactions, leases and watches. The only student code it uses is
+    /// Raft.
     #[default]
     Store,
-    /// The service that students write in labs 1 and 3. Clusters created by earlier versions also run it.
+    /// The service that students write in labs 1 and 3. Clusters created by earlier versions also
+    /// run it.
     Lab,
 }
 
 impl Service {
-    /// Selects the service that a server runs. An existing cluster keeps its service. A new cluster uses the one in the
-    /// settings, or the one that the other servers run.
+    /// Selects the service that a server runs. An existing cluster keeps its service. A new cluster
+    /// uses the one in the settings, or the one that the other servers run.
     pub(crate) fn choose(
         configured: Option<Service>,
         known: Option<Service>,
@@ -35,7 +38,8 @@ impl Service {
         match configured.filter(|configured| *configured != self) {
             None => Ok(()),
             Some(configured) => Err(StartError::Other(format!(
-                "the cluster runs the `{self}` service, but the settings select `{configured}`; remove `--service`"
+                "the cluster runs the `{self}` service, but the settings select `{configured}`; \
+                 remove `--service`"
             ))),
         }
     }

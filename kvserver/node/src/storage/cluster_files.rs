@@ -5,8 +5,8 @@ use crate::storage::directory::DataDir;
 use raft::core::Server;
 use std::io::{self};
 
-/// An operation that creates a cluster in a data directory. While its marker file exists, the data is incomplete and no
-/// server may use it.
+/// An operation that creates a cluster in a data directory. While its marker file exists, the data
+/// is incomplete and no server may use it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Marker {
     Restoring,
@@ -36,7 +36,8 @@ impl Marker {
     pub(crate) fn hint(self) -> &'static str {
         match self {
             Marker::Restoring => {
-                "a backup was only partially restored here. Empty the data directory and restore the backup again"
+                "a backup was only partially restored here. Empty the data directory and restore \
+                 the backup again"
             }
             Marker::Recovering => "`kvserver recover` was interrupted here; run it again",
         }
@@ -45,28 +46,29 @@ impl Marker {
 
 /// The file that records why the data is outdated.
 pub(crate) const OUTDATED_FILE: &str = "outdated";
-/// Exists until the cluster has added this server. A log cannot tell such a server from one that was removed.
+/// Exists until the cluster has added this server. A log cannot tell such a server from one that
+/// was removed.
 pub(crate) const JOINING_FILE: &str = "joining";
 /// The file that lists the initial members.
 const MEMBERS_FILE: &str = "members";
 /// The file that stores the internal name of a recovered cluster.
 pub(crate) const NAME_FILE: &str = "recovered";
 
-/// Returns the initial members stored in a data directory, and the cluster's service; `None` if the directory does not
-/// belong to a cluster yet.
+/// Returns the initial members stored in a data directory, and the cluster's service; `None` if the
+/// directory does not belong to a cluster yet.
 pub(crate) fn read_cluster(dir: &DataDir) -> io::Result<Option<(Vec<Server>, Service)>> {
     read_marked_cluster(dir, None)
 }
 
-/// Rejects a data directory if the snapshot from which its cluster was created is missing. This applies to clusters
-/// created from a backup or from another cluster's data. Earlier versions left a log entry before the snapshot, which
-/// could hide the loss of a damaged snapshot.
+/// Rejects a data directory if the snapshot from which its cluster was created is missing. This
+/// applies to clusters created from a backup or from another cluster's data. Earlier versions left
+/// a log entry before the snapshot, which could hide the loss of a damaged snapshot.
 pub(crate) fn require_snapshot(dir: &DataDir, me: Server) -> io::Result<()> {
     match read_cluster(dir)? {
         Some((initial_members, _)) if initial_members == [me] && dir.exists(NAME_FILE) => {
             Err(io::Error::other(
-                "the snapshot containing the restored data is corrupt or missing. Restore the backup again into an \
-                 empty data directory",
+                "the snapshot containing the restored data is corrupt or missing. Restore the \
+                 backup again into an empty data directory",
             ))
         }
         _ => Ok(()),
@@ -78,8 +80,9 @@ pub(crate) fn read_marked_cluster(
     dir: &DataDir,
     in_progress: Option<Marker>,
 ) -> io::Result<Option<(Vec<Server>, Service)>> {
-    let mut markers =
-        [Marker::Restoring, Marker::Recovering].into_iter().filter(|marker| Some(*marker) != in_progress);
+    let mut markers = [Marker::Restoring, Marker::Recovering]
+        .into_iter()
+        .filter(|marker| Some(*marker) != in_progress);
     if let Some(marker) = markers.find(|marker| marker.is_set(dir)) {
         return Err(io::Error::other(marker.hint()));
     }
@@ -91,10 +94,12 @@ pub(crate) fn read_marked_cluster(
     Ok(Some((names.collect::<Result<_, _>>()?, service.parse().map_err(|_| bad_line())?)))
 }
 
-/// Stores a cluster's initial members, its service, and its internal name if that differs from the configured one.
+/// Stores a cluster's initial members, its service, and its internal name if that differs from the
+/// configured one.
 ///
-/// The lab service is not recorded, so that earlier versions can keep using the data. Those versions cannot read a
-/// store's data directory; they reject it and print the offending line, which explains why.
+/// The lab service is not recorded, so that earlier versions can keep using the data. Those
+/// versions cannot read a store's data directory; they reject it and print the offending line,
+/// which explains why.
 pub(crate) fn write_cluster(
     dir: &DataDir,
     initial_members: &[Server],

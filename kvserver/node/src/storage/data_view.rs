@@ -1,5 +1,5 @@
-//! Read access to the data of either service: as pairs of arbitrary bytes, or as text for clients that do not use
-//! revisions.
+//! Read access to the data of either service: as pairs of arbitrary bytes, or as text for clients
+//! that do not use revisions.
 
 use crate::replication::StoreMachine;
 use kv_cluster::protocol::{Page, Pairs, ReadInfo};
@@ -14,7 +14,8 @@ const MAX_PAGE_BYTES: usize = 1 << 20;
 pub(crate) trait DataView {
     /// Returns the value of a key as text; empty if the key does not exist.
     fn value(&self, key: &str) -> String;
-    /// Passes the pairs with this prefix after key `after` to `take`, in key order, until `take` returns false.
+    /// Passes the pairs with this prefix after key `after` to `take`, in key order, until `take`
+    /// returns false.
     fn scan(&self, prefix: &[u8], after: Option<&[u8]>, take: &mut dyn FnMut(Pair) -> bool);
     /// Returns the number of keys.
     fn count(&self) -> u64;
@@ -110,8 +111,8 @@ pub(crate) fn pairs_at(
     Ok(Pairs { pairs, more: rest.peek().is_some(), revision, how: read_info })
 }
 
-/// Returns the next pairs that satisfy `is_visible`: at most `limit` pairs, totalling about one page. Also returns whether
-/// there are more.
+/// Returns the next pairs that satisfy `is_visible`: at most `limit` pairs, totalling about one
+/// page. Also returns whether there are more.
 fn take_page(
     machine: &dyn DataView,
     (prefix, after): (&[u8], Option<&[u8]>),
@@ -147,8 +148,9 @@ pub(crate) fn pairs(
     Pairs { pairs, more, revision: machine.revision(), how: read_info }
 }
 
-/// Like [`pairs`], but for clients that do not use revisions. Omits pairs that are not text, because writing them back
-/// would change them, and empty values, which these clients treat as missing keys.
+/// Like [`pairs`], but for clients that do not use revisions. Omits pairs that are not text,
+/// because writing them back would change them, and empty values, which these clients treat as
+/// missing keys.
 pub(crate) fn page(
     machine: &dyn DataView,
     prefix: &str,
@@ -157,8 +159,9 @@ pub(crate) fn page(
     read_info: ReadInfo,
 ) -> Page {
     let range = (prefix.as_bytes(), after.map(str::as_bytes));
-    let (pairs, more) =
-        take_page(machine, range, limit, |pair| pair.text().is_some_and(|(_, value)| !value.is_empty()));
+    let (pairs, more) = take_page(machine, range, limit, |pair| {
+        pair.text().is_some_and(|(_, value)| !value.is_empty())
+    });
     let texts = pairs.iter().filter_map(Pair::text);
     Page {
         keys: texts.map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),

@@ -62,8 +62,11 @@ impl DataDir {
     }
 
     pub(crate) fn invalid_line_error(&self, name: &str, line: &str) -> io::Error {
-        let message =
-            format!("{} contains an invalid line: `{}`", self.folder.path(name).display(), line.trim());
+        let message = format!(
+            "{} contains an invalid line: `{}`",
+            self.folder.path(name).display(),
+            line.trim()
+        );
         io::Error::new(ErrorKind::InvalidData, message)
     }
 }

@@ -1,8 +1,8 @@
-//! Serves reads from disk on a server that has had no leader since it started. These reads see every entry that is
-//! recorded on disk as committed.
+//! Serves reads from disk on a server that has had no leader since it started. These reads see
+//! every entry that is recorded on disk as committed.
 //!
-//! Raft applies the tail of the log only after a leader sends its commit index. If a majority is lost, there will be no
-//! leader, but the last copy of the keys must remain readable.
+//! Raft applies the tail of the log only after a leader sends its commit index. If a majority is
+//! lost, there will be no leader, but the last copy of the keys must remain readable.
 
 use crate::storage::disk_machine::{DiskMachine, rebuild_machine};
 use raft::core::Index;
@@ -16,7 +16,8 @@ use std::rc::Rc;
 pub(crate) struct DiskCopy(RefCell<Option<Rc<(DiskMachine, Index)>>>);
 
 impl DiskCopy {
-    /// Reads the disk on the first call. The result remains valid, because nothing is added while there is no leader.
+    /// Reads the disk on the first call. The result remains valid, because nothing is added while
+    /// there is no leader.
     pub(crate) async fn get(&self, wal: &Wal) -> io::Result<Rc<(DiskMachine, Index)>> {
         if let Some(cached) = &*self.0.borrow() {
             return Ok(cached.clone());

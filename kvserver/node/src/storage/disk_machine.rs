@@ -1,10 +1,11 @@
 //! The state machine of either service, read from disk.
 //!
-//! The log determines the service: the store takes effect at the migration entry, or at the first entry of a new
-//! cluster.
+//! The log determines the service: the store takes effect at the migration entry, or at the first
+//! entry of a new cluster.
 
 use crate::replication::{
-    Log, LogEntry, StoreMachine, is_replica_entry, is_store_snapshot, migration_entry, read_migration_entry,
+    Log, LogEntry, StoreMachine, is_replica_entry, is_store_snapshot, migration_entry,
+    read_migration_entry,
 };
 use crate::storage::data_view::DataView;
 use kv_store::Revision;
@@ -45,12 +46,14 @@ impl NextSnapshot {
 
 /// Migrates the state of the lab service to the store at this entry.
 pub(crate) fn migrate(machine: Machine, entry: &[u8]) -> StoreMachine {
-    let revision = read_migration_entry(entry).expect("the first entry of the store is the migration entry");
+    let revision =
+        read_migration_entry(entry).expect("the first entry of the store is the migration entry");
     let snapshot = kvserver::save(&machine);
     // Drop the old machine early, because there are already two copies of the data in memory.
     drop(machine);
     // Before it proposed the migration entry, the leader checked that all members can migrate.
-    StoreMachine::migrate(&snapshot, revision).expect("the machine's state is in the released format")
+    StoreMachine::migrate(&snapshot, revision)
+        .expect("the machine's state is in the released format")
 }
 
 impl DiskMachine {
@@ -86,13 +89,17 @@ impl DiskMachine {
         match self {
             DiskMachine::New => Box::default(),
             DiskMachine::Store(log) => log,
-            DiskMachine::Lab(machine) => new_store_log(migrate(machine, &migration_entry(FIRST_REVISION))),
+            DiskMachine::Lab(machine) => {
+                new_store_log(migrate(machine, &migration_entry(FIRST_REVISION)))
+            }
         }
     }
 
     fn execute(&mut self, entry: LogEntry<'_>) {
         match self {
-            DiskMachine::New if is_replica_entry(entry.bytes) => *self = DiskMachine::Store(Box::default()),
+            DiskMachine::New if is_replica_entry(entry.bytes) => {
+                *self = DiskMachine::Store(Box::default())
+            }
             DiskMachine::Lab(machine) if is_replica_entry(entry.bytes) => {
                 let machine = std::mem::take(machine);
                 *self = DiskMachine::Store(new_store_log(migrate(machine, entry.bytes)));
@@ -128,15 +135,22 @@ fn new_store_log(machine: StoreMachine) -> Box<Log<StoreMachine>> {
 }
 
 /// Rebuilds the state machine as of index `upto` from the data on disk.
-pub(crate) fn rebuild_machine(saved: &Saved, upto: Index, snapshots: &Snapshots) -> io::Result<DiskMachine> {
+pub(crate) fn rebuild_machine(
+    saved: &Saved,
+    upto: Index,
+    snapshots: &Snapshots,
+) -> io::Result<DiskMachine> {
     let mut machine = match &saved.snap {
-        Some(snap) => DiskMachine::load(snapshots, &Descriptor::from_snap(snap).map_err(io::Error::other)?)?,
+        Some(snap) => {
+            DiskMachine::load(snapshots, &Descriptor::from_snap(snap).map_err(io::Error::other)?)?
+        }
         None => DiskMachine::New,
     };
     // After a crash, the log may still contain entries that the snapshot covers.
     let covered = saved.snap.as_ref().map_or(0, |snap| snap.index).max(saved.log.base().0);
     for index in covered + 1..=upto {
-        let command = saved.log.entry(index).and_then(|entry| Some((entry.term, entry.command.as_ref()?)));
+        let command =
+            saved.log.entry(index).and_then(|entry| Some((entry.term, entry.command.as_ref()?)));
         if let Some((term, bytes)) = command.filter(|(_, command)| !is_reserved(command)) {
             machine.execute(LogEntry { index, term, bytes });
         }

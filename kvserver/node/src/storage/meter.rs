@@ -17,8 +17,8 @@ pub(crate) struct Meter {
     pub(crate) leader_disk_full: Cell<bool>,
     /// The last time this server had applied everything that the leader had reported as committed.
     pub(crate) caught_up_at: Cell<Option<Instant>>,
-    /// The last index and timestamp of each of this leader's log writes that is still waiting to be applied. Used to
-    /// measure commit latency.
+    /// The last index and timestamp of each of this leader's log writes that is still waiting to be
+    /// applied. Used to measure commit latency.
     pending_writes: RefCell<VecDeque<(Index, Instant)>>,
 }
 

@@ -1,5 +1,5 @@
-//! The data directory, apart from the log itself (`raft-wal`): the files that identify the cluster, and the state that is
-//! read from disk.
+//! The data directory, apart from the log itself (`raft-wal`): the files that identify the cluster,
+//! and the state that is read from disk.
 
 pub(crate) mod cluster_files;
 pub(crate) mod data_view;

@@ -1,17 +1,18 @@
 //! Detects copied data directories.
 //!
-//! Two servers with the same data can lose acknowledged writes, because each votes and acknowledges independently. A
-//! copied file has a different inode or birth time, so the `origin` file stores its own inode and birth time, and those
-//! of the log segment that was in use at the last start. Neither changes when a disk is moved to another machine. The
-//! file also lists the server's starts, which lets peers detect disks that were cloned at the block level and have
-//! since diverged.
+//! Two servers with the same data can lose acknowledged writes, because each votes and acknowledges
+//! independently. A copied file has a different inode or birth time, so the `origin` file stores
+//! its own inode and birth time, and those of the log segment that was in use at the last start.
+//! Neither changes when a disk is moved to another machine. The file also lists the server's
+//! starts, which lets peers detect disks that were cloned at the block level and have since
+//! diverged.
 //!
 //! Invariants
 //! - A copy is refused before anything in it changes, and before a socket is opened.
 //! - Data directories from earlier versions, and file systems without stable inodes, are accepted.
 //!
-//! Decision: `adopt` accepts only copies made while the server was stopped. Rejected: accepting all copies; a copy made
-//! while the server was running lacks later acknowledged writes.
+//! Decision: `adopt` accepts only copies made while the server was stopped. Rejected: accepting all
+//! copies; a copy made while the server was running lacks later acknowledged writes.
 
 use crate::error::{StartError, failed_to};
 use crate::settings::Settings;
@@ -30,8 +31,8 @@ pub(crate) struct Origin {
     files: Vec<(String, FileId)>,
     /// The server's most recent starts with their random numbers.
     pub(crate) starts: Vec<(u32, u64)>,
-    /// The last start that ended in a clean shutdown. Everything that the server had acknowledged by then is in this
-    /// directory.
+    /// The last start that ended in a clean shutdown. Everything that the server had acknowledged
+    /// by then is in this directory.
     last_clean_shutdown: Option<u32>,
 }
 
@@ -62,9 +63,12 @@ impl Origin {
     }
 
     fn encode(&self) -> String {
-        let files =
-            self.files.iter().map(|(name, FileId { inode, born })| format!("file {name} {inode} {born}\n"));
-        let starts = self.starts.iter().map(|(start, nonce)| format!("start {start} {nonce:016x}\n"));
+        let files = self
+            .files
+            .iter()
+            .map(|(name, FileId { inode, born })| format!("file {name} {inode} {born}\n"));
+        let starts =
+            self.starts.iter().map(|(start, nonce)| format!("start {start} {nonce:016x}\n"));
         files
             .chain(starts)
             .chain(self.last_clean_shutdown.map(|start| format!("stopped {start}\n")))
@@ -89,7 +93,8 @@ impl Origin {
     /// Whether the identity of any file in the directory has changed.
     fn is_copied(&self, dir: &DataDir) -> io::Result<bool> {
         for (name, recorded_id) in &self.files {
-            // Old segments are deleted. On a file system without stable inodes, only the other servers can detect a copy.
+            // Old segments are deleted. On a file system without stable inodes, only the other
+            // servers can detect a copy.
             if ignore_not_found(dir.folder.identity(name))?
                 .flatten()
                 .is_some_and(|current| current != *recorded_id)
@@ -110,15 +115,15 @@ pub(crate) fn check(dir: &DataDir, settings: &Settings) -> Result<(), StartError
         return Ok(());
     }
     Err(StartError::Other(format!(
-        "{} is a copy of {me}'s data. If the original is still running, two servers with the same data would lose \
-         acknowledged writes. To create a separate cluster from the copy, run `kvserver recover`. If the original \
-         is gone for good, run `kvserver adopt`",
+        "{} is a copy of {me}'s data. If the original is still running, two servers with the same \
+         data would lose acknowledged writes. To create a separate cluster from the copy, run \
+         `kvserver recover`. If the original is gone for good, run `kvserver adopt`",
         folder.display()
     )))
 }
 
-/// Records a start (its number and random number), and the segment to which the log is written. Returns the earlier
-/// starts.
+/// Records a start (its number and random number), and the segment to which the log is written.
+/// Returns the earlier starts.
 pub(crate) fn record_start(
     dir: &DataDir,
     incarnation: (u32, u64),
@@ -126,7 +131,8 @@ pub(crate) fn record_start(
 ) -> io::Result<Vec<(u32, u64)>> {
     let mut origin = Origin::read(dir)?;
     origin.last_clean_shutdown = None;
-    origin.files = dir.folder.identity(segment)?.map(|id| (segment.to_owned(), id)).into_iter().collect();
+    origin.files =
+        dir.folder.identity(segment)?.map(|id| (segment.to_owned(), id)).into_iter().collect();
     let earlier_starts = origin.starts.clone();
     origin.starts.push(incarnation);
     origin.starts.drain(..origin.starts.len().saturating_sub(MAX_STARTS));
@@ -145,18 +151,22 @@ pub(crate) fn record_clean_shutdown(dir: &DataDir) -> io::Result<()> {
 pub(crate) fn adopt(dir: &DataDir, settings: &Settings) -> Result<(), StartError> {
     let folder = settings.data.display();
     let me = settings.me;
-    let mut origin = Origin::read(dir).map_err(failed_to("read the origin of the data directory"))?;
+    let mut origin =
+        Origin::read(dir).map_err(failed_to("read the origin of the data directory"))?;
     if !origin.is_copied(dir).map_err(failed_to("check whether the data directory is a copy"))? {
-        return Err(StartError::Other(format!("{folder} is not a copy; start {me} with `kvserver run`")));
+        return Err(StartError::Other(format!(
+            "{folder} is not a copy; start {me} with `kvserver run`"
+        )));
     }
     // An earlier version, which does not update this file, may have run since then.
     let last_incarnation = raft_wal::incarnation(&*dir.folder)?;
     if origin.last_clean_shutdown != Some(last_incarnation) {
         return Err(StartError::Other(format!(
-            "{folder} was copied while {me} was running or after it had crashed, so acknowledged writes may be \
-             missing. If the original can still be started, start it, stop it, and copy it again. If a majority of \
-             the cluster is running, replace {me} with a new server, which needs a new ID, an empty data directory \
-             and `--cluster-replace {me}`. Otherwise run `kvserver recover`"
+            "{folder} was copied while {me} was running or after it had crashed, so acknowledged \
+             writes may be missing. If the original can still be started, start it, stop it, and \
+             copy it again. If a majority of the cluster is running, replace {me} with a new \
+             server, which needs a new ID, an empty data directory and `--cluster-replace {me}`. \
+             Otherwise run `kvserver recover`"
         )));
     }
     let files = std::mem::take(&mut origin.files);

@@ -29,12 +29,14 @@ fn data_directory_can_be_recovered_adopted_and_restored() {
     let mut backup = Vec::new();
     let mut cursor = None;
     block_on(async {
-        let mut client = cluster.client().client(Patience::default()).await.expect("the server answers");
+        let mut client =
+            cluster.client().client(Patience::default()).await.expect("the server answers");
         for key in ["a", "b", "c"] {
             client.put(key, "x").await.expect("the write succeeds");
         }
         let node = cluster.node(1).client();
-        while let Some(part) = node.backup(context(), cursor).await.expect("it runs").expect("it has a store")
+        while let Some(part) =
+            node.backup(context(), cursor).await.expect("it runs").expect("it has a store")
         {
             cursor = Some((part.number, cursor.map_or(1, |(_, count)| count + 1)));
             backup.extend(part.bytes);
@@ -63,7 +65,8 @@ fn data_directory_can_be_recovered_adopted_and_restored() {
     fs::create_dir(&unrelated_path).expect("the directory can be created");
     cluster.start_node(1);
     cluster.wait_until_ready();
-    let read = block_on(cluster.node(1).client().read(context(), "c".to_owned(), Consistency::Strong));
+    let read =
+        block_on(cluster.node(1).client().read(context(), "c".to_owned(), Consistency::Strong));
     assert_eq!(read.expect("the server is running").expect("it leads").value, "x");
     assert!(unrelated_path.exists());
 }

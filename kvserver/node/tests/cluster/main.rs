@@ -1,5 +1,5 @@
-//! Tests with real servers, for what the simulation (`kvserver/simulation`) cannot see: sockets, HTTP/1, real files, and
-//! etcd itself.
+//! Tests with real servers, for what the simulation (`kvserver/simulation`) cannot see: sockets,
+//! HTTP/1, real files, and etcd itself.
 
 mod etcd;
 mod files;

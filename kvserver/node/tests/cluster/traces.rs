@@ -49,7 +49,8 @@ fn send_gets(
         let options = Options { credentials, ..Options::default() };
         let cluster = Cluster::new(servers.members.values().cloned().collect(), options);
         let clients = (first_id..first_id + 9).map(async |client_id| {
-            let host = RealHost::recording_to(records.clone(), Node::Client(client_id), 1).expect("a host");
+            let host = RealHost::recording_to(records.clone(), Node::Client(client_id), 1)
+                .expect("a host");
             let server = servers.members.iter().nth(client_id as usize % 3);
             let lease = ClientIdLease { client_id, last_op: 0 };
             let mut client = cluster.client_on(host, lease, server, Patience::default());
@@ -90,7 +91,9 @@ fn traces_show_the_arrival_of_single_writes() {
     block_on(async {
         let cluster = Cluster::new(servers.members.values().cloned().collect(), Options::default());
         let key = || "key".to_owned();
-        for call in [KvCall::Put { key: key(), value: "1".to_owned() }, KvCall::Delete { key: key() }] {
+        for call in
+            [KvCall::Put { key: key(), value: "1".to_owned() }, KvCall::Delete { key: key() }]
+        {
             while !matches!(cluster.write_once(&call, Patience::default()).await, Ok(Ok(_))) {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
@@ -105,10 +108,13 @@ fn assert_no_rule_fails(servers: &mut kv_testing::Cluster, mut records: Vec<Reco
     let mut header = None;
     for server in 1..=3 {
         servers.stop(server);
-        let trace = fs::read(servers.data(server).with_extension("trace-1.jsonl")).expect("a trace");
+        let trace =
+            fs::read(servers.data(server).with_extension("trace-1.jsonl")).expect("a trace");
         let (server_header, mut reader) = Reader::open(&trace[..]).expect("a header");
         header = Some(server_header);
-        records.extend(std::iter::from_fn(|| reader.next_record()).map(|next| next.expect("a record").1));
+        records.extend(
+            std::iter::from_fn(|| reader.next_record()).map(|next| next.expect("a record").1),
+        );
     }
     records.retain(|record| !matches!(record.event, Event::RunEnd { .. }));
     records.sort_by_key(|record| (record.t_ns, record.at));
@@ -145,11 +151,17 @@ fn password() -> Secret<String> {
 async fn enable_auth(cluster: &Cluster) {
     let grant = AuthRequest::Change(AuthChange::GrantRole { user: root(), role: root() });
     for request in [AuthRequest::AddUser(root(), Some(password())), grant, AuthRequest::Enable] {
-        // On a busy machine, a retry may find that the first attempt has succeeded. The login checks the result.
-        while cluster.request(async |node| node.auth(context(), request.clone()).await).await.is_err() {}
+        // On a busy machine, a retry may find that the first attempt has succeeded. The login
+        // checks the result.
+        while cluster
+            .request(async |node| node.auth(context(), request.clone()).await)
+            .await
+            .is_err()
+        {}
     }
     // The clients are logging in, too, and the servers limit the number of attempts.
-    let log_in = async || cluster.request(async |node| node.auth(context(), AuthRequest::Login).await).await;
+    let log_in =
+        async || cluster.request(async |node| node.auth(context(), AuthRequest::Login).await).await;
     while !matches!(log_in().await, Ok(Ok(AuthResponse::Token(_)))) {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }

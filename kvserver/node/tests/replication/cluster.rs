@@ -35,8 +35,12 @@ impl Machine for RecordingStore {
     fn execute(&mut self, entry: LogEntry<'_>, command: &[u8]) -> Self::Answer {
         let answer = self.machine.execute(entry, command);
         let new_entry = (command.to_vec(), answer.clone());
-        let recorded_entry =
-            self.executed.borrow_mut().entry(entry.index).or_insert_with(|| new_entry.clone()).clone();
+        let recorded_entry = self
+            .executed
+            .borrow_mut()
+            .entry(entry.index)
+            .or_insert_with(|| new_entry.clone())
+            .clone();
         assert_eq!(
             recorded_entry, new_entry,
             "servers executed different commands, or got different responses, at index {}",
@@ -46,7 +50,8 @@ impl Machine for RecordingStore {
     }
 
     fn restore(log: &mut Log<RecordingStore>, snap: &Snap) {
-        let Log { machine, executed, applied } = load(&snap.data[..]).expect("the snapshot is valid");
+        let Log { machine, executed, applied } =
+            load(&snap.data[..]).expect("the snapshot is valid");
         log.machine.machine = machine;
         (log.executed, log.applied) = (executed, applied);
     }
@@ -74,7 +79,11 @@ pub(crate) struct Cluster {
 }
 
 /// Runs a test on a new cluster, and returns its result.
-pub(crate) fn simulate<T: 'static>(seed: u64, size: u8, test: impl AsyncFnOnce(Cluster) -> T + 'static) -> T {
+pub(crate) fn simulate<T: 'static>(
+    seed: u64,
+    size: u8,
+    test: impl AsyncFnOnce(Cluster) -> T + 'static,
+) -> T {
     let sim = Sim::new(seed, Options { record: false, ..Options::default() });
     let result = Rc::new(RefCell::new(None));
     let (outcome, _) = sim.run({
@@ -87,7 +96,12 @@ pub(crate) fn simulate<T: 'static>(seed: u64, size: u8, test: impl AsyncFnOnce(C
 }
 
 pub(crate) fn put(key: &[u8], value: &str) -> Operation {
-    Operation::Put(Put { key: key.into(), value: Some(value.into()), lease: Some(0), previous: false })
+    Operation::Put(Put {
+        key: key.into(),
+        value: Some(value.into()),
+        lease: Some(0),
+        previous: false,
+    })
 }
 
 impl RunningServer {
@@ -108,34 +122,46 @@ impl Cluster {
         let host = self.sim.start(me.into());
         let recorder = host.recorder().clone();
         let last: Rc<dyn Fn() -> _> = Rc::new(move || recorder.last());
-        let others: Vec<Server> = self.servers.iter().copied().filter(|other| *other != me).collect();
+        let others: Vec<Server> =
+            self.servers.iter().copied().filter(|other| *other != me).collect();
         let open_wire =
             |to: Server, service, describe| self.sim.wire(me.into(), to.into(), service, describe);
         let raft_connections: Vec<_> = others
             .iter()
-            .map(|to| (*to, End::over_wire(me.into(), last.clone(), open_wire(*to, RAFT, raft::describe))))
+            .map(|to| {
+                (*to, End::over_wire(me.into(), last.clone(), open_wire(*to, RAFT, raft::describe)))
+            })
             .collect();
         let replica_connections = others
             .iter()
-            .map(|to| (*to, End::over_wire(me.into(), last.clone(), open_wire(*to, SERVICE, |_, _| None))))
+            .map(|to| {
+                (*to, End::over_wire(me.into(), last.clone(), open_wire(*to, SERVICE, |_, _| None)))
+            })
             .collect();
         let store_connections = others
             .iter()
-            .map(|to| (*to, End::over_wire(me.into(), last.clone(), open_wire(*to, STORE, |_, _| None))))
+            .map(|to| {
+                (*to, End::over_wire(me.into(), last.clone(), open_wire(*to, STORE, |_, _| None)))
+            })
             .collect();
-        let config = Config { members: true, ..Config::new(self.servers.iter().copied(), Durability::Real) };
-        let machine = RecordingStore { machine: StoreMachine::default(), executed: self.executed.clone() };
+        let config =
+            Config { members: true, ..Config::new(self.servers.iter().copied(), Durability::Real) };
+        let machine =
+            RecordingStore { machine: StoreMachine::default(), executed: self.executed.clone() };
         let start_raft = |deliver| Raft::start(host.clone(), me, raft_connections, config, deliver);
         let replica = self
             .sim
-            .on_sync(me.into(), || Replica::start(host.clone(), me, replica_connections, machine, start_raft))
+            .on_sync(me.into(), || {
+                Replica::start(host.clone(), me, replica_connections, machine, start_raft)
+            })
             .expect("the configuration is valid");
         if self.sim.seed().is_multiple_of(3) {
             replica.confirm_by_entries();
         }
         let raft = ServiceHandler::new(me.into(), last.clone(), replica.raft().service().serve());
         self.sim.serve(me.into(), RAFT, Rc::new(raft));
-        let service = ServiceHandler::new(me.into(), last.clone(), ReplicaRpc::serve(replica.clone()));
+        let service =
+            ServiceHandler::new(me.into(), last.clone(), ReplicaRpc::serve(replica.clone()));
         self.sim.serve(me.into(), SERVICE, Rc::new(service));
         let leases = Leases::start(host.clone(), me, replica.clone(), store_connections);
         let service = ServiceHandler::new(me.into(), last, StoreRpc::serve(leases.clone()));
@@ -179,7 +205,8 @@ async fn take_snapshots(host: Rc<dyn Host>, replica: Replica<RecordingStore>) {
             let (index, data) = replica.with_log(|log| {
                 let executed = log.executed.clone();
                 let applied = log.applied;
-                // `save` needs a `Log<StoreMachine>`, so the inner machine is moved out temporarily.
+                // `save` needs a `Log<StoreMachine>`, so the inner machine is moved out
+                // temporarily.
                 let mut store_log =
                     Log { machine: std::mem::take(&mut log.machine.machine), executed, applied };
                 let mut data = Vec::new();

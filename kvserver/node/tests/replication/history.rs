@@ -1,5 +1,5 @@
-//! Runs clients against a cluster while injecting faults. The log orders all commands, and the clients' results must be
-//! consistent with it.
+//! Runs clients against a cluster while injecting faults. The log orders all commands, and the
+//! clients' results must be consistent with it.
 
 use crate::cluster::{Cluster, simulate};
 use kv_node::replication::{Entry, EntryResult, RequestError};
@@ -26,7 +26,8 @@ pub(crate) fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
 }
 
-/// Runs operations sequentially against random servers. Each is either a conditional write or a read.
+/// Runs operations sequentially against random servers. Each is either a conditional write or a
+/// read.
 async fn run_client(cluster: Cluster, id: u64, history: History) {
     let mut rng = fastrand::Rng::with_seed(cluster.sim.seed() * 1_000 + id);
     let host = cluster.sim.start(labrpc::schema::Node::Client(id as u32));
@@ -40,18 +41,28 @@ async fn run_client(cluster: Cluster, id: u64, history: History) {
         let (command, result) = if rng.bool() {
             let value: Bytes = (&format!("{id}/{number}")).into();
             let put = Put { key: key.clone(), value: Some(value), lease: Some(0), previous: true };
-            let version =
-                Compare { keys: Keys::One(key), is: Relation::Less, to: Operand::Version(rng.i64(1..40)) };
-            let txn = Txn { compare: vec![version], success: vec![Operation::Put(put)], failure: Vec::new() };
+            let version = Compare {
+                keys: Keys::One(key),
+                is: Relation::Less,
+                to: Operand::Version(rng.i64(1..40)),
+            };
+            let txn = Txn {
+                compare: vec![version],
+                success: vec![Operation::Put(put)],
+                failure: Vec::new(),
+            };
             let command = encode(&Entry::Command(Command::Do(Operation::Txn(txn))));
-            let result = cluster.sim.on(server.into(), running.replica.execute(&command, end)).await;
+            let result =
+                cluster.sim.on(server.into(), running.replica.execute(&command, end)).await;
             (Some(command), result)
         } else {
-            let catch_up_result = cluster.sim.on(server.into(), running.replica.catch_up(end)).await;
+            let catch_up_result =
+                cluster.sim.on(server.into(), running.replica.catch_up(end)).await;
             let read = Read::of(Keys::all());
             (
                 None,
-                catch_up_result.map(|()| EntryResult::Store(running.with_store(|store| store.read(&read)))),
+                catch_up_result
+                    .map(|()| EntryResult::Store(running.with_store(|store| store.read(&read)))),
             )
         };
         // A server that has crashed in the meantime returns no result.
@@ -61,7 +72,8 @@ async fn run_client(cluster: Cluster, id: u64, history: History) {
     }
 }
 
-/// Crashes, isolates and pauses servers, and degrades the network. All faults are healed before this function returns.
+/// Crashes, isolates and pauses servers, and degrades the network. All faults are healed before
+/// this function returns.
 pub(crate) async fn inject_faults(cluster: Cluster) {
     let mut rng = fastrand::Rng::with_seed(cluster.sim.seed());
     let servers = cluster.servers.clone();
@@ -104,11 +116,14 @@ fn run(seed: u64) -> (usize, usize) {
     simulate(seed, if seed % 4 == 3 { 5 } else { 3 }, async move |cluster| {
         let history = History::default();
         let clients = (1..=6).map(|id| run_client(cluster.clone(), id, history.clone()));
-        futures::future::join(futures::future::join_all(clients), inject_faults(cluster.clone())).await;
+        futures::future::join(futures::future::join_all(clients), inject_faults(cluster.clone()))
+            .await;
         // By now, all servers should have executed the same entries.
         cluster.sim.sleep(ms(3_000)).await;
-        let revisions =
-            cluster.servers.iter().map(|server| cluster.running(*server).with_store(Store::revision));
+        let revisions = cluster
+            .servers
+            .iter()
+            .map(|server| cluster.running(*server).with_store(Store::revision));
         let revisions: Vec<Revision> = revisions.collect();
         assert_eq!(revisions, vec![revisions[0]; cluster.servers.len()]);
         check(seed, &history.borrow(), cluster.executed.borrow().values().cloned().collect())
@@ -116,18 +131,26 @@ fn run(seed: u64) -> (usize, usize) {
 }
 
 /// Returns how many operations received a response and how many did not.
-fn check(seed: u64, history: &[ClientOperation], executed: Vec<(Vec<u8>, EntryResult)>) -> (usize, usize) {
+fn check(
+    seed: u64,
+    history: &[ClientOperation],
+    executed: Vec<(Vec<u8>, EntryResult)>,
+) -> (usize, usize) {
     let mut positions = BTreeMap::new();
     for (index, (command, _)) in executed.iter().enumerate() {
-        assert_eq!(positions.insert(command, index), None, "seed {seed}: a command was executed twice");
+        assert_eq!(
+            positions.insert(command, index),
+            None,
+            "seed {seed}: a command was executed twice"
+        );
     }
     let mut answered_count = 0;
     for operation in history {
         match (&operation.command, &operation.result) {
             (Some(command), Ok(answer)) => {
-                let index = positions
-                    .get(command)
-                    .unwrap_or_else(|| panic!("seed {seed}: a confirmed command is not in the log"));
+                let index = positions.get(command).unwrap_or_else(|| {
+                    panic!("seed {seed}: a confirmed command is not in the log")
+                });
                 assert_eq!(
                     executed[*index].1, *answer,
                     "seed {seed}: the client's response differs from the one in the log"
@@ -151,8 +174,11 @@ fn check(seed: u64, history: &[ClientOperation], executed: Vec<(Vec<u8>, EntryRe
     };
     for later in history {
         let Some(seen_revision) = revision_of(later) else { continue };
-        let before =
-            history.iter().filter(|operation| operation.end < later.start).filter_map(revision_of).max();
+        let before = history
+            .iter()
+            .filter(|operation| operation.end < later.start)
+            .filter_map(revision_of)
+            .max();
         assert!(
             before.is_none_or(|before| seen_revision >= before),
             "seed {seed}: revision {seen_revision} follows {before:?}"

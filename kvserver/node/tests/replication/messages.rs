@@ -34,7 +34,10 @@ async fn put(cluster: &Cluster, server: Server) -> Result<(), RequestError> {
 }
 
 async fn catch_up(cluster: &Cluster, server: Server) -> Result<(), RequestError> {
-    cluster.sim.on(server.into(), replica(cluster, server).catch_up(cluster.sim.now() + ms(100))).await
+    cluster
+        .sim
+        .on(server.into(), replica(cluster, server).catch_up(cluster.sim.now() + ms(100)))
+        .await
 }
 
 fn sent_count(cluster: &Cluster, server: Server, service: &'static str) -> u64 {
@@ -57,7 +60,8 @@ fn pending_requests_are_batched_unless_the_leader_is_an_old_version() {
     }
 }
 
-/// With three remaining voters, the follower's request confirms the leader. With four, a round of heartbeats does.
+/// With three remaining voters, the follower's request confirms the leader. With four, a round of
+/// heartbeats does.
 #[test]
 fn catching_up_includes_membership_changes() {
     for size in [4, 5] {
@@ -71,14 +75,17 @@ fn catching_up_includes_membership_changes() {
             let change = leader.raft().change(remaining.clone());
             sim.on(servers[0].into(), change).await.expect("the leader has a quorum");
             sim.heal_all(servers);
-            assert_eq!(sim.on(servers[1].into(), follower.catch_up(sim.now() + ms(3_000))).await, Ok(()));
+            assert_eq!(
+                sim.on(servers[1].into(), follower.catch_up(sim.now() + ms(3_000))).await,
+                Ok(())
+            );
             assert_eq!(follower.raft().members(), remaining, "{size} servers");
         });
     }
 }
 
-/// Sends the leader 200 writes, ten per millisecond. Returns the longest response time, and how many entries the log had
-/// when the last write arrived.
+/// Sends the leader 200 writes, ten per millisecond. Returns the longest response time, and how
+/// many entries the log had when the last write arrived.
 async fn put_at_fixed_rate(cluster: &Cluster, leader: Server) -> (Duration, u64) {
     let last_index = || replica(cluster, leader).raft().state().last_index;
     let before = last_index();
@@ -100,7 +107,8 @@ fn writes_during_a_commit_are_batched() {
             cluster.sim.links(&Link::reliable().with_fixed_delay(1));
             let before = sent_count(cluster, servers[0], "raft");
             let (max_latency, _) = put_at_fixed_rate(cluster, servers[0]).await;
-            // A commit takes 2.5 to 4 ms, so there are at most nine groups, the last commit index, and a heartbeat.
+            // A commit takes 2.5 to 4 ms, so there are at most nine groups, the last commit index,
+            // and a heartbeat.
             let messages = (sent_count(cluster, servers[0], "raft") - before) / u64::from(size - 1);
             assert!(messages <= 11, "{messages} messages");
             assert!(max_latency <= ms(10), "{max_latency:?}");
@@ -117,7 +125,8 @@ fn replication_continues_after_a_reply_to_an_abandoned_message() {
                 cluster.sim.sleep(ms(delay)).await;
                 replica(cluster, servers[0]).raft().joined(servers[1]);
             };
-            let ((max_latency, _), ()) = join(put_at_fixed_rate(cluster, servers[0]), announce).await;
+            let ((max_latency, _), ()) =
+                join(put_at_fixed_rate(cluster, servers[0]), announce).await;
             assert!(max_latency <= ms(20), "{max_latency:?}");
         });
     }
@@ -161,7 +170,8 @@ fn pending_writes_survive_a_leader_change() {
 fn timed_out_request_is_refused_only_if_no_leader_accepted_it() {
     with_cluster(1, 3, async |cluster, servers| {
         cluster.sim.isolate(servers[0], servers);
-        for (timeout_ms, error) in [(4_000, RequestError::Unknown), (1_000, RequestError::NoLeader)] {
+        for (timeout_ms, error) in [(4_000, RequestError::Unknown), (1_000, RequestError::NoLeader)]
+        {
             let start = cluster.sim.now();
             assert_eq!(put(cluster, servers[0]).await, Err(error));
             assert_eq!(cluster.sim.now() - start, ms(timeout_ms));

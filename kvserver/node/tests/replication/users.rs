@@ -1,4 +1,5 @@
-//! Permissions take effect in the order of the log, and a retry is recognized whatever happens to them in between.
+//! Permissions take effect in the order of the log, and a retry is recognized whatever happens to
+//! them in between.
 
 use kv_node::replication::{Entry, EntryResult, Log, StoreMachine, load, save};
 use kv_store::auth::{Access, AuthChange, Caller, Permission, ROOT, Secret};
@@ -14,7 +15,8 @@ fn enable_auth(log: &mut Log<StoreMachine>) {
     change(log, AuthChange::Enable { token_key: Secret("key".into()) });
 }
 
-/// Returns a store in which ann and bob may change the key of their own name. Authentication is not enabled yet.
+/// Returns a store in which ann and bob may change the key of their own name. Authentication is not
+/// enabled yet.
 fn log_with_users() -> Log<StoreMachine> {
     let mut log = Log::default();
     for name in [ROOT, "ann", "bob"] {
@@ -29,16 +31,22 @@ fn log_with_users() -> Log<StoreMachine> {
     log
 }
 
-/// Appends to a key as a user, or anonymously if the name is empty. All callers use the same client ID.
+/// Appends to a key as a user, or anonymously if the name is empty. All callers use the same client
+/// ID.
 fn append(log: &mut Log<StoreMachine>, user: &str, key: &str, op_id: u64) -> KvOutcome {
     let mut entry = Entry::Numbered(
         Op { client_id: 1, op_id },
         KvCall::Append { key: key.to_owned(), value: "x".to_owned() },
     );
     if !user.is_empty() {
-        entry = Entry::As(Caller::User { name: user.to_owned(), password_revision: None }, Box::new(entry));
+        entry = Entry::As(
+            Caller::User { name: user.to_owned(), password_revision: None },
+            Box::new(entry),
+        );
     }
-    let EntryResult::Call(outcome) = log.machine.execute_entry(1, entry) else { panic!("not a call") };
+    let EntryResult::Call(outcome) = log.machine.execute_entry(1, entry) else {
+        panic!("not a call")
+    };
     outcome
 }
 

@@ -25,7 +25,8 @@ async fn run_writer(cluster: Cluster) {
     }
 }
 
-/// Watches on one server for a while, then on the next one, until all events up to `last` have arrived.
+/// Watches on one server for a while, then on the next one, until all events up to `last` have
+/// arrived.
 async fn watch(cluster: Cluster, keys: Keys, id: u64, last: Rc<Cell<Revision>>) -> Vec<Event> {
     let mut rng = fastrand::Rng::with_seed(id);
     let mut next = 2;
@@ -58,8 +59,9 @@ fn watchers_receive_every_event_once_and_in_order() {
         simulate(seed, 3, async move |cluster| {
             let last = Rc::new(Cell::new(0));
             let ranges = [Keys::all(), Keys::One(b"b".into()), Keys::From(b"b".into())];
-            let watchers =
-                (0..).zip(&ranges).map(|(id, keys)| watch(cluster.clone(), keys.clone(), id, last.clone()));
+            let watchers = (0..)
+                .zip(&ranges)
+                .map(|(id, keys)| watch(cluster.clone(), keys.clone(), id, last.clone()));
             let writes = async {
                 join(run_writer(cluster.clone()), inject_faults(cluster.clone())).await;
                 cluster.sim.sleep(ms(2_000)).await;
@@ -69,7 +71,11 @@ fn watchers_receive_every_event_once_and_in_order() {
             let server = cluster.running(cluster.servers[0]);
             for (keys, received) in ranges.iter().zip(received) {
                 let expected = server.with_store(|store| store.events(keys, 2, usize::MAX));
-                assert_eq!(received, expected.expect("the history has not been compacted").0, "seed {seed}");
+                assert_eq!(
+                    received,
+                    expected.expect("the history has not been compacted").0,
+                    "seed {seed}"
+                );
                 assert!(received.len() > 30, "seed {seed}: only {} events", received.len());
             }
         });

@@ -1,15 +1,16 @@
 //! The pods of a cluster: its servers, and tasks that run to completion.
 
 use super::{
-    CERTIFICATES_DIR, ETCD_PORT, Objects, PORT, USER_ID, from_json, join_template, program, role_key,
-    template_key, token_key, uses_tokens,
+    CERTIFICATES_DIR, ETCD_PORT, Objects, PORT, USER_ID, from_json, join_template, program,
+    role_key, template_key, token_key, uses_tokens,
 };
 use crate::plan::{StartMode, Template};
 use k8s_openapi::api::core::v1::Pod;
 use raftlab_types::Server;
 use serde_json::{Value, json};
 
-/// The directory where a server that creates join tokens finds the key of the certificate authority.
+/// The directory where a server that creates join tokens finds the key of the certificate
+/// authority.
 const AUTHORITY_DIR: &str = "/authority";
 
 fn push(list: &mut Value, item: Value) {
@@ -27,7 +28,10 @@ impl Objects<'_> {
     ) -> Pod {
         let template_json = join_template(template);
         let format_members = |servers: &mut dyn Iterator<Item = Server>| {
-            servers.map(|server| format!("{server}={}", self.address(server))).collect::<Vec<_>>().join(",")
+            servers
+                .map(|server| format!("{server}={}", self.address(server)))
+                .collect::<Vec<_>>()
+                .join(",")
         };
         let mut settings = vec![
             ("KVSERVER_ID", server.to_string()),
@@ -45,20 +49,33 @@ impl Objects<'_> {
             settings.push(("KVSERVER_ETCD_LISTEN", format!("0.0.0.0:{ETCD_PORT}")));
         }
         match start {
-            StartMode::Bootstrap(last_founder) => settings
-                .push(("KVSERVER_CLUSTER_NODES", format_members(&mut (1..=last_founder.0).map(Server)))),
+            StartMode::Bootstrap(last_founder) => settings.push((
+                "KVSERVER_CLUSTER_NODES",
+                format_members(&mut (1..=last_founder.0).map(Server)),
+            )),
             StartMode::Join(replaces) => {
                 if !is_enrolled {
-                    settings.push(("KVSERVER_CLUSTER_NODES", format_members(&mut [server].into_iter())));
+                    settings.push((
+                        "KVSERVER_CLUSTER_NODES",
+                        format_members(&mut [server].into_iter()),
+                    ));
                 }
                 let others = members.iter().filter(|member| **member != server);
                 let others: Vec<_> = others.map(|member| self.address(*member)).collect();
                 settings.push(("KVSERVER_CLUSTER_JOIN", others.join(",")));
-                settings.extend(replaces.map(|replaced| ("KVSERVER_CLUSTER_REPLACE", replaced.to_string())));
+                settings.extend(
+                    replaces.map(|replaced| ("KVSERVER_CLUSTER_REPLACE", replaced.to_string())),
+                );
             }
         }
-        let mut pod =
-            self.pod(self.server_name(server), Some(server), template, program(), json!(["run"]), settings);
+        let mut pod = self.pod(
+            self.server_name(server),
+            Some(server),
+            template,
+            program(),
+            json!(["run"]),
+            settings,
+        );
         pod["metadata"]["annotations"] = json!({ template_key(): template_json.to_string() });
         pod["metadata"]["labels"][role_key()] = "server".into();
         let spec = &mut pod["spec"];
@@ -84,10 +101,14 @@ impl Objects<'_> {
         }
         let container = &mut spec["containers"][0];
         if is_enrolled {
-            // Kubernetes reads the secret whenever the container starts. Once the server has joined, it needs no token.
+            // Kubernetes reads the secret whenever the container starts. Once the server has
+            // joined, it needs no token.
             let secret_name = format!("{}-certificates", self.name());
             let source = json!({ "secretKeyRef": { "name": secret_name, "key": token_key(server), "optional": true } });
-            push(&mut container["env"], json!({ "name": "KVSERVER_CLUSTER_TOKEN", "valueFrom": source }));
+            push(
+                &mut container["env"],
+                json!({ "name": "KVSERVER_CLUSTER_TOKEN", "valueFrom": source }),
+            );
         }
         container["ports"] = json!([
             { "name": "cluster", "containerPort": PORT },
@@ -102,7 +123,11 @@ impl Objects<'_> {
     }
 
     /// Returns the settings that tell a server where its certificates come from.
-    fn security_settings(&self, server: Server, mounts_authority: bool) -> Vec<(&'static str, String)> {
+    fn security_settings(
+        &self,
+        server: Server,
+        mounts_authority: bool,
+    ) -> Vec<(&'static str, String)> {
         let mut settings = Vec::new();
         if self.enrolled_servers.contains(&server) {
             settings.extend([
@@ -118,20 +143,22 @@ impl Objects<'_> {
             ]);
         }
         if mounts_authority {
-            settings.push(("KVSERVER_SECURITY_AUTHORITY_KEY", format!("{AUTHORITY_DIR}/ca-key.pem")));
+            settings
+                .push(("KVSERVER_SECURITY_AUTHORITY_KEY", format!("{AUTHORITY_DIR}/ca-key.pem")));
         }
         settings
     }
 
-    /// Returns the pod that takes a backup. Clusters that run the first release do not support backups, so their keys
-    /// are exported instead.
+    /// Returns the pod that takes a backup. Clusters that run the first release do not support
+    /// backups, so their keys are exported instead.
     pub(crate) fn backup_pod(&self, task: &str, servers: &[Server]) -> Pod {
         let name = self.task_name(task);
         let file = format!("/data/{name}");
         let servers: Vec<_> = servers.iter().map(|server| self.address(*server)).collect();
         let settings = vec![("KV_SERVERS", servers.join(","))];
         let mut pod = self.pod(name, None, &self.template(), "kv", json!([task, file]), settings);
-        pod["spec"]["volumes"][0]["persistentVolumeClaim"]["claimName"] = self.backup_volume_name().into();
+        pod["spec"]["volumes"][0]["persistentVolumeClaim"]["claimName"] =
+            self.backup_volume_name().into();
         pod["metadata"]["labels"][role_key()] = "task".into();
         from_json(pod)
     }
@@ -164,8 +191,8 @@ impl Objects<'_> {
         from_json(pod)
     }
 
-    /// Returns the name of the recovery pod for a server's volume. The name includes the last assigned ID, so it is
-    /// unique to each recovery.
+    /// Returns the name of the recovery pod for a server's volume. The name includes the last
+    /// assigned ID, so it is unique to each recovery.
     pub(crate) fn recovery_name(&self, server: Server, last_id: Server) -> String {
         format!("{}-recover-{server}-{last_id}", self.name())
     }

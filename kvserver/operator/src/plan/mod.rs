@@ -1,12 +1,14 @@
-//! Decides what the Kubernetes operator does next: [`plan`] compares the observed state with the desired one and
-//! returns a single step.
+//! Decides what the Kubernetes operator does next: [`plan`] compares the observed state with the
+//! desired one and returns a single step.
 //!
-//! The operator's only persistent state is the [`Record`], which is stored in Kubernetes. The operator can therefore be
-//! killed between any two steps, and another instance can take over. `tests/explore` explores every interleaving of
-//! steps and failures, including two concurrent operators acting on stale information.
+//! The operator's only persistent state is the [`Record`], which is stored in Kubernetes. The
+//! operator can therefore be killed between any two steps, and another instance can take over.
+//! `tests/explore` explores every interleaving of steps and failures, including two concurrent
+//! operators acting on stale information.
 //!
 //! Invariants
-//! - A server ID is used only once. It belongs to one volume, and a server without that volume is permanently lost.
+//! - A server ID is used only once. It belongs to one volume, and a server without that volume is
+//!   permanently lost.
 //! - A volume is deleted only after its server has left the cluster and stopped.
 //! - A membership change starts only after the previous one has finished.
 //! - Healthy servers are stopped one at a time, and a leader first transfers leadership.
@@ -23,7 +25,7 @@ mod upgrade;
 
 pub use planner::plan;
 pub use state::{
-    Cluster, DesiredState, Failure, Newcomer, ObservedState, Pod, Record, Recovery, Stage, Task, Template,
-    Volume,
+    Cluster, DesiredState, Failure, Newcomer, ObservedState, Pod, Record, Recovery, Stage, Task,
+    Template, Volume,
 };
 pub use step::{Problem, StartMode, Step, WaitReason};

@@ -2,8 +2,8 @@
 
 use super::situation::Situation;
 use crate::plan::{
-    Cluster, DesiredState, Failure, Newcomer, ObservedState, Problem, Record, Recovery, Stage, StartMode,
-    Step, Volume, WaitReason,
+    Cluster, DesiredState, Failure, Newcomer, ObservedState, Problem, Record, Recovery, Stage,
+    StartMode, Step, Volume, WaitReason,
 };
 use raftlab_types::Server;
 use std::collections::BTreeMap;
@@ -29,8 +29,12 @@ pub fn plan(observed: &ObservedState, desired: &DesiredState) -> Step {
         };
     };
     let empty_cluster = Cluster::default();
-    let situation =
-        Situation { observed, desired, record, cluster: observed.cluster.as_ref().unwrap_or(&empty_cluster) };
+    let situation = Situation {
+        observed,
+        desired,
+        record,
+        cluster: observed.cluster.as_ref().unwrap_or(&empty_cluster),
+    };
     let steps = [
         Situation::adopt_templates,
         Situation::create_volumes,
@@ -60,10 +64,13 @@ impl Situation<'_> {
             }
             // Forget the volume before deleting it. Otherwise it would count as lost.
             self.volume(founder).filter(|volume| volume.outdated && !volume.terminating)?;
-            self.stop(founder).or_else(|| Some(self.write(|record| drop(record.volumes.remove(&founder)))))
+            self.stop(founder)
+                .or_else(|| Some(self.write(|record| drop(record.volumes.remove(&founder)))))
         };
         let step = (1..=self.record.founders.0).map(Server).find_map(step_for_founder);
-        step.or_else(|| (stage == Stage::Volumes).then(|| self.write(|record| record.stage = Stage::Servers)))
+        step.or_else(|| {
+            (stage == Stage::Volumes).then(|| self.write(|record| record.stage = Stage::Servers))
+        })
     }
 
     /// Creates and records the volume of a server that has never run.
@@ -73,17 +80,21 @@ impl Situation<'_> {
             Some(volume) if volume.terminating => {
                 self.stop(server).unwrap_or(Step::Wait(WaitReason::Volume(server)))
             }
-            Some(volume) if volume.outdated => self.stop(server).unwrap_or(Step::DeleteVolume(server)),
+            Some(volume) if volume.outdated => {
+                self.stop(server).unwrap_or(Step::DeleteVolume(server))
+            }
             Some(_) if self.has_volume(server) => return None,
-            Some(volume) => self.write(|record| drop(record.volumes.insert(server, volume.uid.clone()))),
+            Some(volume) => {
+                self.write(|record| drop(record.volumes.insert(server, volume.uid.clone())))
+            }
         })
     }
 
     /// Deletes a pod that has failed permanently, so that it can be replaced.
     fn replace_dead_pods(&self) -> Option<Step> {
         let mut pods = self.observed.pods.iter().filter(|(_, pod)| !pod.terminating);
-        let (dead_server, _) =
-            pods.find(|(server, pod)| pod.finished || !pod.running && self.needs_restart(**server))?;
+        let (dead_server, _) = pods
+            .find(|(server, pod)| pod.finished || !pod.running && self.needs_restart(**server))?;
         Some(Step::DeletePod(*dead_server))
     }
 
@@ -91,28 +102,37 @@ impl Situation<'_> {
     fn recover(&self) -> Option<Step> {
         let Some(Recovery { server, done }) = self.record.recovery else {
             // The recovery runs the server's image, so `repair` must first replace an unusable one.
-            let server =
-                self.desired.recover.filter(|server| self.failure(*server) != Some(Failure::Image))?;
+            let server = self
+                .desired
+                .recover
+                .filter(|server| self.failure(*server) != Some(Failure::Image))?;
             let majority_lost = self.lost_voters().len() * 2 >= self.voters().len().max(1);
-            return Some(if self.cluster.leader.is_none() && majority_lost && self.has_volume(server) {
-                self.write(|record| record.recovery = Some(Recovery { server, done: false }))
-            } else {
-                Step::Stop(Problem::NothingToRecover)
-            });
+            return Some(
+                if self.cluster.leader.is_none() && majority_lost && self.has_volume(server) {
+                    self.write(|record| record.recovery = Some(Recovery { server, done: false }))
+                } else {
+                    Step::Stop(Problem::NothingToRecover)
+                },
+            );
         };
         if done {
             let is_withdrawn = self.desired.recover != Some(server);
             return is_withdrawn.then(|| self.write(|record| record.recovery = None));
         }
         if self.observed.recovered {
-            // The other volumes contain the previous cluster's data. They are kept but no longer belong to any server.
+            // The other volumes contain the previous cluster's data. They are kept but no longer
+            // belong to any server.
             return Some(self.write(|record| {
                 record.volumes.retain(|other, _| *other == server);
                 record.stage = Stage::Founded;
                 (record.newcomer, record.recovery) = (None, Some(Recovery { server, done: true }));
             }));
         }
-        self.observed.pods.keys().find_map(|other| self.stop(*other)).or(Some(Step::Recover(server)))
+        self.observed
+            .pods
+            .keys()
+            .find_map(|other| self.stop(*other))
+            .or(Some(Step::Recover(server)))
     }
 
     /// Abandons the new server if it is no longer needed or cannot join.
@@ -192,7 +212,9 @@ impl Situation<'_> {
             return Some(Step::Wait(WaitReason::Starting(server)));
         }
         // The server being replaced may still be the leader as long as it has its volume.
-        replaces.and_then(|replaced| self.hand_over(replaced)).or(Some(Step::Join(server, replaces)))
+        replaces
+            .and_then(|replaced| self.hand_over(replaced))
+            .or(Some(Step::Join(server, replaces)))
     }
 
     fn replace_lost_member(&self) -> Option<Step> {
@@ -211,8 +233,12 @@ impl Situation<'_> {
         }
         // Unhealthy servers are removed first, then the newest ones.
         let is_healthy = |server: Server| self.pod(server).is_some_and(|pod| pod.ready);
-        let victim =
-            self.cluster.voters.iter().copied().min_by_key(|server| (is_healthy(*server), 255 - server.0));
+        let victim = self
+            .cluster
+            .voters
+            .iter()
+            .copied()
+            .min_by_key(|server| (is_healthy(*server), 255 - server.0));
         victim.filter(|_| size > desired_size).map(|server| self.remove(server))
     }
 
@@ -243,7 +269,8 @@ impl Situation<'_> {
         {
             return Some(Step::DeletePod(*server));
         }
-        // An unrecorded volume that a pod has used may hold the only copy of some data, so it is kept.
+        // An unrecorded volume that a pod has used may hold the only copy of some data, so it is
+        // kept.
         let is_stray = |(server, volume): &(&Server, &Volume)| {
             volume.unused
                 && !volume.terminating

@@ -15,7 +15,8 @@ pub(super) struct Situation<'a> {
 }
 
 impl Situation<'_> {
-    /// Returns the step that changes the record. Exactly the servers with a volume then have a template.
+    /// Returns the step that changes the record. Exactly the servers with a volume then have a
+    /// template.
     pub(super) fn write(&self, change: impl FnOnce(&mut Record)) -> Step {
         let mut record = self.record.clone();
         change(&mut record);
@@ -26,10 +27,12 @@ impl Situation<'_> {
         Step::Write(record)
     }
 
-    /// Returns what a server runs. A new server gets a template that is known to work, if there is one.
+    /// Returns what a server runs. A new server gets a template that is known to work, if there is
+    /// one.
     pub(super) fn template(&self, server: Server) -> &Template {
-        let known_template =
-            |server: Server| self.record.templates.get(&server).or_else(|| Some(&self.pod(server)?.template));
+        let known_template = |server: Server| {
+            self.record.templates.get(&server).or_else(|| Some(&self.pod(server)?.template))
+        };
         let desired = &self.desired.template;
         known_template(server)
             .or_else(|| {
@@ -59,7 +62,11 @@ impl Situation<'_> {
     /// Returns the next step in stopping a server, if it has a pod.
     pub(super) fn stop(&self, server: Server) -> Option<Step> {
         let is_stopping = self.pod(server)?.terminating;
-        Some(if is_stopping { Step::Wait(WaitReason::Pod(server)) } else { Step::DeletePod(server) })
+        Some(if is_stopping {
+            Step::Wait(WaitReason::Pod(server))
+        } else {
+            Step::DeletePod(server)
+        })
     }
 
     /// Returns a server's volume. A different volume with the same name does not count.
@@ -103,7 +110,8 @@ impl Situation<'_> {
             |server: &Server| *server != from && self.has_volume(*server) && self.is_ready(*server);
         // Prefer a server that is already up to date, so that leadership is not transferred again.
         let others = self.cluster.voters.iter().copied().filter(is_eligible);
-        let to = others.min_by_key(|server| (*self.template(*server) != self.desired.template, *server))?;
+        let to = others
+            .min_by_key(|server| (*self.template(*server) != self.desired.template, *server))?;
         Some(Step::Transfer { from, to })
     }
 }

@@ -13,7 +13,8 @@ pub struct DesiredState {
     pub template: Template,
     /// Whether to take a backup before an image change.
     pub backup: bool,
-    /// The server whose volume is used to create a new cluster after the others are permanently lost.
+    /// The server whose volume is used to create a new cluster after the others are permanently
+    /// lost.
     pub recover: Option<Server>,
 }
 
@@ -26,7 +27,8 @@ pub struct Template {
     pub settings: String,
 }
 
-/// The operator's persistent state. A write succeeds only if the record is unchanged since it was read.
+/// The operator's persistent state. A write succeeds only if the record is unchanged since it was
+/// read.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Record {
     /// The highest ID among the initial members, which are numbered from s1.
@@ -59,7 +61,8 @@ pub struct Recovery {
 /// The stage of a cluster's creation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Stage {
-    /// The volumes are being created. They are still empty, so a missing one is simply created again.
+    /// The volumes are being created. They are still empty, so a missing one is simply created
+    /// again.
     Volumes,
     /// The servers are starting and contacting each other.
     Servers,
@@ -104,8 +107,8 @@ pub struct Volume {
     pub uid: String,
     /// Whether it is being deleted.
     pub terminating: bool,
-    /// Whether it is still waiting for storage of a size or class that is no longer desired. It has no data, and
-    /// Kubernetes does not allow changing it.
+    /// Whether it is still waiting for storage of a size or class that is no longer desired. It has
+    /// no data, and Kubernetes does not allow changing it.
     pub outdated: bool,
     /// Whether it is certain that no pod has used it.
     pub unused: bool,

@@ -8,15 +8,16 @@ use raftlab_types::Server;
 pub enum Step {
     /// Write the record, unless it has changed since it was read.
     Write(Record),
-    /// Create a server's volume, unless one with that name exists or the record has changed since it was read.
+    /// Create a server's volume, unless one with that name exists or the record has changed since
+    /// it was read.
     CreateVolume(Server),
     /// Start a server on its volume, unless the record has changed since it was read.
     CreatePod(Server, StartMode),
-    /// Delete the observed pod. If its server is a member, the other servers must first confirm that they will still
-    /// have a quorum.
+    /// Delete the observed pod. If its server is a member, the other servers must first confirm
+    /// that they will still have a quorum.
     DeletePod(Server),
-    /// Delete the observed pod even though the cluster will be unavailable until it restarts. With one or two servers,
-    /// this cannot be avoided.
+    /// Delete the observed pod even though the cluster will be unavailable until it restarts. With
+    /// one or two servers, this cannot be avoided.
     Interrupt(Server),
     /// Delete the observed volume, unless it or the record has changed since it was read.
     DeleteVolume(Server),
@@ -27,12 +28,13 @@ pub enum Step {
         /// The new leader.
         to: Server,
     },
-    /// Add a server to the cluster, optionally replacing another, unless the record has changed since it was read. A
-    /// server also asks to join on its own, but only the first time it starts.
+    /// Add a server to the cluster, optionally replacing another, unless the record has changed
+    /// since it was read. A server also asks to join on its own, but only the first time it starts.
     Join(Server, Option<Server>),
     /// Remove a member from the cluster.
     Remove(Server),
-    /// Bootstrap the cluster without these initial members, which were lost before it could be created.
+    /// Bootstrap the cluster without these initial members, which were lost before it could be
+    /// created.
     Bootstrap(Vec<Server>),
     /// Check that the desired image can be pulled and contains the programs.
     CheckImage,
@@ -51,7 +53,8 @@ pub enum Step {
 /// How a server joins its cluster the first time it starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum StartMode {
-    /// The server bootstraps the cluster together with the other initial members, from s1 up to the given ID.
+    /// The server bootstraps the cluster together with the other initial members, from s1 up to the
+    /// given ID.
     Bootstrap(Server),
     /// The server joins an existing cluster, optionally replacing another server.
     Join(Option<Server>),

@@ -1,7 +1,7 @@
 //! Gives the servers the desired image and settings, one at a time.
 //!
-//! A server's turn begins when the record assigns it the new template. Until then, its pod is recreated from the old
-//! one, so a template that does not work stops at most one server.
+//! A server's turn begins when the record assigns it the new template. Until then, its pod is
+//! recreated from the old one, so a template that does not work stops at most one server.
 
 use super::situation::Situation;
 use crate::plan::{Failure, Problem, Stage, Step, Task, Template, WaitReason};
@@ -25,13 +25,17 @@ impl Situation<'_> {
         self.pod(server).is_some_and(|pod| pod.template != *self.template(server))
     }
 
-    /// Changes the template of a server that cannot run, in situations that would keep `roll_out` from being reached:
-    /// too few servers can run to elect a leader, or the server is about to join.
+    /// Changes the template of a server that cannot run, in situations that would keep `roll_out`
+    /// from being reached: too few servers can run to elect a leader, or the server is about to
+    /// join.
     pub(super) fn repair(&self) -> Option<Step> {
-        let servers = || self.record.volumes.keys().copied().filter(|server| self.has_volume(*server));
-        let runnable_count =
-            servers().filter(|server| self.failure(*server).is_none() && !self.is_newcomer(*server)).count();
-        let size = Some(self.voters().len()).filter(|size| *size > 0).unwrap_or(self.record.volumes.len());
+        let servers =
+            || self.record.volumes.keys().copied().filter(|server| self.has_volume(*server));
+        let runnable_count = servers()
+            .filter(|server| self.failure(*server).is_none() && !self.is_newcomer(*server))
+            .count();
+        let size =
+            Some(self.voters().len()).filter(|size| *size > 0).unwrap_or(self.record.volumes.len());
         // The first election needs all initial members.
         let is_down = self.cluster.leader.is_none()
             && (runnable_count * 2 <= size || self.record.stage == Stage::Servers);
@@ -49,7 +53,8 @@ impl Situation<'_> {
             // If other servers already have the change, it must have worked for one of them.
             let mut changed_servers = servers().filter(has_change).peekable();
             let is_template_viable = changed_servers.peek().is_none()
-                || changed_servers.any(|other| self.is_running(other) && !self.needs_restart(other));
+                || changed_servers
+                    .any(|other| self.is_running(other) && !self.needs_restart(other));
             (new != *old && is_template_viable).then(|| self.assign(server, new.clone()))
         })
     }
@@ -62,11 +67,14 @@ impl Situation<'_> {
             return Some(Step::Wait(WaitReason::Pod(stopping_voter)));
         }
         let is_assigned = |server: Server| *self.template(server) == self.desired.template;
-        if let Some(next) = voters().find(|server| is_assigned(*server) && self.needs_restart(*server)) {
+        if let Some(next) =
+            voters().find(|server| is_assigned(*server) && self.needs_restart(*server))
+        {
             return Some(self.hand_over(next).unwrap_or_else(|| self.restart(next)));
         }
         // A server that fails with an earlier template may need the new one, so do not wait for it.
-        let is_starting = |server: Server| !self.is_running(server) && self.failure(server).is_none();
+        let is_starting =
+            |server: Server| !self.is_running(server) && self.failure(server).is_none();
         let must_wait = |server: &Server| {
             if is_assigned(*server) { !self.is_ready(*server) } else { is_starting(*server) }
         };
@@ -76,12 +84,18 @@ impl Situation<'_> {
         // An interrupted turn is finished first. Unhealthy servers come next, and the leader last.
         let next = voters().filter(|server| !is_assigned(*server)).min_by_key(|server| {
             let is_leader = Some(*server) == self.cluster.leader;
-            (!self.needs_restart(*server), self.is_running(*server), self.is_ready(*server), is_leader)
+            (
+                !self.needs_restart(*server),
+                self.is_running(*server),
+                self.is_ready(*server),
+                is_leader,
+            )
         })?;
         Some(self.assign(next, self.desired.template.clone()))
     }
 
-    /// Records a server's new template. Before the first server gets an image, checks it and takes a backup.
+    /// Records a server's new template. Before the first server gets an image, checks it and takes
+    /// a backup.
     fn assign(&self, server: Server, template: Template) -> Step {
         if self.record.templates.values().all(|recorded| recorded.image != template.image) {
             match self.observed.image_check {
@@ -102,6 +116,10 @@ impl Situation<'_> {
     }
 
     fn restart(&self, server: Server) -> Step {
-        if self.cluster.voters.len() > 2 { Step::DeletePod(server) } else { Step::Interrupt(server) }
+        if self.cluster.voters.len() > 2 {
+            Step::DeletePod(server)
+        } else {
+            Step::Interrupt(server)
+        }
     }
 }

@@ -1,7 +1,8 @@
 //! Explores every interleaving of the operator's steps, concurrent events and failures.
 //!
-//! Two operators read the state of Kubernetes, query the servers, decide, and act. Each of these may happen arbitrarily
-//! late, or never if an operator is killed. From every reachable state, a single operator must reach the desired state.
+//! Two operators read the state of Kubernetes, query the servers, decide, and act. Each of these
+//! may happen arbitrarily late, or never if an operator is killed. From every reachable state, a
+//! single operator must reach the desired state.
 
 mod world;
 
@@ -19,8 +20,8 @@ enum Operator {
 
 type State = (World, [Operator; 2]);
 
-/// Returns all successors of a state. A single operator queries the servers some time after it queries Kubernetes; with
-/// two operators, each reads everything at once.
+/// Returns all successors of a state. A single operator queries the servers some time after it
+/// queries Kubernetes; with two operators, each reads everything at once.
 fn successors((world, operators): &State, operator_count: usize) -> Vec<State> {
     let worlds = world.events().into_iter().chain(world.disruptions());
     let mut next: Vec<State> = worlds.map(|world| (world, operators.clone())).collect();
@@ -32,7 +33,9 @@ fn successors((world, operators): &State, operator_count: usize) -> Vec<State> {
                 Operator::Observed(Box::new((world.observable_state(), world.observe())))
             }
             Operator::Idle => decide(&world, &world, world.observe()),
-            Operator::Observed(observation) => decide(&observation.0, &world, observation.1.clone()),
+            Operator::Observed(observation) => {
+                decide(&observation.0, &world, observation.1.clone())
+            }
             Operator::Decided(decision) => {
                 world.apply_step(&decision.1, &decision.0);
                 Operator::Idle
@@ -58,8 +61,10 @@ fn decide(observed_world: &World, current_world: &World, observed: ObservedState
 
 /// Explores all states, starting from cluster creation. Prints the number of states.
 fn explore(size: u8, operator_count: usize, disruptions: Disruptions) {
-    let initial =
-        (World::new(Spec::new(size, 0), disruptions, operator_count), [Operator::Idle, Operator::Idle]);
+    let initial = (
+        World::new(Spec::new(size, 0), disruptions, operator_count),
+        [Operator::Idle, Operator::Idle],
+    );
     let mut visited = HashSet::from([initial.clone()]);
     let mut frontier = vec![initial];
     let mut settled_worlds: HashSet<World> = HashSet::new();
@@ -117,7 +122,10 @@ fn a_refused_object_blocks_nothing_else() {
 #[test]
 fn volumes_without_storage_are_replaced_when_the_class_changes() {
     let spec_without_class = Spec { lacks_class: true, ..Spec::new(2, 0) };
-    explore_all(1, &Disruptions { late_bindings: 1, ..changes(&[spec_without_class, Spec::new(2, 0)]) });
+    explore_all(
+        1,
+        &Disruptions { late_bindings: 1, ..changes(&[spec_without_class, Spec::new(2, 0)]) },
+    );
     explore(3, 1, changes(&[Spec { size: 3, ..spec_without_class }, Spec::new(3, 0)]));
 }
 
@@ -141,6 +149,10 @@ fn several_concurrent_failures_are_handled() {
 #[ignore = "takes several minutes"]
 fn upgrades_survive_refusals_and_recreated_pods() {
     explore(3, 1, Disruptions { refusals: 1, evictions: 1, ..changes(&[Spec::new(3, 1)]) });
-    explore(3, 1, Disruptions { evictions: 1, ..changes(&[Spec::new(3, CRASHING_IMAGE), Spec::new(3, 1)]) });
+    explore(
+        3,
+        1,
+        Disruptions { evictions: 1, ..changes(&[Spec::new(3, CRASHING_IMAGE), Spec::new(3, 1)]) },
+    );
     explore(3, 2, Disruptions { evictions: 1, ..changes(&[Spec::new(3, CRASHING_IMAGE)]) });
 }

@@ -4,8 +4,8 @@ mod events;
 mod settle;
 
 use operator::plan::{
-    Cluster, DesiredState, Failure, Newcomer, ObservedState, Pod, Record, StartMode, Step, Task, Template,
-    Volume,
+    Cluster, DesiredState, Failure, Newcomer, ObservedState, Pod, Record, StartMode, Step, Task,
+    Template, Volume,
 };
 use raftlab_types::Server;
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,7 +34,10 @@ impl Spec {
 }
 
 fn template(image: u8, is_oversized: bool) -> Template {
-    Template { image: image.to_string(), settings: if is_oversized { "oversized" } else { "" }.to_owned() }
+    Template {
+        image: image.to_string(),
+        settings: if is_oversized { "oversized" } else { "" }.to_owned(),
+    }
 }
 
 fn failure(image: u8) -> Option<Failure> {
@@ -107,16 +110,16 @@ pub(crate) struct World {
     voters: BTreeSet<Server>,
     learner: Option<Newcomer>,
     leader: Option<Server>,
-    /// Whether the cluster may lack volumes before it exists: because of a failure, or because one operator recorded an
-    /// empty volume while another, which had read a later spec, deleted it.
+    /// Whether the cluster may lack volumes before it exists: because of a failure, or because one
+    /// operator recorded an empty volume while another, which had read a later spec, deleted it.
     may_lack_volumes: bool,
     /// The images with which a server has started.
     started_images: BTreeSet<u8>,
     /// The images that have been checked, and those before which a backup was taken.
     checked_images: BTreeSet<u8>,
     backed_up_images: BTreeSet<u8>,
-    /// The server that a user has selected for recovery after a majority was lost, and whether the new cluster has been
-    /// created.
+    /// The server that a user has selected for recovery after a majority was lost, and whether the
+    /// new cluster has been created.
     recover: Option<(Server, bool)>,
 }
 
@@ -136,14 +139,18 @@ impl World {
     pub(crate) fn step_basis(&self, step: &Step) -> StepBasis {
         let mut basis = StepBasis::default();
         match step {
-            Step::Write(_) | Step::Join(..) | Step::CreatePod(..) => basis.record = self.record.clone(),
+            Step::Write(_) | Step::Join(..) | Step::CreatePod(..) => {
+                basis.record = self.record.clone()
+            }
             Step::CreateVolume(_) => {
-                (basis.record, basis.spec.lacks_class) = (self.record.clone(), self.spec.lacks_class);
+                (basis.record, basis.spec.lacks_class) =
+                    (self.record.clone(), self.spec.lacks_class);
             }
             Step::Backup | Step::CheckImage => basis.spec.image = self.spec.image,
             Step::DeletePod(server) | Step::Interrupt(server) | Step::DeleteVolume(server) => {
                 if let Step::DeleteVolume(_) = step {
-                    (basis.record, basis.volume) = (self.record.clone(), self.volumes.get(server).copied());
+                    (basis.record, basis.volume) =
+                        (self.record.clone(), self.volumes.get(server).copied());
                 }
                 (basis.pod, basis.created_counts) =
                     (self.pods.get(server).copied(), self.created_counts.get(server).copied());
@@ -171,7 +178,8 @@ impl World {
         World { spec, disruptions, may_lack_volumes: operator_count > 1, ..World::default() }
     }
 
-    /// Returns whether the counters are still low enough that exploring further can lead to new states.
+    /// Returns whether the counters are still low enough that exploring further can lead to new
+    /// states.
     pub(crate) fn is_within_bounds(&self) -> bool {
         self.created_counts.values().all(|(disks, pods)| *disks <= 2 && *pods <= 3)
     }
@@ -179,11 +187,13 @@ impl World {
     /// Returns whether a server is running with the disk that the others have recorded for it.
     fn is_healthy(&self, server: Server) -> bool {
         let disk = self.pods.get(&server).and_then(|pod| pod.disk);
-        disk.is_some() && self.known_disks.get(&server).is_none_or(|known_disk| disk == Some(*known_disk))
+        disk.is_some()
+            && self.known_disks.get(&server).is_none_or(|known_disk| disk == Some(*known_disk))
     }
 
     fn is_majority(&self, voters: &BTreeSet<Server>, excluded: Option<Server>) -> bool {
-        voters.iter().filter(|voter| Some(**voter) != excluded && self.is_healthy(**voter)).count() * 2
+        voters.iter().filter(|voter| Some(**voter) != excluded && self.is_healthy(**voter)).count()
+            * 2
             > voters.len()
     }
 
@@ -297,8 +307,9 @@ impl World {
                 self.create_pod(*server, *start);
             }
             Step::DeletePod(server) if self.is_unchanged(*server, basis) => {
-                let is_active_member =
-                    self.voters.contains(server) && self.leader.is_some() && self.is_healthy(*server);
+                let is_active_member = self.voters.contains(server)
+                    && self.leader.is_some()
+                    && self.is_healthy(*server);
                 if (!is_active_member
                     || self.learner.is_none() && self.is_majority(&self.voters, Some(*server)))
                     && let Some(pod) = self.pods.get_mut(server)
@@ -315,7 +326,10 @@ impl World {
                     && self.record == basis.record =>
             {
                 let learner = self.learner.is_some_and(|newcomer| newcomer.server == *server);
-                assert!(!self.voters.contains(server) && !learner, "deleted the volume of member {server}");
+                assert!(
+                    !self.voters.contains(server) && !learner,
+                    "deleted the volume of member {server}"
+                );
                 if let Some(volume) = self.volumes.get_mut(server) {
                     volume.terminating = true;
                 }
@@ -324,7 +338,9 @@ impl World {
                 self.leader = Some(*to).filter(|to| self.voters.contains(to)).or(self.leader);
             }
             Step::Join(server, replaces)
-                if self.leader.is_some() && self.learner.is_none() && self.record == basis.record =>
+                if self.leader.is_some()
+                    && self.learner.is_none()
+                    && self.record == basis.record =>
             {
                 if let Some(disk) = self.pods.get(server).and_then(|pod| pod.disk)
                     && *self.known_disks.entry(*server).or_insert(disk) == disk
@@ -334,7 +350,8 @@ impl World {
                 }
             }
             Step::Remove(server) if self.leader.is_some() && self.learner.is_none() => {
-                let remaining = self.voters.iter().copied().filter(|voter| voter != server).collect();
+                let remaining =
+                    self.voters.iter().copied().filter(|voter| voter != server).collect();
                 if self.is_majority(&remaining, None) && self.voters.contains(server) {
                     self.voters = remaining;
                     self.leader = self.leader.filter(|leader| leader != server);
@@ -342,7 +359,10 @@ impl World {
             }
             Step::Bootstrap(excluded) if self.voters.is_empty() => self.bootstrap(excluded),
             Step::Recover(server) => {
-                assert!(self.pods.is_empty(), "another program may be using the volume of {server}");
+                assert!(
+                    self.pods.is_empty(),
+                    "another program may be using the volume of {server}"
+                );
                 let disk = self.volumes[server].disk;
                 (self.voters, self.known_disks) = ([*server].into(), [(*server, disk)].into());
                 (self.learner, self.recover) = (None, Some((*server, true)));
@@ -355,8 +375,10 @@ impl World {
 
     fn create_pod(&mut self, server: Server, start: StartMode) {
         let record = self.record.as_ref().expect("pods are created from a record");
-        if let Some(volume) =
-            self.volumes.get_mut(&server).filter(|volume| volume.disk.to_string() == record.volumes[&server])
+        if let Some(volume) = self
+            .volumes
+            .get_mut(&server)
+            .filter(|volume| volume.disk.to_string() == record.volumes[&server])
         {
             volume.unused = false;
         }
@@ -386,11 +408,13 @@ impl World {
         );
     }
 
-    /// Creates the cluster from the available initial members, if all except `excluded` are running and form
-    /// a majority.
+    /// Creates the cluster from the available initial members, if all except `excluded` are running
+    /// and form a majority.
     fn bootstrap(&mut self, excluded: &[Server]) {
         let as_running_founder = |(server, pod): (&Server, &ModelPod)| match pod.start {
-            StartMode::Bootstrap(last_founder) => pod.disk.map(|disk| (*server, disk, last_founder)),
+            StartMode::Bootstrap(last_founder) => {
+                pod.disk.map(|disk| (*server, disk, last_founder))
+            }
             StartMode::Join(_) => None,
         };
         let running_founders: Vec<_> = self.pods.iter().filter_map(as_running_founder).collect();
@@ -399,11 +423,13 @@ impl World {
         if self.voters.is_empty()
             && running_founders.len() * 2 > founders.len()
             && founders.iter().all(|founder| {
-                excluded.contains(founder) || running_founders.iter().any(|(server, ..)| server == founder)
+                excluded.contains(founder)
+                    || running_founders.iter().any(|(server, ..)| server == founder)
             })
         {
             assert!(self.known_disks.is_empty(), "created a cluster that already has data");
-            self.known_disks = running_founders.iter().map(|(server, disk, _)| (*server, *disk)).collect();
+            self.known_disks =
+                running_founders.iter().map(|(server, disk, _)| (*server, *disk)).collect();
             self.voters = founders;
         }
     }

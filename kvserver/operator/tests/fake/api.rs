@@ -1,4 +1,5 @@
-//! A fake Kubernetes API server. It stores objects and compares versions, but does not interpret the objects.
+//! A fake Kubernetes API server. It stores objects and compares versions, but does not interpret
+//! the objects.
 
 use http::{Method, Request, Response, StatusCode};
 use k8s_openapi::jiff::Timestamp;
@@ -68,7 +69,8 @@ impl Store {
         Ok(self.put(kind, object))
     }
 
-    /// Deletes an object. A volume is kept until its pod is gone, and a pod until its program has exited.
+    /// Deletes an object. A volume is kept until its pod is gone, and a pod until its program has
+    /// exited.
     pub(crate) fn delete(&mut self, kind: &str, name: &str) -> ApiResult {
         let Some(mut object) = self.get(kind, name).cloned() else { return NOT_FOUND };
         if ["pods", "persistentvolumeclaims"].contains(&kind) {
@@ -94,7 +96,8 @@ impl Store {
                     None => self.create(kind, body.clone()),
                 }
             } else {
-                let selected = self.list(kind).into_iter().filter(|object| is_selected(object, query));
+                let selected =
+                    self.list(kind).into_iter().filter(|object| is_selected(object, query));
                 Ok(json!({ "metadata": {}, "items": selected.collect::<Vec<_>>() }))
             };
         };
@@ -136,7 +139,9 @@ fn is_selected(object: &Value, query: &str) -> bool {
     if let Some((_, uid)) = query.split_once("fieldSelector=involvedObject.uid=") {
         return object["involvedObject"]["uid"] == uid;
     }
-    let Some(label) = query.split('&').find_map(|parameter| parameter.strip_prefix("labelSelector=")) else {
+    let Some(label) =
+        query.split('&').find_map(|parameter| parameter.strip_prefix("labelSelector="))
+    else {
         return true;
     };
     label.split_once('=').is_none_or(|(key, value)| object["metadata"]["labels"][key] == *value)
@@ -164,7 +169,12 @@ impl Service<Request<Body>> for FakeApi {
             let body = body.collect_bytes().await.expect("the request body is in memory");
             let body = serde_json::from_slice(&body).unwrap_or_default();
             let query = head.uri.query().unwrap_or_default();
-            let (code, response) = match api.lock().handle(&head.method, head.uri.path(), query, &body) {
+            let (code, response) = match api.lock().handle(
+                &head.method,
+                head.uri.path(),
+                query,
+                &body,
+            ) {
                 Ok(response) => (StatusCode::OK, response),
                 Err((code, reason)) => {
                     let text = format!("{} {}: {reason}", head.method, head.uri.path());
@@ -174,7 +184,8 @@ impl Service<Request<Body>> for FakeApi {
                     )
                 }
             };
-            let response = Response::builder().status(code).body(response.to_string().into_bytes().into());
+            let response =
+                Response::builder().status(code).body(response.to_string().into_bytes().into());
             Ok(response.expect("the response is valid"))
         })
     }

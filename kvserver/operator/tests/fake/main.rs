@@ -41,7 +41,10 @@ impl Kubernetes {
 
     /// Starts another operator.
     fn start_operator(&self) {
-        spawn_local(run(Api::new(kube::Client::new(self.api.clone(), "default"), "default".to_owned())));
+        spawn_local(run(Api::new(
+            kube::Client::new(self.api.clone(), "default"),
+            "default".to_owned(),
+        )));
     }
 
     /// Creates a cluster and an operator, and waits until the cluster is ready.
@@ -76,7 +79,8 @@ impl Kubernetes {
             assert_no_repeated_messages(&self.api.lock().status_history);
             let cluster = self.cluster();
             let status = &cluster["status"];
-            status["phase"] == "Ready" && status["observedGeneration"] == cluster["metadata"]["generation"]
+            status["phase"] == "Ready"
+                && status["observedGeneration"] == cluster["metadata"]["generation"]
         };
         self.wait_until("the cluster is ready", is_ready).await;
         let step_of = |status: &Value| status["step"].as_str().unwrap_or_default().to_owned();
@@ -87,10 +91,12 @@ impl Kubernetes {
 
     /// Waits until the operator reports this text.
     async fn wait_for_message(&self, text: &str) {
-        self.wait_until(text, || self.cluster()["status"]["message"].to_string().contains(text)).await;
+        self.wait_until(text, || self.cluster()["status"]["message"].to_string().contains(text))
+            .await;
     }
 
-    /// Waits until a refusal appears as a condition, in the column that `kubectl get` prints, and as an event.
+    /// Waits until a refusal appears as a condition, in the column that `kubectl get` prints, and
+    /// as an event.
     async fn wait_for_refusal(&self, reason: &str, expected: &str) {
         let has_text = |text: &Value| text.as_str().is_some_and(|text| text.contains(expected));
         let is_reported = || {
@@ -98,7 +104,9 @@ impl Kubernetes {
             let events = self.api.lock().list("events");
             let condition = &status["conditions"][1];
             let is_event = |event: &Value| {
-                event["type"] == "Warning" && event["reason"] == reason && has_text(&event["message"])
+                event["type"] == "Warning"
+                    && event["reason"] == reason
+                    && has_text(&event["message"])
             };
             condition["reason"] == reason
                 && has_text(&condition["message"])
@@ -124,18 +132,21 @@ impl Kubernetes {
     /// Returns a field of each server's pod.
     fn pod_field(&self, pointer: &str) -> Vec<Value> {
         let pods = self.api.lock().list("pods");
-        let servers = pods.iter().filter(|pod| pod["metadata"]["labels"]["raftlab.io/role"] == "server");
+        let servers =
+            pods.iter().filter(|pod| pod["metadata"]["labels"]["raftlab.io/role"] == "server");
         servers.map(|pod| pod.pointer(pointer).cloned().unwrap_or_default()).collect()
     }
 
-    /// Makes the certificates appear one year old, and checks that they are renewed with the same keys.
+    /// Makes the certificates appear one year old, and checks that they are renewed with the same
+    /// keys.
     async fn assert_certificates_renewed(&self) {
         let get_secret = || self.object("secrets", "kv-certificates");
         let before = get_secret();
         let mut old = before.clone();
         old["metadata"]["annotations"]["raftlab.io/year"] = "2025".into();
         self.api.lock().put("secrets", old);
-        let is_renewed = || get_secret()["metadata"]["annotations"] == before["metadata"]["annotations"];
+        let is_renewed =
+            || get_secret()["metadata"]["annotations"] == before["metadata"]["annotations"];
         self.wait_until("the certificates are renewed", is_renewed).await;
         for server in ["s1", "s2", "s3"] {
             let certificate = format!("{server}.pem");
@@ -145,16 +156,19 @@ impl Kubernetes {
         }
     }
 
-    /// Follows the manual's steps for a new CA as far as the secrets are concerned. The fake node does not update files.
+    /// Follows the manual's steps for a new CA as far as the secrets are concerned. The fake node
+    /// does not update files.
     async fn assert_authority_replaced(&self) {
         let folder = tempfile::tempdir().expect("a directory");
         let new_authority = Authority::generate(current_year()).expect("there are random numbers");
         let get_secret = |name| self.object("secrets", name);
         let encode = |text: String| json!(ByteString(text.into_bytes()));
-        let decode = |value: &Value| serde_json::from_value::<ByteString>(value.clone()).expect("base64").0;
+        let decode =
+            |value: &Value| serde_json::from_value::<ByteString>(value.clone()).expect("base64").0;
         let mut certificates = get_secret("kv-certificates");
         let mut authority = get_secret("kv-authority");
-        let old_ca = String::from_utf8(decode(&certificates["data"]["ca.pem"])).expect("PEM is text");
+        let old_ca =
+            String::from_utf8(decode(&certificates["data"]["ca.pem"])).expect("PEM is text");
         certificates["data"]["ca.pem"] = encode(new_authority.certificate_pem() + &old_ca);
         let key = new_authority.shareable_key().expect("the CA was generated").0;
         authority["data"] =
@@ -170,7 +184,8 @@ impl Kubernetes {
                 .expect("it is writable");
             new_authority.has_issued(&file)
         };
-        self.wait_until("new certificates", || ["kv.pem", "root.pem", "s1.pem"].iter().all(is_new)).await;
+        self.wait_until("new certificates", || ["kv.pem", "root.pem", "s1.pem"].iter().all(is_new))
+            .await;
         assert_eq!(get_secret("kv-certificates")["data"]["ca.pem"], certificates["data"]["ca.pem"]);
     }
 
@@ -182,8 +197,8 @@ impl Kubernetes {
     }
 }
 
-/// Checks that messages are not repeated in every round. With two operators and other changes, a message may still
-/// occur several times.
+/// Checks that messages are not repeated in every round. With two operators and other changes, a
+/// message may still occur several times.
 fn assert_no_repeated_messages(statuses: &[Value]) {
     let mut counts = BTreeMap::new();
     for status in statuses {
@@ -212,7 +227,10 @@ fn a_cluster_grows_and_shrinks_under_two_operators() {
         let steps = kubernetes.wait_until_ready().await;
         assert_eq!(kubernetes.servers(), ["s1", "s2", "s3", "s4"]);
         for step in ["AddLearner", "EnterJoint", "CommitNew", "LeaveJoint"] {
-            assert!(steps.iter().any(|reported| reported == step), "{step} is missing in {steps:?}");
+            assert!(
+                steps.iter().any(|reported| reported == step),
+                "{step} is missing in {steps:?}"
+            );
         }
 
         // One server loses its disk. Its replacement gets a fresh ID.
@@ -231,7 +249,9 @@ fn new_servers_join_with_tokens() {
         let kubernetes = Kubernetes::with_cluster(&spec);
         let list_issued_ids = || {
             let secret = kubernetes.object("secrets", "kv-certificates");
-            (1..=5).filter(|id| secret["data"][format!("s{id}-key.pem")].is_string()).collect::<Vec<_>>()
+            (1..=5)
+                .filter(|id| secret["data"][format!("s{id}-key.pem")].is_string())
+                .collect::<Vec<_>>()
         };
         kubernetes.start_operator();
         kubernetes.wait_until_ready().await;
@@ -239,7 +259,8 @@ fn new_servers_join_with_tokens() {
         kubernetes.wait_until_ready().await;
         assert_eq!(list_issued_ids(), [1]);
 
-        // Servers that joined with a token admit the founder's replacement, and restart without a token.
+        // Servers that joined with a token admit the founder's replacement, and restart without a
+        // token.
         kubernetes.api.lock().delete("persistentvolumeclaims", "kv-s1").expect("the volume exists");
         kubernetes.patch("etcd", true.into());
         kubernetes.wait_until_ready().await;
@@ -256,10 +277,14 @@ fn new_servers_join_with_tokens() {
 #[test]
 fn misspelt_image_stops_no_server() {
     block_on_local(async {
-        let kubernetes =
-            Kubernetes::with_ready_cluster(&json!({ "image": IMAGE, "replicas": 3, "backup": false })).await;
+        let kubernetes = Kubernetes::with_ready_cluster(
+            &json!({ "image": IMAGE, "replicas": 3, "backup": false }),
+        )
+        .await;
         kubernetes.patch("image", "kvsrever".into());
-        kubernetes.wait_for_refusal("ImageUnusable", "Cannot pull image kvsrever: image not found").await;
+        kubernetes
+            .wait_for_refusal("ImageUnusable", "Cannot pull image kvsrever: image not found")
+            .await;
         assert_ne!(kubernetes.cluster()["status"]["leader"], "-");
 
         // Pods that are lost now come back with the image that they had.
@@ -293,7 +318,8 @@ fn misspelt_image_stops_no_server() {
 #[test]
 fn lost_node_is_removed_by_the_user() {
     block_on_local(async {
-        let kubernetes = Kubernetes::with_ready_cluster(&json!({ "image": IMAGE, "replicas": 3 })).await;
+        let kubernetes =
+            Kubernetes::with_ready_cluster(&json!({ "image": IMAGE, "replicas": 3 })).await;
         let mut pod = kubernetes.object("pods", "kv-s2");
         pod["spec"]["nodeName"] = FAILED_NODE.into();
         pod["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z".into();
@@ -309,7 +335,8 @@ fn lost_node_is_removed_by_the_user() {
 #[test]
 fn lost_majority_requires_a_user_decision() {
     block_on_local(async {
-        let kubernetes = Kubernetes::with_ready_cluster(&json!({ "image": IMAGE, "replicas": 3 })).await;
+        let kubernetes =
+            Kubernetes::with_ready_cluster(&json!({ "image": IMAGE, "replicas": 3 })).await;
         for lost in ["kv-s2", "kv-s3"] {
             let mut api = kubernetes.api.lock();
             api.remove("persistentvolumeclaims", lost);
@@ -332,11 +359,15 @@ fn lost_majority_requires_a_user_decision() {
 #[ignore = "requires earlier versions of `kvserver` and `kv` in the directory RAFTLAB_OLD_PROGRAMS"]
 fn earlier_versions_are_upgraded() {
     block_on_local(async {
-        let kubernetes = Kubernetes::with_ready_cluster(&json!({ "image": OLD_IMAGE, "replicas": 3 })).await;
+        let kubernetes =
+            Kubernetes::with_ready_cluster(&json!({ "image": OLD_IMAGE, "replicas": 3 })).await;
         kubernetes.patch("image", IMAGE.into());
         let steps = kubernetes.wait_until_ready().await;
         for step in ["Backup", "Restart", "LeaderTransfer"] {
-            assert!(steps.iter().any(|reported| reported == step), "{step} is missing in {steps:?}");
+            assert!(
+                steps.iter().any(|reported| reported == step),
+                "{step} is missing in {steps:?}"
+            );
         }
     });
 }
@@ -344,8 +375,9 @@ fn earlier_versions_are_upgraded() {
 #[test]
 fn unsafe_modes_are_rejected() {
     block_on_local(async {
-        let kubernetes =
-            Kubernetes::with_cluster(&json!({ "image": IMAGE, "replicas": 3, "mode": "unsafe-no-joint" }));
+        let kubernetes = Kubernetes::with_cluster(
+            &json!({ "image": IMAGE, "replicas": 3, "mode": "unsafe-no-joint" }),
+        );
         kubernetes.start_operator();
         kubernetes.wait_for_message("create a RaftLesson").await;
         let condition = &kubernetes.cluster()["status"]["conditions"][1];

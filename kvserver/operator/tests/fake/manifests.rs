@@ -54,8 +54,9 @@ const LESSON_MANIFEST: &str = "../../../labs/lesson/kubernetes/lesson.yaml";
 
 #[test]
 fn manifests_contain_only_known_fields() {
-    for document in
-        ["crd.yaml", "operator.yaml", "cluster.yaml", LESSON_MANIFEST].into_iter().flat_map(documents)
+    for document in ["crd.yaml", "operator.yaml", "cluster.yaml", LESSON_MANIFEST]
+        .into_iter()
+        .flat_map(documents)
     {
         match document["kind"].as_str().unwrap_or_default() {
             "CustomResourceDefinition" => check::<CustomResourceDefinition>(&document),

@@ -1,4 +1,5 @@
-//! A fake Kubernetes node. It runs pods as local processes with separate IP addresses, and volumes as directories.
+//! A fake Kubernetes node. It runs pods as local processes with separate IP addresses, and volumes
+//! as directories.
 
 use crate::api::FakeApi;
 use k8s_openapi::api::core::v1::Secret;
@@ -21,7 +22,8 @@ use testkit::http::Request;
 pub(crate) const IMAGE: &str = "kvserver";
 /// Another name for the same binaries.
 pub(crate) const NEXT_IMAGE: &str = "kvserver:next";
-/// The image that contains an earlier version's binaries, taken from the `RAFTLAB_OLD_PROGRAMS` directory.
+/// The image that contains an earlier version's binaries, taken from the `RAFTLAB_OLD_PROGRAMS`
+/// directory.
 pub(crate) const OLD_IMAGE: &str = "kvserver:1";
 
 /// The name of a failed node. Its pods keep their last reported state.
@@ -96,7 +98,8 @@ fn program(image: &Value, name: &str) -> Option<PathBuf> {
 /// Returns the path of a program built in this workspace.
 fn built_program(name: &str) -> PathBuf {
     let test = std::env::current_exe().expect("the test has a path");
-    let program = test.parent().and_then(Path::parent).expect("the test is in a build directory").join(name);
+    let program =
+        test.parent().and_then(Path::parent).expect("the test is in a build directory").join(name);
     assert!(
         program.is_file(),
         "{} is missing: cargo build -p raftlab-kvserver -p raftlab-kv -p raftlab-lesson",
@@ -111,7 +114,8 @@ fn server_id(pod: &Value) -> u8 {
     server.and_then(|server| server.trim_start_matches('s').parse().ok()).unwrap_or(255)
 }
 
-/// Returns the address of a server's pod. Each node has a separate network, derived from its first port.
+/// Returns the address of a server's pod. Each node has a separate network, derived from its first
+/// port.
 fn address(port: u16, server: u8) -> String {
     let [high, low] = port.to_be_bytes();
     format!("127.{high}.{low}.{server}")
@@ -139,7 +143,9 @@ impl Kubelet {
                         self.api.lock().remove("pods", name);
                         continue;
                     }
-                    Some(status) => json!({ "phase": if status.success() { "Succeeded" } else { "Failed" } }),
+                    Some(status) => {
+                        json!({ "phase": if status.success() { "Succeeded" } else { "Failed" } })
+                    }
                     None if is_terminating => {
                         if self.signaled.insert(name.to_owned()) {
                             kill(Pid::from_raw(process.id() as i32), Signal::SIGTERM)
@@ -190,8 +196,9 @@ impl Kubelet {
         let mut api = self.api.lock();
         for claim in api.list("persistentvolumeclaims") {
             let name = claim["metadata"]["name"].as_str().expect("claims have names");
-            let uses_claim =
-                |pod: &Value| pod["spec"]["volumes"][0]["persistentVolumeClaim"]["claimName"] == name;
+            let uses_claim = |pod: &Value| {
+                pod["spec"]["volumes"][0]["persistentVolumeClaim"]["claimName"] == name
+            };
             if claim["metadata"]["deletionTimestamp"].is_string() && !pods.iter().any(uses_claim) {
                 let _ = fs::remove_dir_all(self.volume(&claim));
                 api.remove("persistentvolumeclaims", name);
@@ -207,16 +214,21 @@ impl Kubelet {
     fn run(&self, name: &str, pod: &Value) -> Option<Process> {
         let (spec, container) = (&pod["spec"], &pod["spec"]["containers"][0]);
         let mut command = command(program(&container["image"], container["command"][0].as_str()?)?);
-        let log = File::options().create(true).append(true).open(self.folder.join(format!("{name}.log")));
+        let log =
+            File::options().create(true).append(true).open(self.folder.join(format!("{name}.log")));
         let start = |command: &mut Command| {
-            Process::start(command, log.expect("the output file is created")).expect("the program starts")
+            Process::start(command, log.expect("the output file is created"))
+                .expect("the program starts")
         };
         let Some(claim) = spec["volumes"][0]["persistentVolumeClaim"]["claimName"].as_str() else {
-            return Some(start(command.args(container["args"].as_array()?.iter().filter_map(Value::as_str))));
+            return Some(start(
+                command.args(container["args"].as_array()?.iter().filter_map(Value::as_str)),
+            ));
         };
         let api = self.api.lock();
         let data = self.volume(api.get("persistentvolumeclaims", claim)?);
-        let secret = api.get("secrets", spec["volumes"][1]["secret"]["secretName"].as_str()?)?.clone();
+        let secret =
+            api.get("secrets", spec["volumes"][1]["secret"]["secretName"].as_str()?)?.clone();
         let authority = api.get("secrets", "kv-authority")?.clone();
         drop(api);
         let certificates = self.folder.join(format!("{name}-certificates"));
@@ -226,7 +238,8 @@ impl Kubelet {
         let secret: Secret = serde_json::from_value(secret).expect("the secret is valid");
         for file in spec["volumes"][1]["secret"]["items"].as_array()? {
             let text = &secret.data.as_ref()?.get(file["key"].as_str()?)?.0;
-            fs::write(certificates.join(file["path"].as_str()?), text).expect("the file is written");
+            fs::write(certificates.join(file["path"].as_str()?), text)
+                .expect("the file is written");
         }
         let authority: Secret = serde_json::from_value(authority).expect("the secret is valid");
         if spec["volumes"][2]["secret"]["secretName"] == "kv-authority" {
@@ -238,7 +251,8 @@ impl Kubelet {
         let translate = |text: &Value| {
             let mut text = text.as_str().unwrap_or_default().to_owned();
             for server in 1..=255 {
-                text = text.replace(&format!("s{server}.kv:"), &format!("{}:", self.address(server)));
+                text =
+                    text.replace(&format!("s{server}.kv:"), &format!("{}:", self.address(server)));
             }
             text.replace("0.0.0.0:8080", &format!("{}:{}", pod_address, self.ports[0]))
                 .replace("0.0.0.0:8090", &format!("{}:{}", pod_address, self.ports[1]))
@@ -247,14 +261,18 @@ impl Kubelet {
                 .replace("/authority", &certificates.to_string_lossy())
                 .replace("/data", &data.to_string_lossy())
         };
-        command.args(container["args"].as_array()?.iter().map(translate)).env("KVSERVER_STORAGE_DATA", &data);
+        command
+            .args(container["args"].as_array()?.iter().map(translate))
+            .env("KVSERVER_STORAGE_DATA", &data);
         // Heartbeats may be late while other tests are running.
         command.env("KVSERVER_RAFT_ELECTION_TIMEOUT", "1s");
         for variable in container["env"].as_array()? {
             let value = match variable["valueFrom"]["secretKeyRef"]["key"].as_str() {
-                Some(key) => {
-                    secret.data.as_ref()?.get(key).map(|text| String::from_utf8_lossy(&text.0).into_owned())
-                }
+                Some(key) => secret
+                    .data
+                    .as_ref()?
+                    .get(key)
+                    .map(|text| String::from_utf8_lossy(&text.0).into_owned()),
                 None => Some(translate(&variable["value"])),
             };
             command.envs(variable["name"].as_str().zip(value));

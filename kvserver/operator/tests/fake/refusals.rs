@@ -1,4 +1,5 @@
-//! Objects that Kubernetes refuses or that belong to somebody else, and clusters of an earlier operator.
+//! Objects that Kubernetes refuses or that belong to somebody else, and clusters of an earlier
+//! operator.
 
 use crate::node::IMAGE;
 use crate::{Kubernetes, block_on_local};
@@ -45,7 +46,9 @@ fn each_refusal_is_reported_with_a_hint_until_resolved() {
         for (kind, name, _, _, reason, remedy) in refusals {
             kubernetes.wait_for_refusal(reason, remedy).await;
             if kind == "pods" {
-                kubernetes.wait_until("s2 starts without s1", || kubernetes.servers() == ["s2"]).await;
+                kubernetes
+                    .wait_until("s2 starts without s1", || kubernetes.servers() == ["s2"])
+                    .await;
             }
             kubernetes.api.lock().refusals.remove(&(kind, name));
         }
@@ -65,8 +68,12 @@ fn each_refusal_is_reported_with_a_hint_until_resolved() {
 fn foreign_objects_are_reported_and_left_unchanged() {
     block_on_local(async {
         let kubernetes = Kubernetes::with_cluster(&json!({ "image": IMAGE, "replicas": 1 }));
-        let foreign_objects =
-            [("services", "kv"), ("secrets", "kv-certificates"), (CLAIMS, "kv-s1"), ("services", "kv-http")];
+        let foreign_objects = [
+            ("services", "kv"),
+            ("secrets", "kv-certificates"),
+            (CLAIMS, "kv-s1"),
+            ("services", "kv-http"),
+        ];
         let objects = foreign_objects.map(|(kind, name)| {
             let object = json!({ "metadata": { "name": name }, "data": { "password": "eA==" } });
             kubernetes.api.lock().create(kind, object).expect("the object does not exist yet")
@@ -90,19 +97,25 @@ fn foreign_objects_are_reported_and_left_unchanged() {
 #[test]
 fn clusters_with_similar_names_have_separate_services() {
     block_on_local(async {
-        let kubernetes = Kubernetes::with_cluster(&json!({ "image": "none", "replicas": 1, "etcd": true }));
+        let kubernetes =
+            Kubernetes::with_cluster(&json!({ "image": "none", "replicas": 1, "etcd": true }));
         for name in ["kv-http", "kv-etcd", "kv-http-peers"] {
             let mut other = kubernetes.cluster();
             other["metadata"] = json!({ "name": name });
-            kubernetes.api.lock().create("raftclusters", other).expect("the cluster does not exist yet");
+            kubernetes
+                .api
+                .lock()
+                .create("raftclusters", other)
+                .expect("the cluster does not exist yet");
         }
         kubernetes.start_operator();
         kubernetes.wait_until("every cluster has a pod", || kubernetes.servers().len() == 4).await;
         let api = kubernetes.api.lock();
         assert_eq!(api.list("services").len(), 12);
         for pod in api.list("pods") {
-            let service =
-                api.get("services", pod["spec"]["subdomain"].as_str().expect("a name")).expect("a service");
+            let service = api
+                .get("services", pod["spec"]["subdomain"].as_str().expect("a name"))
+                .expect("a service");
             assert_eq!(service["spec"]["clusterIP"], "None");
             assert_eq!(
                 service["spec"]["selector"]["raftlab.io/cluster"],
@@ -115,7 +128,8 @@ fn clusters_with_similar_names_have_separate_services() {
 #[test]
 fn legacy_cluster_is_adopted_without_a_restart() {
     block_on_local(async {
-        let kubernetes = Kubernetes::with_ready_cluster(&json!({ "image": IMAGE, "replicas": 1 })).await;
+        let kubernetes =
+            Kubernetes::with_ready_cluster(&json!({ "image": IMAGE, "replicas": 1 })).await;
         let pod_uids = kubernetes.pod_field("/metadata/uid");
         assert_eq!(
             kubernetes.object("pods", "kv-s1")["metadata"]["annotations"]["raftlab.io/template"],
@@ -129,7 +143,10 @@ fn legacy_cluster_is_adopted_without_a_restart() {
             serde_json::from_str(map["data"]["record"].as_str().expect("text")).expect("JSON");
         record.as_object_mut().expect("an object").remove("templates");
         map["data"] = json!({ "record": record.to_string() });
-        secret["metadata"]["annotations"].as_object_mut().expect("an object").remove("raftlab.io/names");
+        secret["metadata"]["annotations"]
+            .as_object_mut()
+            .expect("an object")
+            .remove("raftlab.io/names");
         for (kind, object) in [("configmaps", &mut map), ("secrets", &mut secret)] {
             object["metadata"]["labels"] = json!({});
             kubernetes.api.lock().put(kind, object.clone());
@@ -137,7 +154,9 @@ fn legacy_cluster_is_adopted_without_a_restart() {
         kubernetes.patch("backup", false.into());
         kubernetes.wait_until_ready().await;
         assert!(
-            kubernetes.object("configmaps", "kv-record")["data"]["record"].to_string().contains("templates")
+            kubernetes.object("configmaps", "kv-record")["data"]["record"]
+                .to_string()
+                .contains("templates")
         );
         let renewed_secret = kubernetes.object("secrets", "kv-certificates");
         assert_ne!(renewed_secret["data"]["s1.pem"], secret["data"]["s1.pem"]);

@@ -1,11 +1,11 @@
 //! Writes the log to a directory, with one file per day and a limited number of files.
 //!
-//! `tracing-appender` names the files, starts a new one each day (in UTC) and removes the oldest. It does not report
-//! write errors and keeps writing to a deleted file, so this module checks for both and reports an error once. The
-//! terminal still receives every line.
+//! `tracing-appender` names the files, starts a new one each day (in UTC) and removes the oldest.
+//! It does not report write errors and keeps writing to a deleted file, so this module checks for
+//! both and reports an error once. The terminal still receives every line.
 //!
-//! Invariant: no server thread blocks on the log disk. If more than 100,000 lines are queued, further lines are dropped
-//! from the file.
+//! Invariant: no server thread blocks on the log disk. If more than 100,000 lines are queued,
+//! further lines are dropped from the file.
 
 use super::journal::priority;
 use std::fs;
@@ -15,8 +15,8 @@ use tracing::Level;
 use tracing_appender::non_blocking::{NonBlocking, WorkerGuard};
 use tracing_appender::rolling::{RollingFileAppender, Rotation};
 
-/// Starts logging to a directory, keeping the files for the previous `days` days. The guard must be dropped last;
-/// dropping it blocks until everything has been flushed.
+/// Starts logging to a directory, keeping the files for the previous `days` days. The guard must be
+/// dropped last; dropping it blocks until everything has been flushed.
 pub(crate) fn open(folder: PathBuf, days: usize) -> io::Result<(NonBlocking, WorkerGuard)> {
     let file = open_appender(&folder, days)?;
     Ok(tracing_appender::non_blocking(DailyLog { folder, days, file, error_reported: false }))
@@ -57,7 +57,8 @@ impl Write for DailyLog {
             let priority = priority(Level::ERROR);
             let _ = writeln!(
                 io::stderr(),
-                "{priority}cannot write the log to {folder}: {error}. Logging continues on standard error"
+                "{priority}cannot write the log to {folder}: {error}. Logging continues on \
+                 standard error"
             );
         }
         self.error_reported = result.is_err();

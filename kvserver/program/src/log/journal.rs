@@ -1,5 +1,6 @@
-//! Priorities for the systemd journal, which reads them from a number at the start of a line, for example `<4>` for a
-//! warning; see sd-daemon(3). Without this prefix, every line would have the priority "info".
+//! Priorities for the systemd journal, which reads them from a number at the start of a line, for
+//! example `<4>` for a warning; see sd-daemon(3). Without this prefix, every line would have the
+//! priority "info".
 
 use std::sync::LazyLock;
 use tracing::Level;

@@ -1,7 +1,7 @@
 //! The server's log: one line per event, on standard error and optionally in a directory.
 //!
-//! Decision: a small custom layer that escapes control characters and line breaks in untrusted values. Rejected: the
-//! `tracing-subscriber` layer, in which a value can start a new line.
+//! Decision: a small custom layer that escapes control characters and line breaks in untrusted
+//! values. Rejected: the `tracing-subscriber` layer, in which a value can start a new line.
 
 mod daily;
 mod journal;
@@ -40,7 +40,8 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    /// Writes the exit reason to the log directory. The program prints it to standard error separately.
+    /// Writes the exit reason to the log directory. The program prints it to standard error
+    /// separately.
     pub(crate) fn log_failure(&mut self, Failure { messages, .. }: &Failure) {
         let Some((file, _)) = &mut self.file else { return };
         for message in messages {
@@ -102,7 +103,8 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for LineLayer {
     }
 
     fn on_new_span(&self, attributes: &Attributes<'_>, id: &Id, context: Context<'_, S>) {
-        let Some(span) = context.span(id).filter(|span| !span.metadata().target().starts_with("tarpc"))
+        let Some(span) =
+            context.span(id).filter(|span| !span.metadata().target().starts_with("tarpc"))
         else {
             return;
         };
@@ -185,7 +187,12 @@ struct JsonLine {
 impl JsonLine {
     fn new(level: Level) -> JsonLine {
         let fields = [("time", now().to_string()), ("level", level.to_string())];
-        JsonLine { fields: fields.into_iter().map(|(name, value)| (name.to_owned(), value.into())).collect() }
+        JsonLine {
+            fields: fields
+                .into_iter()
+                .map(|(name, value)| (name.to_owned(), value.into()))
+                .collect(),
+        }
     }
 
     fn finish(self) -> String {

@@ -1,11 +1,13 @@
 //! Reads settings from the environment.
 //!
 //! Invariants
-//! - A variable that looks like a setting but is unknown is an error, and the closest match is suggested. Otherwise,
-//!   misspelling the server list variable would start a single-server cluster.
+//! - A variable that looks like a setting but is unknown is an error, and the closest match is
+//!   suggested. Otherwise, misspelling the server list variable would start a single-server
+//!   cluster.
 //! - An empty variable is treated as unset.
-//! - Kubernetes and Docker set similar-looking variables that hold service addresses. These are recognized by their
-//!   format, because some may be missing and a service may have the same name as a setting.
+//! - Kubernetes and Docker set similar-looking variables that hold service addresses. These are
+//!   recognized by their format, because some may be missing and a service may have the same name
+//!   as a setting.
 
 use super::table::{SETTINGS, closest_match, normalize};
 use std::collections::BTreeMap;
@@ -26,9 +28,11 @@ pub(crate) type Variables = BTreeMap<String, String>;
 pub(crate) fn read(
     variables: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> Result<Variables, Vec<String>> {
-    let has_prefix =
-        |name: &str| name.get(..PREFIX.len()).is_some_and(|prefix| prefix.eq_ignore_ascii_case(PREFIX));
-    let variables = variables.into_iter().map(|(name, text)| (name.to_string_lossy().into_owned(), text));
+    let has_prefix = |name: &str| {
+        name.get(..PREFIX.len()).is_some_and(|prefix| prefix.eq_ignore_ascii_case(PREFIX))
+    };
+    let variables =
+        variables.into_iter().map(|(name, text)| (name.to_string_lossy().into_owned(), text));
     let is_set = |text: &OsString| text.to_str().is_none_or(|text| !text.trim().is_empty());
     let variables: BTreeMap<String, OsString> =
         variables.filter(|(name, text)| has_prefix(name) && is_set(text)).collect();
@@ -51,9 +55,9 @@ pub(crate) fn read(
     if errors.is_empty() { Ok(settings) } else { Err(errors) }
 }
 
-/// Returns whether Kubernetes or Docker has set this variable. For a service named `kvserver`, they set
-/// KVSERVER_SERVICE_HOST, KVSERVER_SERVICE_PORT_HTTP, KVSERVER_PORT_80_TCP_ADDR and others. Docker links also set
-/// KVSERVER_ENV_ with the other container's variables.
+/// Returns whether Kubernetes or Docker has set this variable. For a service named `kvserver`, they
+/// set KVSERVER_SERVICE_HOST, KVSERVER_SERVICE_PORT_HTTP, KVSERVER_PORT_80_TCP_ADDR and others.
+/// Docker links also set KVSERVER_ENV_ with the other container's variables.
 fn is_service_variable(name: &str, text: &str) -> bool {
     let is_port = |rest: &str| {
         let (number, protocol) = rest.split_once('_').unwrap_or((rest, ""));
@@ -63,14 +67,18 @@ fn is_service_variable(name: &str, text: &str) -> bool {
     name.ends_with("_SERVICE_HOST")
         || format!("{name}_").contains("_SERVICE_PORT_")
         || name.contains("_ENV_")
-        || name.match_indices("_PORT_").any(|(index, marker)| is_port(&name[index + marker.len()..]))
+        || name
+            .match_indices("_PORT_")
+            .any(|(index, marker)| is_port(&name[index + marker.len()..]))
         || (name.ends_with("_PORT") && text.contains("://"))
         || name.strip_suffix("_NAME").is_some_and(|name| is_link(name, text))
 }
 
-/// Returns whether this is Docker's name for a linked container: `/web/db`, set as `DB_NAME` in the container `web`.
+/// Returns whether this is Docker's name for a linked container: `/web/db`, set as `DB_NAME` in the
+/// container `web`.
 fn is_link(name: &str, text: &str) -> bool {
-    let alias = text.strip_prefix('/').and_then(|text| text.split_once('/')).map(|(_, alias)| alias);
+    let alias =
+        text.strip_prefix('/').and_then(|text| text.split_once('/')).map(|(_, alias)| alias);
     alias.is_some_and(|alias| alias.replace('-', "_").eq_ignore_ascii_case(name))
 }
 
@@ -85,13 +93,17 @@ fn suggestion(name: &str) -> String {
         .collect();
     // The user may have omitted the section.
     let matches_without_section = |known: &&String| {
-        known.split_once('_').is_some_and(|(_, last)| normalize(last) == normalize(&name[PREFIX.len()..]))
+        known
+            .split_once('_')
+            .is_some_and(|(_, last)| normalize(last) == normalize(&name[PREFIX.len()..]))
     };
     let closest = closest_match(&strip_prefix(name), known.iter().map(String::as_str));
     match closest.or_else(|| known.iter().find(matches_without_section).map(String::as_str)) {
         Some(closest) => format!("did you mean {PREFIX}{closest}?"),
-        None => "`kvserver run --help` lists all settings (--raft-heartbeat is KVSERVER_RAFT_HEARTBEAT)"
-            .to_owned(),
+        None => {
+            "`kvserver run --help` lists all settings (--raft-heartbeat is KVSERVER_RAFT_HEARTBEAT)"
+                .to_owned()
+        }
     }
 }
 
@@ -141,6 +153,9 @@ mod tests {
             ("KVSERVER_ID", " "),
             ("KVSERVER_CLUSTER_NAME", "a"),
         ]);
-        assert_eq!(settings, Ok(Variables::from([("KVSERVER_CLUSTER_NAME".to_owned(), "a".to_owned())])));
+        assert_eq!(
+            settings,
+            Ok(Variables::from([("KVSERVER_CLUSTER_NAME".to_owned(), "a".to_owned())]))
+        );
     }
 }

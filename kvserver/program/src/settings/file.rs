@@ -1,7 +1,7 @@
 //! Reads a settings file.
 //!
-//! Invariant: all errors are reported at once, each with its line number. An unknown name is an error, and the closest
-//! match is suggested.
+//! Invariant: all errors are reported at once, each with its line number. An unknown name is an
+//! error, and the closest match is suggested.
 
 use super::table::{Kind, SETTINGS, Setting, closest_match, normalize};
 use super::values;
@@ -14,7 +14,9 @@ pub(crate) type FileSettings = Vec<(&'static Setting, usize, String)>;
 const NODE_FIELDS: [&str; 3] = ["id", "address", "http"];
 
 /// Reads a settings file. Errors name the file and the line.
-pub(super) fn load(path: &std::path::Path) -> Result<Vec<(&'static Setting, usize, String)>, Vec<String>> {
+pub(super) fn load(
+    path: &std::path::Path,
+) -> Result<Vec<(&'static Setting, usize, String)>, Vec<String>> {
     let text = tracecheck_schema::text::read(path)
         .map_err(|error| vec![format!("cannot read {}: {error}", path.display())])?;
     let add_location = |(line, error)| format!("{}:{line}: {error}", path.display());
@@ -25,7 +27,8 @@ pub(super) fn load(path: &std::path::Path) -> Result<Vec<(&'static Setting, usiz
 pub(crate) fn read(text: &str) -> Result<FileSettings, Vec<LineError>> {
     let mut reader = Reader::default();
     match parse(text).map_err(|error| vec![error])? {
-        // An empty file is more likely to have lost its contents than to be meant as a single-server cluster.
+        // An empty file is more likely to have lost its contents than to be meant as a
+        // single-server cluster.
         YamlNode { line, value: YamlValue::Null } => {
             reader.errors.push((line.max(1), "the file contains no settings".to_owned()));
         }
@@ -35,7 +38,9 @@ pub(crate) fn read(text: &str) -> Result<FileSettings, Vec<LineError>> {
             }
         }
         YamlNode { line, .. } => {
-            reader.errors.push((line, "expected sections, for example `cluster:` with `nodes:`".to_owned()));
+            reader
+                .errors
+                .push((line, "expected sections, for example `cluster:` with `nodes:`".to_owned()));
         }
     }
     if reader.errors.is_empty() { Ok(reader.settings) } else { Err(reader.errors) }
@@ -50,29 +55,42 @@ struct Reader {
 impl Reader {
     fn parse_section(&mut self, line: usize, name: &str, yaml: YamlNode) {
         // `id` and `service` have no section.
-        if let Some(setting) = SETTINGS.iter().find(|setting| normalize(setting.name) == normalize(name)) {
+        if let Some(setting) =
+            SETTINGS.iter().find(|setting| normalize(setting.name) == normalize(name))
+        {
             return self.parse_value(setting, yaml);
         }
-        let sections = || SETTINGS.iter().filter_map(|setting| Some(setting.name.split_once('.')?.0));
+        let sections =
+            || SETTINGS.iter().filter_map(|setting| Some(setting.name.split_once('.')?.0));
         let Some(section) = sections().find(|section| normalize(section) == normalize(name)) else {
             return self.report_unknown(line, name, "", sections().chain(["id"]));
         };
         match yaml.value {
             YamlValue::Null => {}
             YamlValue::Map(settings) => {
-                let section_settings =
-                    || SETTINGS.iter().filter(|setting| setting.name.starts_with(&format!("{section}.")));
+                let section_settings = || {
+                    SETTINGS
+                        .iter()
+                        .filter(|setting| setting.name.starts_with(&format!("{section}.")))
+                };
                 let short_name = |setting: &Setting| &setting.name[section.len() + 1..];
                 for (line, name, yaml) in settings {
                     match section_settings()
                         .find(|setting| normalize(short_name(setting)) == normalize(&name))
                     {
                         Some(setting) => self.parse_value(setting, yaml),
-                        None => self.report_unknown(line, &name, section, section_settings().map(short_name)),
+                        None => self.report_unknown(
+                            line,
+                            &name,
+                            section,
+                            section_settings().map(short_name),
+                        ),
                     }
                 }
             }
-            _ => self.errors.push((line, format!("expected settings under section {section}, one per line"))),
+            _ => self
+                .errors
+                .push((line, format!("expected settings under section {section}, one per line"))),
         }
     }
 
@@ -98,7 +116,8 @@ impl Reader {
             }
         };
         let location = if section.is_empty() { String::new() } else { format!(" in {section}") };
-        self.errors.push((line, format!("unknown setting {}{location}; {hint}", name.escape_debug())));
+        self.errors
+            .push((line, format!("unknown setting {}{location}; {hint}", name.escape_debug())));
     }
 
     fn parse_value(&mut self, setting: &'static Setting, yaml: YamlNode) {
@@ -109,7 +128,8 @@ impl Reader {
             YamlValue::Null => String::new(),
             YamlValue::Text(text) => text,
             YamlValue::List(list) if is_list => {
-                let servers: Vec<String> = list.into_iter().filter_map(|yaml| self.server(yaml)).collect();
+                let servers: Vec<String> =
+                    list.into_iter().filter_map(|yaml| self.server(yaml)).collect();
                 servers.join(",")
             }
             // A map from names to addresses: `s1: 10.0.0.1:7001`.
@@ -118,8 +138,11 @@ impl Reader {
                 servers.into_iter().filter_map(parse_server).collect::<Vec<_>>().join(",")
             }
             YamlValue::List(_) | YamlValue::Map(_) => {
-                let message =
-                    format!("{} must be a single value; expected {}", setting.name, setting.kind.expected());
+                let message = format!(
+                    "{} must be a single value; expected {}",
+                    setting.name,
+                    setting.kind.expected()
+                );
                 return self.errors.push((line, message));
             }
         };
@@ -143,8 +166,8 @@ impl Reader {
         self.server(YamlNode { line, value: YamlValue::Map(fields) })
     }
 
-    /// Converts a server in `cluster.nodes` to the form `s1=127.0.0.1:7001`, followed by `/` and its HTTP address if it
-    /// has one.
+    /// Converts a server in `cluster.nodes` to the form `s1=127.0.0.1:7001`, followed by `/` and
+    /// its HTTP address if it has one.
     fn server(&mut self, yaml: YamlNode) -> Option<String> {
         let line = yaml.line;
         let field_index =
@@ -168,7 +191,9 @@ impl Reader {
             match (field_index(&name), yaml.value) {
                 (Some(index), YamlValue::Text(text)) => values[index] = Some(text),
                 (Some(_), _) => self.errors.push((line, format!("{name} must be a single value"))),
-                (None, _) => self.report_unknown(line, &name, "cluster.nodes", NODE_FIELDS.into_iter()),
+                (None, _) => {
+                    self.report_unknown(line, &name, "cluster.nodes", NODE_FIELDS.into_iter())
+                }
             }
         }
         if self.errors.len() > error_count {
@@ -179,8 +204,10 @@ impl Reader {
             [Some(id), Some(address), Some(http)] => format!("{id}={address}/{http}"),
             _ => {
                 let example = "{id: s1, address: \"127.0.0.1:7001\"}";
-                self.errors
-                    .push((line, format!("a server needs an ID and an address, for example {example}")));
+                self.errors.push((
+                    line,
+                    format!("a server needs an ID and an address, for example {example}"),
+                ));
                 return None;
             }
         };

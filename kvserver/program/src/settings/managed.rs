@@ -1,4 +1,5 @@
-//! The settings of a server that manages its own certificates. Its [identity](crate::identity) provides defaults.
+//! The settings of a server that manages its own certificates. Its [identity](crate::identity)
+//! provides defaults.
 
 use super::{Origin, Settings, file};
 use kv_cluster::join::JoinToken;
@@ -8,8 +9,13 @@ use std::path::{Path, PathBuf};
 pub(crate) const IDENTITY_FILE: &str = "identity.yaml";
 
 /// The settings that such a server derives itself.
-const DERIVED_SETTINGS: [&str; 5] =
-    ["cluster.nodes", "security.authority", "security.authority-key", "security.certificate", "security.key"];
+const DERIVED_SETTINGS: [&str; 5] = [
+    "cluster.nodes",
+    "security.authority",
+    "security.authority-key",
+    "security.certificate",
+    "security.key",
+];
 
 impl Settings {
     /// Returns the directory with the server's identity and certificates.
@@ -40,8 +46,8 @@ impl Settings {
                 if !self.is_set(setting.name) {
                     self.values.insert(setting.name, (text, Origin::File(path.clone(), line)));
                 } else if setting.name == "id" {
-                    let is_same =
-                        kv_cluster::parse_server_id(self.text("id")) == kv_cluster::parse_server_id(&text);
+                    let is_same = kv_cluster::parse_server_id(self.text("id"))
+                        == kv_cluster::parse_server_id(&text);
                     if !is_same {
                         let origin = self.origin("id");
                         let path = path.display();
@@ -53,8 +59,12 @@ impl Settings {
                 }
             }
             let id = self.text("id");
-            let files =
-                ["ca.pem".to_owned(), "ca-key.pem".to_owned(), format!("{id}.pem"), format!("{id}-key.pem")];
+            let files = [
+                "ca.pem".to_owned(),
+                "ca-key.pem".to_owned(),
+                format!("{id}.pem"),
+                format!("{id}-key.pem"),
+            ];
             for (name, file) in DERIVED_SETTINGS[1..].iter().zip(files) {
                 let text = folder.join(file).to_string_lossy().into_owned();
                 self.values.insert(name, (text, Origin::File(path.clone(), 1)));
@@ -67,17 +77,23 @@ impl Settings {
         if !self.is_set("cluster.nodes")
             && (self.is_set("cluster.address") || self.has_identity() || self.needs_identity())
         {
-            let node =
-                format!("{}={}", self.text_or("id", "s1"), self.text_or("cluster.address", "127.0.0.1:7001"));
+            let node = format!(
+                "{}={}",
+                self.text_or("id", "s1"),
+                self.text_or("cluster.address", "127.0.0.1:7001")
+            );
             self.values.insert("cluster.nodes", (node, self.origin("cluster.address").clone()));
         }
         Ok(())
     }
 
-    /// Returns why the settings contradict each other. `explicit_setting` is a derived setting that has been set.
+    /// Returns why the settings contradict each other. `explicit_setting` is a derived setting that
+    /// has been set.
     fn conflict(&self, explicit_setting: Option<&str>) -> Option<String> {
         if self.is_set("cluster.address") && self.is_set("cluster.nodes") {
-            return Some("cluster.address and cluster.nodes are both set. Remove one of them".to_owned());
+            return Some(
+                "cluster.address and cluster.nodes are both set. Remove one of them".to_owned(),
+            );
         }
         if !self.needs_identity() {
             return None;
@@ -86,8 +102,8 @@ impl Settings {
         let has_join = self.is_set("cluster.join");
         Some(match (explicit_setting, self.text("cluster.token").parse::<JoinToken>()) {
             (Some(name), _) => format!(
-                "{}: {name} cannot be combined with security.auto or cluster.token. Remove it; cluster.address sets this \
-                 server's address",
+                "{}: {name} cannot be combined with security.auto or cluster.token. Remove it; \
+                 cluster.address sets this server's address",
                 self.origin(name)
             ),
             (_, Err(error)) if has_token => format!("{}: {error}", self.origin("cluster.token")),

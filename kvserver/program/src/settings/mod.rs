@@ -3,7 +3,8 @@
 //! Invariants
 //! - Options override the environment, which overrides the file, which overrides the defaults.
 //! - Each value records where it was set, and errors name that source.
-//! - A server that has no certificates and is reachable from other machines starts only if this is explicitly allowed.
+//! - A server that has no certificates and is reachable from other machines starts only if this is
+//!   explicitly allowed.
 
 pub(crate) mod environment;
 mod file;
@@ -74,8 +75,9 @@ impl Settings {
             let flag = setting.flag();
             let variable = setting.variable();
             let value = option(setting).map(|text| (text, Origin::Option(flag)));
-            let value =
-                value.or_else(|| Some((environment.get(&variable)?.clone(), Origin::Environment(variable))));
+            let value = value.or_else(|| {
+                Some((environment.get(&variable)?.clone(), Origin::Environment(variable)))
+            });
             let Some((text, origin)) = value else { continue };
             match values::validate(setting, &text) {
                 Ok(text) => {
@@ -102,7 +104,8 @@ impl Settings {
 
     /// Returns the parsed value of a setting.
     fn value<T>(&self, name: &str, parse: impl Fn(&str) -> Option<T>) -> T {
-        parse(self.text(name)).expect("values are validated when they are read, and defaults are tested")
+        parse(self.text(name))
+            .expect("values are validated when they are read, and defaults are tested")
     }
 
     /// Returns a path, unless the setting has no value.
@@ -137,7 +140,8 @@ mod tests {
                 setting.default
             );
         }
-        let settings = Settings::load(|_| None, &BTreeMap::new(), None).expect("the defaults are valid");
+        let settings =
+            Settings::load(|_| None, &BTreeMap::new(), None).expect("the defaults are valid");
         let plan = settings.plan().expect("the settings are consistent");
         let http = plan.sockets.http.map(|socket| socket.listen_address.address);
         assert_eq!((plan.server.me, http.as_deref()), (Server(1), Some("127.0.0.1:8080")));

@@ -1,7 +1,7 @@
 //! Derives a server's complete startup configuration from its settings.
 //!
-//! Invariant: `kvserver check` accepts the same settings as `kvserver run`, because both use this module. Only
-//! transient conditions, such as a port being in use, go undetected until startup.
+//! Invariant: `kvserver check` accepts the same settings as `kvserver run`, because both use this
+//! module. Only transient conditions, such as a port being in use, go undetected until startup.
 
 use super::values::{self, NodeEntry};
 use super::{Origin, Settings};
@@ -68,7 +68,9 @@ impl Sockets {
                 None | Some(Err(SocketError::Unavailable(_))) => {}
                 Some(Ok((_, warning))) => warnings.extend(warning),
                 Some(Err(
-                    SocketError::Invalid(reason) | SocketError::InUse(reason) | SocketError::Denied(reason),
+                    SocketError::Invalid(reason)
+                    | SocketError::InUse(reason)
+                    | SocketError::Denied(reason),
                 )) => errors.push(reason),
             }
             // Port 0 means any free port.
@@ -92,8 +94,8 @@ impl Settings {
         let nodes = self.value("cluster.nodes", |text| values::parse_nodes(text).ok());
         let me = self.me(&nodes).map_err(|error| vec![error.to_string()])?;
         let own_entry = &nodes[&me];
-        // A settings file shared by all servers contains each server's HTTP address. An option or variable for this
-        // server overrides it.
+        // A settings file shared by all servers contains each server's HTTP address. An option or
+        // variable for this server overrides it.
         let http = match (&own_entry.http, self.origin("api.listen")) {
             (Some(http), Origin::Default | Origin::File(..)) => http.as_str(),
             _ => self.text("api.listen"),
@@ -108,8 +110,8 @@ impl Settings {
         let mut server = self.offline_settings().map_err(|error| vec![error.to_string()])?;
         server.listen = self.text_or("cluster.listen", &own_entry.address).to_owned();
         server.join = values::split_list(self.text("cluster.join"));
-        server.replaces =
-            values::find_replaced_server(self.text("cluster.replace"), &nodes).unwrap_or_else(|error| {
+        server.replaces = values::find_replaced_server(self.text("cluster.replace"), &nodes)
+            .unwrap_or_else(|error| {
                 errors.push(format!("{}: {error}", self.origin("cluster.replace")));
                 None
             });
@@ -132,8 +134,9 @@ impl Settings {
             });
             None
         });
-        let make_socket =
-            |name, address: &str| self.socket(name, address, server.tls.is_some() || self.needs_identity());
+        let make_socket = |name, address: &str| {
+            self.socket(name, address, server.tls.is_some() || self.needs_identity())
+        };
         let sockets = Sockets {
             cluster: make_socket("cluster.listen", &server.listen),
             http: http.map(|address| make_socket("api.listen", &address)),
@@ -142,7 +145,9 @@ impl Settings {
         };
         sockets.check(&mut errors, &mut warnings);
         if !server.fsync {
-            warnings.push("storage.fsync is off: a power failure can lose acknowledged writes".to_owned());
+            warnings.push(
+                "storage.fsync is off: a power failure can lose acknowledged writes".to_owned(),
+            );
         }
         if !errors.is_empty() {
             return Err(errors);
@@ -188,7 +193,8 @@ impl Settings {
         }
     }
 
-    /// Returns just the server's identity and data directory, for commands that operate on a stopped server.
+    /// Returns just the server's identity and data directory, for commands that operate on a
+    /// stopped server.
     pub(crate) fn offline_settings(&self) -> anyhow::Result<kv_node::Settings> {
         let nodes = self.value("cluster.nodes", |text| values::parse_nodes(text).ok());
         let me = self.me(&nodes)?;
@@ -218,11 +224,15 @@ impl Settings {
                 all_servers()
             ),
             _ if !self.text("cluster.join").is_empty() => bail!(
-                "the address of {id} is missing. Set it with --cluster-nodes {id}=HOST:PORT or under \
-                 `cluster.nodes` in the settings file"
+                "the address of {id} is missing. Set it with --cluster-nodes {id}=HOST:PORT or \
+                 under `cluster.nodes` in the settings file"
             ),
             _ => {
-                bail!("{}: unknown server {id}; servers in the cluster: {}", self.origin("id"), all_servers())
+                bail!(
+                    "{}: unknown server {id}; servers in the cluster: {}",
+                    self.origin("id"),
+                    all_servers()
+                )
             }
         }
     }
@@ -267,8 +277,8 @@ impl Settings {
     }
 }
 
-/// Returns the address to advertise for a socket that listens on `listen`. For a wildcard address, the host part of the
-/// server's own address is used.
+/// Returns the address to advertise for a socket that listens on `listen`. For a wildcard address,
+/// the host part of the server's own address is used.
 fn advertised_address(listen: &str, server: &str) -> String {
     match (listen.rsplit_once(':'), server.rsplit_once(':')) {
         (Some(("0.0.0.0" | "[::]", port)), Some((host, _))) => format!("{host}:{port}"),

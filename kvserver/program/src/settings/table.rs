@@ -1,7 +1,7 @@
 //! All settings of a server, with their types and defaults.
 //!
-//! Every setting has one name. `raft.heartbeat` is `heartbeat` in the `raft` section of a file, `--raft-heartbeat` on
-//! the command line, and `KVSERVER_RAFT_HEARTBEAT` in the environment.
+//! Every setting has one name. `raft.heartbeat` is `heartbeat` in the `raft` section of a file,
+//! `--raft-heartbeat` on the command line, and `KVSERVER_RAFT_HEARTBEAT` in the environment.
 
 /// The type of a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +37,9 @@ impl Kind {
             Kind::Text => "non-empty text",
             Kind::Path => "a path",
             Kind::Id => "a server ID, for example s1: an optional name and a number up to 255",
-            Kind::Nodes => "servers with their addresses, for example s1=10.0.0.1:7001,s2=10.0.0.2:7001",
+            Kind::Nodes => {
+                "servers with their addresses, for example s1=10.0.0.1:7001,s2=10.0.0.2:7001"
+            }
             Kind::Address => "an address with a port, for example 127.0.0.1:7001",
             Kind::Addresses => "addresses with ports, for example 10.0.0.1:7001,10.0.0.2:7001",
             Kind::Hosts => "host names, for example kv.example.com,kv.internal",
@@ -56,7 +58,8 @@ pub(crate) struct Setting {
     /// The name, prefixed with its section and a dot if it has a section.
     pub(crate) name: &'static str,
     pub(crate) kind: Kind,
-    /// The default value. If empty, the default depends on other settings, as described in the help text.
+    /// The default value. If empty, the default depends on other settings, as described in the help
+    /// text.
     pub(crate) default: &'static str,
     pub(crate) help: &'static str,
 }
@@ -73,7 +76,12 @@ impl Setting {
     }
 }
 
-const fn setting(name: &'static str, kind: Kind, default: &'static str, help: &'static str) -> Setting {
+const fn setting(
+    name: &'static str,
+    kind: Kind,
+    default: &'static str,
+    help: &'static str,
+) -> Setting {
     Setting { name, kind, default, help }
 }
 
@@ -88,8 +96,8 @@ pub(crate) const SETTINGS: [Setting; 39] = [
         "service",
         Kind::Service,
         "",
-        "Service for a new cluster: `store`, or `lab` for the students' code from labs 1 and 3. An existing cluster \
-         keeps its service [default: store]",
+        "Service for a new cluster: `store`, or `lab` for the students' code from labs 1 and 3. An \
+         existing cluster keeps its service [default: store]",
     ),
     setting(
         "cluster.name",
@@ -101,30 +109,31 @@ pub(crate) const SETTINGS: [Setting; 39] = [
         "cluster.nodes",
         Kind::Nodes,
         "s1=127.0.0.1:7001",
-        "Initial cluster members, with the addresses at which servers and clients reach them. Must be identical on \
-         all servers. Names may be zero-based, like StatefulSet pods: if the list contains kv-0, then kv-0 is s1, \
-         kv-1 is s2, and so on",
+        "Initial cluster members, with the addresses at which servers and clients reach them. Must \
+         be identical on all servers. Names may be zero-based, like StatefulSet pods: if the list \
+         contains kv-0, then kv-0 is s1, kv-1 is s2, and so on",
     ),
     setting(
         "cluster.address",
         Kind::Address,
         "",
-        "Address at which servers and clients reach this server, in place of `cluster.nodes`. With `cluster.token`, it \
-         defaults to port 7001 on the network that leads to the cluster",
+        "Address at which servers and clients reach this server, in place of `cluster.nodes`. With \
+         `cluster.token`, it defaults to port 7001 on the network that leads to the cluster",
     ),
     setting(
         "cluster.token",
         Kind::Text,
         "",
-        "Token from `kv cluster token`. On its first start, the server presents it to `cluster.join`, and receives its \
-         certificates, and an ID unless `id` is set",
+        "Token from `kv cluster token`. On its first start, the server presents it to \
+         `cluster.join`, and receives its certificates, and an ID unless `id` is set",
     ),
     setting(
         "cluster.join",
         Kind::Addresses,
         "",
-        "Join a running cluster through these servers. `cluster.nodes` then needs only this server's own address. \
-         If names are zero-based, it must also list the first server: kv-0=kv-0.kv:7001,kv-3=kv-3.kv:7001",
+        "Join a running cluster through these servers. `cluster.nodes` then needs only this \
+         server's own address. If names are zero-based, it must also list the first server: \
+         kv-0=kv-0.kv:7001,kv-3=kv-3.kv:7001",
     ),
     setting(
         "cluster.replace",
@@ -136,22 +145,23 @@ pub(crate) const SETTINGS: [Setting; 39] = [
         "cluster.size",
         Kind::Number,
         "",
-        "Target number of servers. While the cluster is larger than this, any server that has been unreachable for \
-         a minute is removed. By default, no server is removed automatically",
+        "Target number of servers. While the cluster is larger than this, any server that has been \
+         unreachable for a minute is removed. By default, no server is removed automatically",
     ),
     setting(
         "cluster.listen",
         Kind::Address,
         "",
-        "Address to listen on for servers and `kv`. Defaults to this server's address in `cluster.nodes`",
+        "Address to listen on for servers and `kv`. Defaults to this server's address in \
+         `cluster.nodes`",
     ),
     setting("raft.heartbeat", Kind::Duration, "50ms", "Interval between leader heartbeats"),
     setting(
         "raft.election-timeout",
         Kind::Duration,
         "300ms",
-        "Minimum time a server waits without hearing from a leader before it starts an election. The actual timeout \
-         is randomized, up to twice this value",
+        "Minimum time a server waits without hearing from a leader before it starts an election. \
+         The actual timeout is randomized, up to twice this value",
     ),
     setting("raft.max-entries", Kind::Number, "256", "Maximum number of log entries per message"),
     setting(
@@ -176,7 +186,8 @@ pub(crate) const SETTINGS: [Setting; 39] = [
         "storage.fsync",
         Kind::Switch,
         "true",
-        "Sync each write to disk before acknowledging it. If disabled, a power failure can lose acknowledged writes",
+        "Sync each write to disk before acknowledging it. If disabled, a power failure can lose \
+         acknowledged writes",
     ),
     setting(
         "storage.trace",
@@ -188,26 +199,31 @@ pub(crate) const SETTINGS: [Setting; 39] = [
         "history.max-age",
         Kind::Duration,
         "",
-        "Compact revisions that were replaced longer ago than this, for example 1h. By default, only the size of the \
-         history is limited",
+        "Compact revisions that were replaced longer ago than this, for example 1h. By default, \
+         only the size of the history is limited",
     ),
     setting("history.max-revisions", Kind::Number, "", "Compact all but this many revisions"),
     setting("api.listen", Kind::AddressOrOff, "127.0.0.1:8080", "Address to listen on for HTTP"),
-    setting("api.address", Kind::Address, "", "HTTP address to advertise, if it differs from `api.listen`"),
+    setting(
+        "api.address",
+        Kind::Address,
+        "",
+        "HTTP address to advertise, if it differs from `api.listen`",
+    ),
     setting(
         "api.hosts",
         Kind::Hosts,
         "",
-        "Host names to accept in HTTP requests (`Host:`), for example a proxy's. IP addresses and localhost are \
-         always accepted. By default, a server that listens only on the loopback interface accepts no other names, \
-         and any other server accepts every name",
+        "Host names to accept in HTTP requests (`Host:`), for example a proxy's. IP addresses and \
+         localhost are always accepted. By default, a server that listens only on the loopback \
+         interface accepts no other names, and any other server accepts every name",
     ),
     setting(
         "api.max-connections",
         Kind::Number,
         "1000",
-        "Maximum number of HTTP connections. At the limit, a new connection replaces the one that has been \
-         idle longest, or waits if all are busy",
+        "Maximum number of HTTP connections. At the limit, a new connection replaces the one that \
+         has been idle longest, or waits if all are busy",
     ),
     setting(
         "api.max-imports",
@@ -219,7 +235,8 @@ pub(crate) const SETTINGS: [Setting; 39] = [
         "etcd.listen",
         Kind::AddressOrOff,
         "off",
-        "Address to listen on for etcd clients (v3), such as etcdctl or Kubernetes, usually on port 2379",
+        "Address to listen on for etcd clients (v3), such as etcdctl or Kubernetes, usually on \
+         port 2379",
     ),
     setting(
         "etcd.address",
@@ -231,28 +248,30 @@ pub(crate) const SETTINGS: [Setting; 39] = [
         "health.listen",
         Kind::AddressOrOff,
         "off",
-        "Address to listen on for /livez, /readyz and /metrics only, without TLS. Intended for orchestrators and \
-         Prometheus, which rarely have a certificate",
+        "Address to listen on for /livez, /readyz and /metrics only, without TLS. Intended for \
+         orchestrators and Prometheus, which rarely have a certificate",
     ),
     setting(
         "security.auto",
         Kind::Switch,
         "false",
-        "Create a new cluster with TLS. The servers issue and renew their own certificates, and further servers join with \
-         a token",
+        "Create a new cluster with TLS. The servers issue and renew their own certificates, and \
+         further servers join with a token",
     ),
     setting(
         "security.authority",
         Kind::Path,
         "",
-        "The cluster's CA certificate. Enables TLS; only clients and servers with a certificate signed by this CA \
-         are accepted. `kv tls init` creates these files. Replaced files take effect without a restart",
+        "The cluster's CA certificate. Enables TLS; only clients and servers with a certificate \
+         signed by this CA are accepted. `kv tls init` creates these files. Replaced files take \
+         effect without a restart",
     ),
     setting(
         "security.authority-key",
         Kind::Path,
         "",
-        "The CA's private key, `ca-key.pem` from `kv tls init`. Enables join tokens; a machine that joins receives this key",
+        "The CA's private key, `ca-key.pem` from `kv tls init`. Enables join tokens; a machine \
+         that joins receives this key",
     ),
     setting("security.certificate", Kind::Path, "", "This server's certificate"),
     setting("security.key", Kind::Path, "", "Private key for this server's certificate"),
@@ -260,16 +279,16 @@ pub(crate) const SETTINGS: [Setting; 39] = [
         "security.unprotected",
         Kind::Switch,
         "false",
-        "Allow other machines to reach a server that has no certificates. Anyone who can reach its ports can then \
-         read and change every key, and traffic is not encrypted",
+        "Allow other machines to reach a server that has no certificates. Anyone who can reach its \
+         ports can then read and change every key, and traffic is not encrypted",
     ),
     setting("log.level", Kind::Level, "info", "Log level: off, error, warn, info, debug or trace"),
     setting(
         "log.audit",
         Kind::Switch,
         "false",
-        "Log every write and every denied request, with its user and address. Changes to users, roles and members are \
-         logged in any case",
+        "Log every write and every denied request, with its user and address. Changes to users, \
+         roles and members are logged in any case",
     ),
     setting("log.json", Kind::Switch, "false", "Log one JSON object per line, for log collectors"),
     setting(
@@ -298,11 +317,18 @@ pub(crate) fn closest_match<'a>(
     let score = |candidate: &'a str| {
         (strsim::normalized_damerau_levenshtein(&normalize(name), &normalize(candidate)), candidate)
     };
-    let best = candidates.into_iter().map(score).max_by(|candidate, other| candidate.0.total_cmp(&other.0));
+    let best = candidates
+        .into_iter()
+        .map(score)
+        .max_by(|candidate, other| candidate.0.total_cmp(&other.0));
     best.filter(|(similarity, _)| *similarity >= MIN_SIMILARITY).map(|(_, name)| name)
 }
 
-/// Normalizes the spelling of a name: `electionTimeout`, `election_timeout` and `election-timeout` are equivalent.
+/// Normalizes the spelling of a name: `electionTimeout`, `election_timeout` and `election-timeout`
+/// are equivalent.
 pub(crate) fn normalize(name: &str) -> String {
-    name.chars().filter(|character| !matches!(character, '-' | '_')).flat_map(char::to_lowercase).collect()
+    name.chars()
+        .filter(|character| !matches!(character, '-' | '_'))
+        .flat_map(char::to_lowercase)
+        .collect()
 }

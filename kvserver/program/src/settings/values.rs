@@ -39,7 +39,9 @@ pub(crate) fn validate(setting: &Setting, text: &str) -> Result<String> {
         Kind::Addresses => {
             !split_list(text).is_empty() && split_list(text).iter().all(|item| is_address(item))
         }
-        Kind::Hosts => !split_list(text).is_empty() && split_list(text).iter().all(|item| is_host(item)),
+        Kind::Hosts => {
+            !split_list(text).is_empty() && split_list(text).iter().all(|item| is_host(item))
+        }
         Kind::AddressOrOff => text == "off" || is_address(text),
         Kind::Duration => parse_duration(text).is_some_and(|time| time >= Duration::from_millis(1)),
         Kind::Size => parse_size(text).is_some_and(|bytes| bytes > 0),
@@ -51,19 +53,23 @@ pub(crate) fn validate(setting: &Setting, text: &str) -> Result<String> {
     if is_valid {
         return Ok(text.to_owned());
     }
-    let problem =
-        if text.is_empty() { "has no value".to_owned() } else { format!("is `{}`", text.escape_debug()) };
+    let problem = if text.is_empty() {
+        "has no value".to_owned()
+    } else {
+        format!("is `{}`", text.escape_debug())
+    };
     bail!("{} {problem}; expected {}", setting.name, setting.kind.expected())
 }
 
-/// Expands `~` in a path as a shell would. Not every shell does this in an option value, and none does it in
-/// environment variables or files.
+/// Expands `~` in a path as a shell would. Not every shell does this in an option value, and none
+/// does it in environment variables or files.
 ///
 /// # Errors
 /// Returns a message for a path that would otherwise be taken literally.
 pub(crate) fn expand_path(text: &str) -> Result<String> {
     let home = if cfg!(windows) { "USERPROFILE" } else { "HOME" };
-    // Earlier versions took such names literally when creating directories, and that data must still be found.
+    // Earlier versions took such names literally when creating directories, and that data must
+    // still be found.
     if Path::new(text).exists() {
         return Ok(text.to_owned());
     }
@@ -80,8 +86,10 @@ pub(crate) fn expand_path(text: &str) -> Result<String> {
 
 /// Returns the number at the end of a server name.
 pub(crate) fn trailing_number(name: &str) -> Option<u8> {
-    let is_allowed = |character: char| character.is_ascii_alphanumeric() || matches!(character, '-' | '_');
-    let digit_count = name.len() - name.trim_end_matches(|character: char| character.is_ascii_digit()).len();
+    let is_allowed =
+        |character: char| character.is_ascii_alphanumeric() || matches!(character, '-' | '_');
+    let digit_count =
+        name.len() - name.trim_end_matches(|character: char| character.is_ascii_digit()).len();
     (name.len() < 64 && name.chars().all(is_allowed))
         .then(|| name[name.len() - digit_count..].parse().ok())?
 }
@@ -97,7 +105,8 @@ fn server_from_name(name: &str, is_zero_based: bool) -> Option<Server> {
 
 /// Returns the server with this name, whether or not the list contains it.
 pub(crate) fn find(name: &str, nodes: &BTreeMap<Server, NodeEntry>) -> Option<Server> {
-    let by_name = nodes.iter().find(|(_, node)| node.name.eq_ignore_ascii_case(name)).map(|(id, _)| *id);
+    let by_name =
+        nodes.iter().find(|(_, node)| node.name.eq_ignore_ascii_case(name)).map(|(id, _)| *id);
     // Messages and suggested options use the names s1, s2 and so on.
     let parse_id = || name.strip_prefix('s')?.parse().ok().filter(|id| *id > 0).map(Server);
     by_name.or_else(parse_id).or_else(|| server_from_name(name, has_zero_based_names(nodes)))
@@ -108,8 +117,8 @@ pub(crate) fn has_zero_based_names(nodes: &BTreeMap<Server, NodeEntry>) -> bool 
     are_zero_based(nodes.values().map(|node| &*node.name))
 }
 
-/// Returns the server to remove. A new server's list does not have to include it, and might not reveal whether names
-/// are zero-based.
+/// Returns the server to remove. A new server's list does not have to include it, and might not
+/// reveal whether names are zero-based.
 ///
 /// # Errors
 /// Returns a message if the name is ambiguous.
@@ -118,14 +127,15 @@ pub(crate) fn find_replaced_server(
     nodes: &BTreeMap<Server, NodeEntry>,
 ) -> Result<Option<Server>> {
     let server = find(name, nodes);
-    let is_listed = server.is_some_and(|server| nodes.contains_key(&server)) || has_zero_based_names(nodes);
+    let is_listed =
+        server.is_some_and(|server| nodes.contains_key(&server)) || has_zero_based_names(nodes);
     let is_unambiguous = !name.contains(['-', '_']);
     if server.is_none() || is_listed || is_unambiguous {
         return Ok(server);
     }
     bail!(
-        "ambiguous server {name}, because numbering may start at 0 or 1. Use the ID from `kv cluster peers`, for \
-         example s1, or add the first server to cluster.nodes"
+        "ambiguous server {name}, because numbering may start at 0 or 1. Use the ID from `kv \
+         cluster peers`, for example s1, or add the first server to cluster.nodes"
     )
 }
 
@@ -136,15 +146,17 @@ pub(crate) fn parse_nodes(text: &str) -> Result<BTreeMap<Server, NodeEntry>> {
     let is_zero_based =
         are_zero_based(entries.iter().filter_map(|node| Some(node.split_once('=')?.0.trim())));
     for node in &entries {
-        let expected =
-            || format!("invalid server `{}`; expected {}", node.escape_debug(), Kind::Nodes.expected());
+        let expected = || {
+            format!("invalid server `{}`; expected {}", node.escape_debug(), Kind::Nodes.expected())
+        };
         let (name, addresses) = node.split_once('=').with_context(expected)?;
         let name = name.trim();
         let server = server_from_name(name, is_zero_based).with_context(|| {
             format!("invalid ID `{}`; expected {}", name.escape_debug(), Kind::Id.expected())
         })?;
-        let (address, http) =
-            addresses.split_once('/').map_or((addresses, None), |(address, http)| (address, Some(http)));
+        let (address, http) = addresses
+            .split_once('/')
+            .map_or((addresses, None), |(address, http)| (address, Some(http)));
         for address in [address].into_iter().chain(http) {
             let expected = Kind::Address.expected();
             ensure!(
@@ -177,7 +189,9 @@ pub(crate) fn split_list(text: &str) -> Vec<String> {
 
 /// Returns whether this is a valid host, optionally with a port.
 fn is_host(text: &str) -> bool {
-    !text.contains(|character: char| character.is_whitespace() || matches!(character, '/' | '*' | '@' | '?'))
+    !text.contains(|character: char| {
+        character.is_whitespace() || matches!(character, '/' | '*' | '@' | '?')
+    })
 }
 
 /// Returns whether this is a host with a port. Host names are resolved only when they are used.
@@ -215,7 +229,9 @@ mod tests {
     fn server_names_resolve_against_the_node_list() {
         let resolve = |list: &str, name: &str| {
             let nodes = parse_nodes(list).expect("a list");
-            find_replaced_server(name, &nodes).map(|server| server.map(|server| server.0)).map_err(drop)
+            find_replaced_server(name, &nodes)
+                .map(|server| server.map(|server| server.0))
+                .map_err(drop)
         };
         let pods = "kv-0=a:1,kv-1=b:1,kv-2=c:1";
         assert_eq!(resolve(pods, "kv-1"), Ok(Some(2)));
@@ -232,6 +248,9 @@ mod tests {
         assert_eq!(resolve("s4=a:1", "s1"), Ok(Some(1)));
         assert_eq!(resolve("s4=a:1", "node1"), Ok(Some(1)));
         assert_eq!(resolve("s4=a:1", ""), Ok(None));
-        assert!(parse_nodes("kv-0=a:1,kv-00=b:1").is_err() && parse_nodes("kv-0=a:1,kv-255=b:1").is_err());
+        assert!(
+            parse_nodes("kv-0=a:1,kv-00=b:1").is_err()
+                && parse_nodes("kv-0=a:1,kv-255=b:1").is_err()
+        );
     }
 }

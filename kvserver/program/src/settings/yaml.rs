@@ -1,6 +1,7 @@
 //! Parses YAML into a tree of strings with line numbers.
 //!
-//! Values remain exactly as written, so `no`, `1e3` and `010` are not converted. Each setting parses its own value.
+//! Values remain exactly as written, so `no`, `1e3` and `010` are not converted. Each setting
+//! parses its own value.
 
 use saphyr_parser::{Event, Parser, ScalarStyle, Span};
 
@@ -37,7 +38,8 @@ pub(crate) fn parse(text: &str) -> Result<YamlNode, LineError> {
                     ((Event::DocumentEnd, _), (Event::StreamEnd, _)) => Ok(node),
                     (_, (_, span)) => Err((
                         span.start.line(),
-                        "the file contains more than one document. Remove the second one".to_owned(),
+                        "the file contains more than one document. Remove the second one"
+                            .to_owned(),
                     )),
                 };
             }
@@ -59,10 +61,11 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Returns a clearer message for the most common causes, tabs and non-breaking spaces, because the parser reports
-    /// only the resulting error.
+    /// Returns a clearer message for the most common causes, tabs and non-breaking spaces, because
+    /// the parser reports only the resulting error.
     fn explain_error(&self, line: usize, message: &str) -> LineError {
-        let begins_with_tab = |text: &str| text[..text.len() - text.trim_start().len()].contains('\t');
+        let begins_with_tab =
+            |text: &str| text[..text.len() - text.trim_start().len()].contains('\t');
         let lines = || self.text.lines().take(line);
         if let Some(line_index) = lines().position(begins_with_tab) {
             return (line_index + 1, "the line is indented with a tab. Use spaces".to_owned());
@@ -70,8 +73,9 @@ impl<'a> Reader<'a> {
         if let Some(line_number) = lines().position(|line| line.contains('\u{a0}')) {
             return (
                 line_number + 1,
-                "the line contains a non-standard space, probably copied from a web page. Replace it"
-                    .to_owned(),
+                "the line contains a non-standard space, probably copied from a web page. Replace \
+                 it"
+                .to_owned(),
             );
         }
         (line, format!("invalid YAML: {message}"))
@@ -102,7 +106,9 @@ impl<'a> Reader<'a> {
                         break YamlValue::Map(map);
                     }
                     let line_number = span.start.line();
-                    let YamlNode { value: YamlValue::Text(key), .. } = self.parse_node(event, span)? else {
+                    let YamlNode { value: YamlValue::Text(key), .. } =
+                        self.parse_node(event, span)?
+                    else {
                         return Err((line_number, "expected a name".to_owned()));
                     };
                     if let Some((first_line, ..)) = map.iter().find(|(_, other, _)| *other == key) {

@@ -1,6 +1,7 @@
 //! Walks through every route and call without a login, with too few rights, and with enough.
 //!
-//! `KEY` stands for a key, `KEY64` for the same in base64. A refusal must be the same whether or not that key exists.
+//! `KEY` stands for a key, `KEY64` for the same in base64. A refusal must be the same whether or
+//! not that key exists.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -89,7 +90,8 @@ const NATIVE_CALLS: &[(Permission, &str)] = &[
     (Root, "finalize_upgrade"), (Root, "join_token"), (Root, "rotation"), (Key, "operate_reserved"),
 ];
 
-/// Sends an HTTP request as a user, or anonymously if the name is empty. Of a stream, returns the first line.
+/// Sends an HTTP request as a user, or anonymously if the name is empty. Of a stream, returns the
+/// first line.
 fn send(address: SocketAddr, user: &str, request: &str, body: &str) -> String {
     send_with_login(address, (!user.is_empty()).then(|| basic_auth(user)).as_deref(), request, body)
 }
@@ -99,7 +101,12 @@ fn basic_auth(user: &str) -> String {
 }
 
 /// Returns the status, and a reader for the body.
-fn open(address: SocketAddr, login: Option<&str>, request: &str, body: &str) -> (u16, BufReader<TcpStream>) {
+fn open(
+    address: SocketAddr,
+    login: Option<&str>,
+    request: &str,
+    body: &str,
+) -> (u16, BufReader<TcpStream>) {
     let (method, path) = request.split_once(' ').expect("the request has a method and a path");
     let result = Request::new(method, path)
         .headers(login.map(|login| ("Authorization", login)))
@@ -118,10 +125,12 @@ fn send_with_login(address: SocketAddr, login: Option<&str>, request: &str, body
 }
 
 async fn call(address: SocketAddr, user: &str, name: &str, key: &str) -> String {
-    let credentials =
-        (!user.is_empty()).then(|| Credentials::Password(user.to_owned(), Secret(format!("{user}-secret"))));
-    let cluster =
-        kv_cluster::Cluster::new(vec![address.to_string()], Options { credentials, ..Options::default() });
+    let credentials = (!user.is_empty())
+        .then(|| Credentials::Password(user.to_owned(), Secret(format!("{user}-secret"))));
+    let cluster = kv_cluster::Cluster::new(
+        vec![address.to_string()],
+        Options { credentials, ..Options::default() },
+    );
     let node = &cluster.nodes()[0].1;
     let keys = Keys::One(key.into());
     let text = key.to_owned();
@@ -181,14 +190,20 @@ struct AuthServer {
 impl AuthServer {
     fn start() -> AuthServer {
         let cluster = Cluster::new(1);
-        let mut server = AuthServer { http: cluster.http_address(1), etcd: cluster.etcd_address(1), cluster };
+        let mut server =
+            AuthServer { http: cluster.http_address(1), etcd: cluster.etcd_address(1), cluster };
         server.restart();
         for user in ["root", "ann", "eve"] {
-            server.as_root(&format!("PUT /auth/users/{user}"), &format!(r#"{{"password":"{user}-secret"}}"#));
+            server.as_root(
+                &format!("PUT /auth/users/{user}"),
+                &format!(r#"{{"password":"{user}-secret"}}"#),
+            );
             server.as_root(&format!("PUT /auth/roles/{user}"), "");
             server.as_root(&format!("PUT /auth/users/{user}/roles/{user}"), "");
         }
-        for (role, prefix) in [("ann", "web/"), ("ann", "services/"), ("ann", "own"), ("eve", "own")] {
+        for (role, prefix) in
+            [("ann", "web/"), ("ann", "services/"), ("ann", "own"), ("eve", "own")]
+        {
             server.as_root(
                 &format!("POST /auth/roles/{role}/permissions"),
                 &format!(r#"{{"access":"readwrite","prefix":"{prefix}"}}"#),
@@ -202,9 +217,12 @@ impl AuthServer {
     fn restart(&mut self) {
         let mut command = self.cluster.command(env!("CARGO_BIN_EXE_kvserver"), 1);
         command.args(["--log-audit", "--storage-fsync=false"]);
-        command.args([format!("--api-listen={}", self.http), format!("--etcd-listen={}", self.etcd)]);
+        command
+            .args([format!("--api-listen={}", self.http), format!("--etcd-listen={}", self.etcd)]);
         self.cluster.start_program(1, &mut command).wait_for_line("is listening on");
-        wait_until("there is a leader", || send(self.http, "", "GET /readyz", "").starts_with("200"));
+        wait_until("there is a leader", || {
+            send(self.http, "", "GET /readyz", "").starts_with("200")
+        });
     }
 
     fn as_root(&self, request: &str, body: &str) {
@@ -215,7 +233,10 @@ impl AuthServer {
     fn reset(&self) {
         self.as_root("POST /auth/enable", "");
         send(self.etcd, "root", "POST /v3/lease/grant", r#"{"ID":7,"TTL":600}"#);
-        self.as_root("POST /txn", r#"{"then":[{"put":{"key":"web/a","value":"private","lease":"7"}}]}"#);
+        self.as_root(
+            "POST /txn",
+            r#"{"then":[{"put":{"key":"web/a","value":"private","lease":"7"}}]}"#,
+        );
     }
 
     /// Sends one request as each kind of caller.
@@ -233,7 +254,10 @@ impl AuthServer {
             let response = send(user, "web/a");
             if granted as u8 >= required as u8 {
                 // For root, an empty name is just an invalid argument.
-                assert!(!is_refusal(&response) || name == "auth/user/add", "{name} as {user:?}: {response}");
+                assert!(
+                    !is_refusal(&response) || name == "auth/user/add",
+                    "{name} as {user:?}: {response}"
+                );
                 break;
             }
             assert!(is_refusal(&response), "{name} as {user:?}: {response}");
@@ -271,12 +295,16 @@ fn every_request_needs_its_permission(server: &AuthServer) {
         });
     }
     for (required, name) in NATIVE_CALLS {
-        server.check(*required, name, |user, key| block_on(call(server.cluster.address(1), user, name, key)));
+        server.check(*required, name, |user, key| {
+            block_on(call(server.cluster.address(1), user, name, key))
+        });
     }
     server.cluster.program(1).wait_for_line(r#"user="ann" from="127.0.0.1:"#);
-    let visible_output =
-        [server.cluster.program(1).output_lines().concat(), send(server.http, "root", "GET /auth", "")]
-            .concat();
+    let visible_output = [
+        server.cluster.program(1).output_lines().concat(),
+        send(server.http, "root", "GET /auth", ""),
+    ]
+    .concat();
     assert!(visible_output.contains(r#"action="put key 'web/a'" result="ok"#));
     assert!(!["-secret", "$2a$", "private"].iter().any(|secret| visible_output.contains(secret)));
 }
@@ -294,41 +322,54 @@ fn the_access_tables_cover_every_route_and_call() {
             .filter(|method| handlers.contains(&format!("{method}(")))
         {
             let route_prefix = format!("{} {static_prefix}", method.to_uppercase());
-            let last = path.rsplit('/').next().filter(|last| !last.starts_with('{')).unwrap_or_default();
+            let last =
+                path.rsplit('/').next().filter(|last| !last.starts_with('{')).unwrap_or_default();
             assert!(
                 HTTP_REQUESTS
                     .iter()
-                    .any(|(_, request, _)| request.starts_with(&route_prefix) && request.contains(last)),
+                    .any(|(_, request, _)| request.starts_with(&route_prefix)
+                        && request.contains(last)),
                 "{method} {path}"
             );
         }
     }
-    let (_, routes) =
-        include_str!("../../../node/src/etcd/methods.rs").split_once("const ROUTES").expect("the routes");
+    let (_, routes) = include_str!("../../../node/src/etcd/methods.rs")
+        .split_once("const ROUTES")
+        .expect("the routes");
     assert!(
         find_between(routes, "    (\"", "\"")
             .all(|path| ETCD_REQUESTS.iter().any(|(_, name, _)| *name == path))
     );
-    let calls: Vec<_> =
-        find_between(include_str!("../../../../kvclient/cluster/src/protocol.rs"), "async fn ", "(")
-            .collect();
+    let calls: Vec<_> = find_between(
+        include_str!("../../../../kvclient/cluster/src/protocol.rs"),
+        "async fn ",
+        "(",
+    )
+    .collect();
     assert!(
-        calls.len() > 20 && calls.iter().all(|call| NATIVE_CALLS.iter().any(|(_, name)| name == call)),
+        calls.len() > 20
+            && calls.iter().all(|call| NATIVE_CALLS.iter().any(|(_, name)| name == call)),
         "{calls:?}"
     );
 }
 
 fn watch_ends_when_permission_or_password_changes(server: &AuthServer) {
-    let set_password = |password| ("POST /auth/users/ann", format!(r#"{{"password":"{password}"}}"#));
+    let set_password =
+        |password| ("POST /auth/users/ann", format!(r#"{{"password":"{password}"}}"#));
     let role_request = |request| (request, String::new());
     for (change, undo) in [
-        (role_request("DELETE /auth/users/ann/roles/ann"), role_request("PUT /auth/users/ann/roles/ann")),
+        (
+            role_request("DELETE /auth/users/ann/roles/ann"),
+            role_request("PUT /auth/users/ann/roles/ann"),
+        ),
         (set_password("new"), set_password("ann-secret")),
     ] {
         let login = basic_auth("ann");
         let create = fill_template(r#"{"create_request":{"key":"KEY64"}}"#, "web/a");
-        let requests = [(server.http, "GET /watch?key=web/a", ""), (server.etcd, "POST /v3/watch", &create)];
-        let watches = requests.map(|(address, request, body)| open(address, Some(&login), request, body).1);
+        let requests =
+            [(server.http, "GET /watch?key=web/a", ""), (server.etcd, "POST /v3/watch", &create)];
+        let watches =
+            requests.map(|(address, request, body)| open(address, Some(&login), request, body).1);
         server.as_root(change.0, &change.1);
         server.as_root("PUT /kv/web/a", "afterwards");
         for mut watch in watches {
@@ -338,7 +379,10 @@ fn watch_ends_when_permission_or_password_changes(server: &AuthServer) {
                 && let count @ 1.. = watch.read(&mut buffer).expect("the watch ends")
             {
                 received += &String::from_utf8_lossy(&buffer[..count]);
-                assert!(!received.contains("afterwards") && !received.contains("events"), "{received}");
+                assert!(
+                    !received.contains("afterwards") && !received.contains("events"),
+                    "{received}"
+                );
             }
         }
         server.as_root(undo.0, &undo.1);
@@ -363,8 +407,12 @@ fn every_call_reports_an_invalid_token_as_etcd_does(server: &AuthServer) {
             &format!("POST /v3/{path}"),
             &fill_template(body, "a"),
         );
-        let has_code = ["code\":16", "code = Unauthenticated"].iter().any(|code| response.contains(code));
-        assert!(has_code && response.contains("etcdserver: invalid auth token"), "{path}: {response}");
+        let has_code =
+            ["code\":16", "code = Unauthenticated"].iter().any(|code| response.contains(code));
+        assert!(
+            has_code && response.contains("etcdserver: invalid auth token"),
+            "{path}: {response}"
+        );
     }
 }
 
@@ -372,9 +420,12 @@ fn old_password_retries_do_not_block_a_valid_login(server: &AuthServer) {
     let passwords = ["last month's", "last year's"];
     passwords.iter().for_each(|password| drop(log_in(server, "ann", password)));
     std::thread::scope(|scope| {
-        // If these were guesses, they would take 40 s, and all but the first few would be turned away.
+        // If these were guesses, they would take 40 s, and all but the first few would be turned
+        // away.
         for password in passwords.into_iter().cycle().take(20) {
-            scope.spawn(|| assert!(log_in(server, "ann", password).contains("authentication failed")));
+            scope.spawn(|| {
+                assert!(log_in(server, "ann", password).contains("authentication failed"))
+            });
         }
         assert!(log_in(server, "ann", "ann-secret").contains("token"));
     });
@@ -392,5 +443,7 @@ fn failed_logins_are_throttled_per_user(server: &AuthServer) {
     for user in ["eve", "ann"] {
         assert!(send(server.http, user, "GET /auth", "").starts_with("200"));
     }
-    assert!(server.cluster.program(1).wait_for_line(r#"action="log in""#).contains(r#"user="ann""#));
+    assert!(
+        server.cluster.program(1).wait_for_line(r#"action="log in""#).contains(r#"user="ann""#)
+    );
 }

@@ -14,7 +14,8 @@ use std::time::Duration;
 #[test]
 fn dev_runs_three_servers_and_leaves_no_orphans() {
     let folder = tempfile::tempdir().expect("a temporary directory");
-    // `dev` searches for nine free ports, starting at `first`. These 20 ports are reserved for this test.
+    // `dev` searches for nine free ports, starting at `first`. These 20 ports are reserved for this
+    // test.
     let first_port = free_addresses(20).expect("ports")[0].port().to_string();
     let mut command =
         kvserver(&["dev", "--http", &first_port, "--peers", &first_port, "--etcd", &first_port]);
@@ -25,13 +26,15 @@ fn dev_runs_three_servers_and_leaves_no_orphans() {
 
 fn writes_are_applied_once_while_the_leader_is_killed(mut dev: Program, folder: &Path) {
     dev.wait_for_line("Ready. Try:");
-    let banner_lines: Vec<String> = (1..=3).map(|n| dev.wait_for_line(&format!("  s{n}  http://"))).collect();
+    let banner_lines: Vec<String> =
+        (1..=3).map(|n| dev.wait_for_line(&format!("  s{n}  http://"))).collect();
     let ports: Vec<u16> = banner_lines.iter().map(|line| parse_port(line)).collect();
     let leader = wait_for("there is a leader", || http_ok(ports[0], "GET", "/cluster/leader", ""));
     let leader = number_after(&leader, "\"leader\":\"s") as usize;
     let victim = Pid::from_raw(number_after(&banner_lines[leader - 1], "process ").cast_signed());
 
-    let addresses = fs::read_to_string(folder.join("kv-data/servers")).expect("`dev` writes the file");
+    let addresses =
+        fs::read_to_string(folder.join("kv-data/servers")).expect("`dev` writes the file");
     let addresses = addresses.lines().map(str::to_owned).collect();
     block_on(async {
         let cluster = Cluster::new(addresses, Options::default());
@@ -70,8 +73,8 @@ fn no_server_outlives_the_terminal(mut dev: Program, folder: &Path) {
     assert_eq!((code, stdout.as_str()), (Some(1), ""));
     assert_eq!(
         error,
-        "error: another `kvserver dev` is running in kv-data. Stop it, or choose another directory with \
-         --data\n"
+        "error: another `kvserver dev` is running in kv-data. Stop it, or choose another directory \
+         with --data\n"
     );
     dev.signal(Signal::SIGKILL);
     dev.wait_for_exit();

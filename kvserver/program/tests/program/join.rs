@@ -27,8 +27,11 @@ impl Machine {
     }
 
     fn command(&self, options: &[&str]) -> std::process::Command {
-        let mut command =
-            kvserver(&["run", "--api-listen=off", &format!("--cluster-address={}", self.cluster.address(1))]);
+        let mut command = kvserver(&[
+            "run",
+            "--api-listen=off",
+            &format!("--cluster-address={}", self.cluster.address(1)),
+        ]);
         command.args(options).current_dir(self.cluster.folder());
         command
     }
@@ -57,15 +60,18 @@ impl Machine {
         let file = |name| self.file(name);
         let [certificate, key] = ["root.pem", "root-key.pem"]
             .map(|name| if has_certificate { file(name) } else { PathBuf::new() });
-        let tls =
-            Tls::open(Files { authority: file("ca.pem"), certificate, key }).expect("the files are valid");
+        let tls = Tls::open(Files { authority: file("ca.pem"), certificate, key })
+            .expect("the files are valid");
         Cluster::new(
             vec![self.cluster.address(1).to_string()],
             Options { tls: Some(tls), credentials, ..Options::default() },
         )
     }
 
-    fn request<T>(&self, call: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>) -> T {
+    fn request<T>(
+        &self,
+        call: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
+    ) -> T {
         let send = || block_on(async { self.connect(true, None).request(&call).await });
         wait_for("a server responds", || send().ok()?.ok())
     }
@@ -97,7 +103,10 @@ fn a_token_admits_one_machine() {
         AuthRequest::Change(grant),
         AuthRequest::Enable,
     ] {
-        assert!(!is_served(login_with(password())), "without authentication, a certificate is required");
+        assert!(
+            !is_served(login_with(password())),
+            "without authentication, a certificate is required"
+        );
         first.request(async |node| node.auth(context(), request.clone()).await);
     }
     assert_eq!(
@@ -115,7 +124,10 @@ fn a_token_admits_one_machine() {
         (token[..100].to_owned(), "incomplete or mistyped"),
     ] {
         let (code, _, error) = output(&mut late_machine.command(&[&second.join_option(), &token]));
-        assert!(code == Some(2) && error.contains(expected) && !error.contains("kvjoin"), "{error}");
+        assert!(
+            code == Some(2) && error.contains(expected) && !error.contains("kvjoin"),
+            "{error}"
+        );
     }
     // Any server admits further ones, and a restart needs no token.
     let next_token = second.token(60);
@@ -127,7 +139,10 @@ fn a_token_admits_one_machine() {
     Program::start(&mut command).wait_for_line("joined the cluster as a voter");
     drop(second_server);
     let _restarted = (second.start(&[&first.join_option(), &token]), third.start(&[]));
-    assert_eq!(third.request(async |node| node.transfer(context(), Some(Server(7))).await), Server(7));
+    assert_eq!(
+        third.request(async |node| node.transfer(context(), Some(Server(7))).await),
+        Server(7)
+    );
     assert!(!first_server.output_lines().concat().contains("kvjoin"));
 }
 
@@ -169,8 +184,11 @@ fn rotation_under_load_survives_a_crash_without_write_failures() {
     };
     let is_done = AtomicBool::new(false);
     let write = async {
-        let mut client =
-            third.connect(true, None).client(Patience::default()).await.expect("the servers respond");
+        let mut client = third
+            .connect(true, None)
+            .client(Patience::default())
+            .await
+            .expect("the servers respond");
         let mut count = 0;
         while !is_done.load(Ordering::Relaxed) {
             client.append("count", "x").await.expect("the write succeeds");
@@ -204,8 +222,9 @@ fn rotation_under_load_survives_a_crash_without_write_failures() {
         fs::write(&old_files.authority, trusted_cas).expect("the file is writable");
         let tls = Tls::open(old_files.clone()).ok();
         let options = Options { tls, ..Options::default() };
-        let members =
-            async { Cluster::new(vec![machine.cluster.address(1).to_string()], options).members().await };
+        let members = async {
+            Cluster::new(vec![machine.cluster.address(1).to_string()], options).members().await
+        };
         let error = block_on(members).expect_err("the old CA is not trusted");
         assert!(error.to_string().contains("rejected the client certificate"), "{error}");
     }

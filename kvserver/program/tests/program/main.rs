@@ -1,4 +1,5 @@
-//! Runs the program the way users and service managers do: as a process, with files, options, signals and sockets.
+//! Runs the program the way users and service managers do: as a process, with files, options,
+//! signals and sockets.
 
 mod access;
 mod dev;
@@ -39,5 +40,7 @@ fn parse_port(line: &str) -> u16 {
 
 /// Sends an HTTP request, and returns the body if the status is 200.
 fn http_ok(port: u16, method: &str, path: &str, body: &str) -> Option<String> {
-    labrpc::process::http(port, method, path, body).filter(|(status, _)| *status == 200).map(|(_, body)| body)
+    labrpc::process::http(port, method, path, body)
+        .filter(|(status, _)| *status == 200)
+        .map(|(_, body)| body)
 }

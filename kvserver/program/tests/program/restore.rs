@@ -28,9 +28,17 @@ fn restore(folder: &Path, options: &[&str], file: &[u8]) -> (Option<i32>, String
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
     let mut process = command.spawn().expect("the program starts");
-    process.stdin.take().expect("the input is a pipe").write_all(file).expect("the program reads its input");
+    process
+        .stdin
+        .take()
+        .expect("the input is a pipe")
+        .write_all(file)
+        .expect("the program reads its input");
     let output = process.wait_with_output().expect("the program exits");
-    (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+    (
+        output.status.code(),
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned(),
+    )
 }
 
 #[test]
@@ -46,10 +54,12 @@ fn an_etcd_snapshot_keeps_its_revisions_and_leases() {
         );
         assert!(code == Some(0) && output.starts_with("restored 3 keys"), "{output}");
         let mut command = cluster.command(env!("CARGO_BIN_EXE_kvserver"), 1);
-        cluster.start_program(1, command.args(["--api-listen=off", &format!("--etcd-listen={etcd}")]));
+        cluster
+            .start_program(1, command.args(["--api-listen=off", &format!("--etcd-listen={etcd}")]));
         let call = |path: &str, body| {
             let response = || {
-                http(etcd.port(), "POST", &format!("/v3/{path}"), body).filter(|(status, _)| *status != 503)
+                http(etcd.port(), "POST", &format!("/v3/{path}"), body)
+                    .filter(|(status, _)| *status != 503)
             };
             wait_for("there is a leader", response).1
         };
@@ -62,7 +72,10 @@ fn an_etcd_snapshot_keeps_its_revisions_and_leases() {
             let response = call(path, body);
             assert!(response.contains(expected), "{path} {body}: {response}");
         }
-        assert_eq!(call("kv/put", r#"{"key":"Yg=="}"#).contains(r#""revision":"9""#), !bump_revision);
+        assert_eq!(
+            call("kv/put", r#"{"key":"Yg=="}"#).contains(r#""revision":"9""#),
+            !bump_revision
+        );
 
         // etcd cannot skip revisions, so in a snapshot for it, they are compacted.
         let decode_part = |line: &str| {
@@ -71,9 +84,12 @@ fn an_etcd_snapshot_keeps_its_revisions_and_leases() {
         };
         let file: Vec<u8> =
             call("maintenance/snapshot", "{}").lines().filter_map(decode_part).flatten().collect();
-        let backup = kv_node::etcd::EtcdSnapshot::read(&file, false).expect("the snapshot is valid").backup;
-        let store = kv_node::replication::load(&*backup).expect("the backup is valid").machine.store;
-        let read = |revision| store.read(&Read { revision: Some(revision), ..Read::of(Keys::all()) });
+        let backup =
+            kv_node::etcd::EtcdSnapshot::read(&file, false).expect("the snapshot is valid").backup;
+        let store =
+            kv_node::replication::load(&*backup).expect("the backup is valid").machine.store;
+        let read =
+            |revision| store.read(&Read { revision: Some(revision), ..Read::of(Keys::all()) });
         assert_eq!(matches!(read(9), Err(CommandError::Compacted(_))), bump_revision);
         assert!(read(store.revision() - 1).is_ok());
     }

@@ -40,8 +40,12 @@ fn reported_setting(text: &str, name: &str) -> Vec<String> {
 fn options_override_environment_and_file() {
     let folder = temp_dir();
     write_config(&folder, THREE_SERVERS);
-    let mut check = kvserver(&["check", "--config", "node.yaml", "--id", "2", "--raft-max-entries", "7"]);
-    check.env("KVSERVER_RAFT_MAX_ENTRIES", "8").env("KVSERVER_RAFT_HEARTBEAT", "20ms").current_dir(&folder);
+    let mut check =
+        kvserver(&["check", "--config", "node.yaml", "--id", "2", "--raft-max-entries", "7"]);
+    check
+        .env("KVSERVER_RAFT_MAX_ENTRIES", "8")
+        .env("KVSERVER_RAFT_HEARTBEAT", "20ms")
+        .current_dir(&folder);
     let (code, stdout, stderr) = output(&mut check);
     assert_eq!((code, stderr.as_str()), (Some(0), ""));
     assert_eq!(reported_setting(&stdout, "raft.max-entries"), ["7", "--raft-max-entries"]);
@@ -60,13 +64,17 @@ fn options_override_environment_and_file() {
 fn settings_file_may_use_a_bom_crlf_or_utf16() {
     let folder = temp_dir();
     let crlf_config = THREE_SERVERS.replace('\n', "\r\n");
-    let utf16: Vec<u8> = format!("\u{feff}{crlf_config}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let utf16: Vec<u8> =
+        format!("\u{feff}{crlf_config}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     for (n, bytes) in
-        [format!("\u{feff}{THREE_SERVERS}").into_bytes(), crlf_config.into_bytes(), utf16].iter().enumerate()
+        [format!("\u{feff}{THREE_SERVERS}").into_bytes(), crlf_config.into_bytes(), utf16]
+            .iter()
+            .enumerate()
     {
         write_config(&folder, bytes);
-        let (code, stdout, _) =
-            output(kvserver(&["check", "--config", "node.yaml", "--id", "s3"]).current_dir(&folder));
+        let (code, stdout, _) = output(
+            kvserver(&["check", "--config", "node.yaml", "--id", "s3"]).current_dir(&folder),
+        );
         assert_eq!(
             (code, reported_setting(&stdout, "raft.heartbeat")[1].as_str()),
             (Some(0), "node.yaml:9"),
@@ -80,7 +88,8 @@ fn settings_file_errors_include_line_numbers() {
     let folder = temp_dir();
     let run = |text: &str| {
         write_config(&folder, text);
-        let (code, _, stderr) = output(kvserver(&["run", "--config", "node.yaml"]).current_dir(&folder));
+        let (code, _, stderr) =
+            output(kvserver(&["run", "--config", "node.yaml"]).current_dir(&folder));
         assert_eq!(code, Some(2), "{stderr}");
         stderr
     };
@@ -125,7 +134,8 @@ fn server_lists_are_accepted_in_every_notation() {
     let folder = temp_dir();
     for nodes in [
         "{s1: \"127.0.0.1:7001\", s2: \"127.0.0.2:7001\"}",
-        "{s1: {address: \"127.0.0.1:7001\"}, node2: {address: \"127.0.0.2:7001\", http: \"127.0.0.2:8080\"}}",
+        "{s1: {address: \"127.0.0.1:7001\"}, node2: \
+         {address: \"127.0.0.2:7001\", http: \"127.0.0.2:8080\"}}",
         "\n    - s1: 127.0.0.1:7001\n    - s2:\n        address: 127.0.0.2:7001",
         "[s1=127.0.0.1:7001, s2=127.0.0.2:7001]",
         "s1=127.0.0.1:7001,s2=127.0.0.2:7001",
@@ -137,9 +147,13 @@ fn server_lists_are_accepted_in_every_notation() {
         assert!(text.contains("\ns2 listens on 127.0.0.2:7001;"), "{text}");
     }
     write_config(&folder, "cluster: {nodes: {s1: {adress: x}}}\n");
-    let (code, _, text) = output(kvserver(&["check", "--config", "node.yaml"]).current_dir(&folder));
+    let (code, _, text) =
+        output(kvserver(&["check", "--config", "node.yaml"]).current_dir(&folder));
     assert_eq!(code, Some(2));
-    assert_eq!(text, "error: node.yaml:1: unknown setting adress in cluster.nodes; did you mean address?\n");
+    assert_eq!(
+        text,
+        "error: node.yaml:1: unknown setting adress in cluster.nodes; did you mean address?\n"
+    );
 }
 
 #[test]
@@ -170,7 +184,9 @@ fn zero_based_names_resolve_against_the_node_list() {
     let (code, text) = run(&mut kvserver(&["check", "--cluster-nodes", &nodes, "--id", "kv-3"]));
     assert_eq!(code, Some(2));
     assert!(
-        text.ends_with("unknown server kv-3; servers in the cluster: kv-0 (s1), kv-1 (s2), kv-2 (s3)\n"),
+        text.ends_with(
+            "unknown server kv-3; servers in the cluster: kv-0 (s1), kv-1 (s2), kv-2 (s3)\n"
+        ),
         "{text}"
     );
 }
@@ -183,7 +199,11 @@ fn home_directories_in_paths_are_expanded_or_rejected() {
     write_config(&folder, "storage: {data: ~/kv}\nlog: {folder: \"~\"}\n");
     let check = |home: Option<&str>, options: &[&str]| {
         let mut command = kvserver(&["check", "--config", "node.yaml"]);
-        command.args(options).current_dir(&folder).env_remove("HOME").envs(home.map(|home| ("HOME", home)));
+        command
+            .args(options)
+            .current_dir(&folder)
+            .env_remove("HOME")
+            .envs(home.map(|home| ("HOME", home)));
         output(&mut command)
     };
     let (code, text, _) = check(Some(home), &["--storage-trace=~/trace"]);
@@ -194,7 +214,11 @@ fn home_directories_in_paths_are_expanded_or_rejected() {
     for (home, options, expected) in [
         (None, &[][..], "HOME is not an absolute path"),
         (Some("relative"), &[], "HOME is not an absolute path"),
-        (Some(home), &["--storage-data=~other/kv"], "other users' home directories are not expanded"),
+        (
+            Some(home),
+            &["--storage-data=~other/kv"],
+            "other users' home directories are not expanded",
+        ),
         (Some(home), &["--storage-data=$HOME/kv"], "variables are not expanded"),
     ] {
         let (code, _, text) = check(home, options);
@@ -215,7 +239,9 @@ fn unknown_variables_are_rejected_with_a_suggestion() {
     // Without the server list, the program would start a single-server cluster.
     for command in ["run", "check", "health", "dev"] {
         let mut command = kvserver(&[command]);
-        command.env("KVSERVER_CLUSTER_NOEDS", "s1=127.0.0.1:1,s2=127.0.0.1:2").env("KVSERVER_NODES", "s1");
+        command
+            .env("KVSERVER_CLUSTER_NOEDS", "s1=127.0.0.1:1,s2=127.0.0.1:2")
+            .env("KVSERVER_NODES", "s1");
         command.env("KVSERVER_XYZ", "1").current_dir(&folder);
         let (code, _, stderr) = output(&mut command);
         assert_eq!(code, Some(2), "{stderr}");
@@ -247,14 +273,21 @@ fn check_rejects_the_same_settings_as_run() {
     let node = format!("--cluster-nodes=s1={used_address}");
     let http_option = format!("--api-listen={used_address}");
     let free_port_options = ["--cluster-nodes=s1=127.0.0.1:0", "--api-listen=127.0.0.1:0"];
-    let files = ["--security-authority=ca.pem", "--security-certificate=s1.pem", "--security-key=s1-key.pem"];
+    let files = [
+        "--security-authority=ca.pem",
+        "--security-certificate=s1.pem",
+        "--security-key=s1-key.pem",
+    ];
     for (options, expected) in [
         (
             [&free_port_options[..], &["--raft-heartbeat=150ms"]],
             "raft.election-timeout (300ms, default) must be more than twice",
         ),
         ([&free_port_options, &files], "cannot read ca.pem: "),
-        ([&[&node], &[&http_option]], "cluster.listen and api.listen have the same address, 127.0.0.1:"),
+        (
+            [&[&node], &[&http_option]],
+            "cluster.listen and api.listen have the same address, 127.0.0.1:",
+        ),
     ] {
         let options = options.concat();
         let check_result = run(&["check"], &options);
@@ -287,19 +320,19 @@ fn inconsistent_settings_are_rejected() {
     );
     assert_eq!(
         run(&["--raft-heartbeat", "200ms"]),
-        "error: raft.election-timeout (300ms, default) must be more than twice raft.heartbeat (200ms, \
-         --raft-heartbeat); otherwise, a single late heartbeat starts an election\n"
+        "error: raft.election-timeout (300ms, default) must be more than twice raft.heartbeat \
+         (200ms, --raft-heartbeat); otherwise, a single late heartbeat starts an election\n"
     );
     assert_eq!(
         run(&["--api-listen", "0.0.0.0:0"]),
-        "error: api.listen is 0.0.0.0:0, which other machines can reach. They could read and change every \
-         key. Use TLS (--security-auto, or `kv tls init`), or allow this with \
+        "error: api.listen is 0.0.0.0:0, which other machines can reach. They could read and \
+         change every key. Use TLS (--security-auto, or `kv tls init`), or allow this with \
          --security-unprotected if the network is trusted\n"
     );
     assert_eq!(
         run(&["--security-key", "k"]),
-        "error: security.authority is missing; TLS requires security.authority, security.certificate, \
-         security.key\n"
+        "error: security.authority is missing; TLS requires security.authority, \
+         security.certificate, security.key\n"
     );
 }
 
@@ -308,17 +341,26 @@ fn example_settings_are_valid_on_every_server() {
     let folder = temp_dir();
     let certificates = folder.path().to_str().expect("the path is valid UTF-8");
     for id in ["s1", "s2", "s3"] {
-        make(folder.path(), &[Holder { name: id.to_owned(), server: true, hosts: Vec::new() }], 2026)
-            .expect("the certificates are created");
+        make(
+            folder.path(),
+            &[Holder { name: id.to_owned(), server: true, hosts: Vec::new() }],
+            2026,
+        )
+        .expect("the certificates are created");
         let settings = include_str!("../../deploy/node.yaml")
             .replace("/etc/kvserver", certificates)
             .replace("server.pem", &format!("{id}.pem"))
             .replace("server-key.pem", &format!("{id}-key.pem"));
         write_config(&folder, settings);
         let mut check = kvserver(&["check", "--config", "node.yaml", "--id", id]);
-        check.args(["--cluster-listen=127.0.0.1:0", "--api-listen=127.0.0.1:0"]).current_dir(&folder);
+        check
+            .args(["--cluster-listen=127.0.0.1:0", "--api-listen=127.0.0.1:0"])
+            .current_dir(&folder);
         let (code, stdout, stderr) = output(&mut check);
         assert_eq!((code, stderr.as_str()), (Some(0), ""));
-        assert!(stdout.contains(&format!("\n{id} listens on ")) && !stdout.contains("Warning"), "{stdout}");
+        assert!(
+            stdout.contains(&format!("\n{id} listens on ")) && !stdout.contains("Warning"),
+            "{stdout}"
+        );
     }
 }

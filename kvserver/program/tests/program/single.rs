@@ -12,8 +12,13 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::thread;
 
 /// Options for a single server on ports that the operating system chooses.
-pub(crate) const SINGLE_SERVER: [&str; 5] =
-    ["run", "--cluster-nodes", "s1=127.0.0.1:0", "--api-listen=127.0.0.1:0", "--health-listen=127.0.0.1:0"];
+pub(crate) const SINGLE_SERVER: [&str; 5] = [
+    "run",
+    "--cluster-nodes",
+    "s1=127.0.0.1:0",
+    "--api-listen=127.0.0.1:0",
+    "--health-listen=127.0.0.1:0",
+];
 
 #[test]
 fn a_single_server_starts_logs_and_stops() {
@@ -29,7 +34,8 @@ fn a_single_server_starts_logs_and_stops() {
 
 /// Starts the server and waits until it is ready. Returns it with its HTTP port.
 fn start(cluster: &Cluster) -> (Program, u16) {
-    let mut command = kvserver(&["run", "--cluster-nodes", "s1=127.0.0.1:0", "--api-listen", "127.0.0.1:0"]);
+    let mut command =
+        kvserver(&["run", "--cluster-nodes", "s1=127.0.0.1:0", "--api-listen", "127.0.0.1:0"]);
     let server = Program::start(command.current_dir(cluster.folder()));
     let http_port = parse_port(&server.wait_for_line("s1 is listening on"));
     wait_for("there is a leader", || http_ok(http_port, "GET", "/readyz", ""));
@@ -47,8 +53,13 @@ fn server_waits_for_an_unresolvable_host_name(cluster: &Cluster) {
         let mut server =
             Program::start(kvserver(&["run", &health]).args(options).current_dir(cluster.folder()));
         server.wait_for_line("the host name cannot be resolved yet");
-        wait_for("the health check succeeds", || http_ok(health_address.port(), "GET", "/livez", ""));
-        assert_eq!(http(health_address.port(), "GET", "/readyz", "").expect("the server responds").0, 503);
+        wait_for("the health check succeeds", || {
+            http_ok(health_address.port(), "GET", "/livez", "")
+        });
+        assert_eq!(
+            http(health_address.port(), "GET", "/readyz", "").expect("the server responds").0,
+            503
+        );
         server.stop();
     }
     assert_eq!(
@@ -60,7 +71,10 @@ fn server_waits_for_an_unresolvable_host_name(cluster: &Cluster) {
 
 fn single_server_persists_its_data(cluster: &Cluster) {
     let (mut server, http_port) = start(cluster);
-    assert_eq!(http(http_port, "PUT", "/kv/greeting", "hello").expect("the server responds").0, 200);
+    assert_eq!(
+        http(http_port, "PUT", "/kv/greeting", "hello").expect("the server responds").0,
+        200
+    );
     server.stop();
     let (mut server, http_port) = start(cluster);
     assert_eq!(http(http_port, "GET", "/kv/greeting?raw", ""), Some((200, "hello".to_owned())));
@@ -75,7 +89,8 @@ fn journal_lines_start_with_their_priority(cluster: &Cluster) {
         let stream = format!("{}:{}", data.dev(), data.ino() + u64::from(!is_journal));
         let mut command = kvserver(&SINGLE_SERVER);
         command.args(options).arg("--until-stdin-closes").current_dir(cluster.folder());
-        let status = command.env("JOURNAL_STREAM", stream).stdin(Stdio::null()).stderr(file).status();
+        let status =
+            command.env("JOURNAL_STREAM", stream).stdin(Stdio::null()).stderr(file).status();
         status.expect("the program starts");
         fs::read_to_string(path).expect("text")
     };
@@ -107,14 +122,23 @@ fn json_log_lines_are_valid(cluster: &Cluster) {
     let mut server = Program::start(command.current_dir(cluster.folder()));
     let line = server.wait_for_line("leads");
     let line: serde_json::Value = serde_json::from_str(&line).expect("the line is valid JSON");
-    assert_eq!((line["level"].as_str(), line["message"].as_str()), (Some("INFO"), Some("leads")), "{line}");
-    wait_for("a request succeeds", || http_ok(etcd.port(), "POST", "/v3/kv/range", r#"{"key":"YQ=="}"#));
-    let span: serde_json::Value =
-        serde_json::from_str(&server.wait_for_line("request ended")).expect("the line is valid JSON");
+    assert_eq!(
+        (line["level"].as_str(), line["message"].as_str()),
+        (Some("INFO"), Some("leads")),
+        "{line}"
+    );
+    wait_for("a request succeeds", || {
+        http_ok(etcd.port(), "POST", "/v3/kv/range", r#"{"key":"YQ=="}"#)
+    });
+    let span: serde_json::Value = serde_json::from_str(&server.wait_for_line("request ended"))
+        .expect("the line is valid JSON");
     assert!(span["method"].to_string().contains("Range") && span["duration_us"].is_u64(), "{span}");
     server.stop();
     let log = read_log(cluster.folder()).expect("the file exists");
-    assert!(log.lines().all(|line| serde_json::from_str::<serde_json::Value>(line).is_ok()), "{log}");
+    assert!(
+        log.lines().all(|line| serde_json::from_str::<serde_json::Value>(line).is_ok()),
+        "{log}"
+    );
     fs::remove_dir_all(cluster.folder().join("log")).expect("the directory exists");
 }
 
@@ -134,13 +158,19 @@ fn log_directory_keeps_a_limited_number_of_days(cluster: &Cluster) {
     wait_for("the line is in the log directory", || {
         read_log(cluster.folder()).filter(|log| log.contains(&leader_line))
     });
-    assert_eq!(fs::read_dir(cluster.folder().join("log/s1")).expect("the directory exists").count(), 3);
+    assert_eq!(
+        fs::read_dir(cluster.folder().join("log/s1")).expect("the directory exists").count(),
+        3
+    );
 
     // If the directory is deleted, the next log line recreates it.
     fs::remove_dir_all(cluster.folder().join("log")).expect("the directory exists");
     let http_port = parse_port(&server.wait_for_line("s1 is listening on"));
     wait_for("a write succeeds", || http_ok(http_port, "PUT", "/kv/greeting", "hello"));
-    assert_eq!(http(http_port, "POST", "/cluster/snapshot", "").expect("the server responds").0, 200);
+    assert_eq!(
+        http(http_port, "POST", "/cluster/snapshot", "").expect("the server responds").0,
+        200
+    );
     wait_for("there is a new file", || {
         read_log(cluster.folder()).filter(|log| log.contains("took a snapshot"))
     });
@@ -158,8 +188,9 @@ fn log_directory_keeps_a_limited_number_of_days(cluster: &Cluster) {
 
 fn warns_if_http_is_unreachable_from_outside_a_container(cluster: &Cluster) {
     // Podman and systemd-nspawn set this variable.
-    let server =
-        Program::start(kvserver(&SINGLE_SERVER).env("container", "podman").current_dir(cluster.folder()));
+    let server = Program::start(
+        kvserver(&SINGLE_SERVER).env("container", "podman").current_dir(cluster.folder()),
+    );
     let message = server.wait_for_line("cannot be reached from outside this container");
     assert!(message.contains("KVSERVER_API_LISTEN=0.0.0.0:"), "{message}");
 }
@@ -170,7 +201,8 @@ fn graceful_shutdown_acknowledges_every_applied_http_write(cluster: &Cluster) {
     thread::scope(|scope| {
         for _ in 0..8 {
             scope.spawn(|| {
-                while let Some((200, _)) = http(http_port, "POST", "/kv/count", r#"{"append":"x"}"#) {
+                while let Some((200, _)) = http(http_port, "POST", "/kv/count", r#"{"append":"x"}"#)
+                {
                     ack_count.fetch_add(1, Relaxed);
                 }
             });

@@ -1,4 +1,5 @@
-//! The certificates of a simulated cluster. TLS reads them from real files, in a directory for each holder.
+//! The certificates of a simulated cluster. TLS reads them from real files, in a directory for each
+//! holder.
 
 use kv_cluster::certificates::{Holder, current_year, make};
 use kv_cluster::{Files, Tls};
@@ -13,7 +14,8 @@ pub(crate) struct Certificates(TempDir);
 impl Certificates {
     pub(crate) fn new() -> Certificates {
         // Every file is synced, which costs nothing in memory.
-        let folder = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("a directory");
+        let folder =
+            tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("a directory");
         make(folder.path(), &[], current_year()).expect("the directory is writable");
         Certificates(folder)
     }
@@ -23,7 +25,8 @@ impl Certificates {
         self.0.path().join(name)
     }
 
-    /// Returns a holder's files. The first call issues its certificate; a name such as `s1` gets a server's.
+    /// Returns a holder's files. The first call issues its certificate; a name such as `s1` gets a
+    /// server's.
     pub(crate) fn files(&self, name: &str) -> Files {
         let folder = self.folder(name);
         if fs::create_dir(&folder).is_ok() {
@@ -40,9 +43,13 @@ impl Certificates {
 
     /// Returns a client with this holder's certificate, or without one.
     pub(crate) fn client(&self, name: Option<&str>) -> Tls {
-        let anonymous_files =
-            || Files { authority: self.0.path().join("ca.pem"), certificate: "".into(), key: "".into() };
-        Tls::open(name.map_or_else(anonymous_files, |name| self.files(name))).expect("the files match")
+        let anonymous_files = || Files {
+            authority: self.0.path().join("ca.pem"),
+            certificate: "".into(),
+            key: "".into(),
+        };
+        Tls::open(name.map_or_else(anonymous_files, |name| self.files(name)))
+            .expect("the files match")
     }
 
     /// Gives a server its certificate and the CA's key.

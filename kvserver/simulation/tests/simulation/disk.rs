@@ -20,7 +20,8 @@ thread_local! {
     pub(crate) static SIM: RefCell<Option<Sim>> = const { RefCell::new(None) };
 }
 
-/// A disk as one incarnation of a node sees it. It stops with the node, and the node stops when its power fails.
+/// A disk as one incarnation of a node sees it. It stops with the node, and the node stops when its
+/// power fails.
 #[derive(Clone)]
 pub(crate) struct MountedDisk {
     pub(crate) disk: TestDisk,

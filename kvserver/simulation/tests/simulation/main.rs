@@ -1,7 +1,8 @@
 //! The production server and its clients in the deterministic simulation.
 //!
-//! `world` has the machines, with their `disk`s and `certificates`. `workload` is one scenario that does everything at
-//! random while the adversary attacks. `cases` are short scenarios with one fixed story each.
+//! `world` has the machines, with their `disk`s and `certificates`. `workload` is one scenario that
+//! does everything at random while the adversary attacks. `cases` are short scenarios with one
+//! fixed story each.
 
 mod cases;
 mod certificates;

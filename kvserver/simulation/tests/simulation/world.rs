@@ -1,6 +1,7 @@
 //! Simulated machines that run the production server.
 //!
-//! Machine N is the node sN of the trace. Its server usually has the ID sN too, and listens on `hostN`.
+//! Machine N is the node sN of the trace. Its server usually has the ID sN too, and listens on
+//! `hostN`.
 
 use crate::disk::{MountedDisk, SIM, TestDisk};
 use adversary::Dice;
@@ -29,7 +30,8 @@ pub(crate) fn address(machine: u8) -> String {
     format!("host{machine}:7001")
 }
 
-/// Returns the default settings of a server in a cluster whose initial members are s1 to `size`. A later one joins.
+/// Returns the default settings of a server in a cluster whose initial members are s1 to `size`. A
+/// later one joins.
 pub(crate) fn settings(id: u8, size: u8) -> Settings {
     let members = if id <= size { 1..=size } else { id..=id };
     let members = members.map(|member| (Server(member), address(member))).collect();
@@ -41,8 +43,8 @@ pub(crate) fn settings(id: u8, size: u8) -> Settings {
     }
 }
 
-/// The rules that do not hold for a server that applies its log before Raft starts. Raft then sees a snapshot that is not on
-/// the disk (L3, L9) and has no data (L12).
+/// The rules that do not hold for a server that applies its log before Raft starts. Raft then sees
+/// a snapshot that is not on the disk (L3, L9) and has no data (L12).
 pub(crate) const REPLAY_EXEMPTIONS: &[&str] = &["L3", "L9", "L12"];
 
 /// Runs a scenario whose cluster begins with s1 to `size`, and judges its trace.
@@ -72,15 +74,20 @@ pub(crate) fn simulate_with_exemptions(
         scripted: Vec::new(),
         durability: Durability::Real,
     };
-    let setting =
-        Setting { header, link: Link::reliable(), options: Options::default(), without: exemptions };
+    let setting = Setting {
+        header,
+        link: Link::reliable(),
+        options: Options::default(),
+        without: exemptions,
+    };
     let run = scenario::judged(
         setting,
         |_| {},
         move |sim| async move {
             sim.enable_sockets();
             SIM.set(Some(sim.clone()));
-            let state = State { sim, dice: Dice::new(seed, "machines"), machines: RefCell::default() };
+            let state =
+                State { sim, dice: Dice::new(seed, "machines"), machines: RefCell::default() };
             main(World(Rc::new(state))).await
         },
     );
@@ -123,7 +130,8 @@ pub(crate) struct Machine {
     /// They apply from the next start.
     pub(crate) settings: RefCell<Settings>,
     pub(crate) disk: RefCell<TestDisk>,
-    /// Whether the judge sees the server from its next start. Raft's rules assume that disks are never replaced.
+    /// Whether the judge sees the server from its next start. Raft's rules assume that disks are
+    /// never replaced.
     pub(crate) is_judged: Cell<bool>,
     pub(crate) phase: RefCell<Phase>,
     pub(crate) metrics: RefCell<Arc<Metrics>>,
@@ -233,7 +241,8 @@ impl Machine {
         }
     }
 
-    /// Runs a command such as `kvserver recover` while the server is down. Returns `None` if the power fails.
+    /// Runs a command such as `kvserver recover` while the server is down. Returns `None` if the
+    /// power fails.
     pub(crate) async fn run_offline<T>(
         &self,
         command: impl AsyncFnOnce(&DataDir, &Settings) -> T,
@@ -252,14 +261,16 @@ impl Machine {
 
     fn power_on(&self) -> (Rc<dyn Host>, DataDir, Arc<AtomicBool>) {
         let disk = self.disk.borrow().clone();
-        let has_crashed = matches!(self.phase.replace(Phase::Starting), Phase::Starting | Phase::Listening);
+        let has_crashed =
+            matches!(self.phase.replace(Phase::Starting), Phase::Starting | Phase::Listening);
         // If only the process has died, the operating system still has its writes.
         if disk.has_crashed() || (has_crashed && !disk.state().changes.is_multiple_of(4)) {
             disk.restart();
         }
         let host = self.sim.start(self.node());
         let is_exiting = Arc::<AtomicBool>::default();
-        let folder = Arc::new(MountedDisk { disk, node: self.node(), is_exiting: is_exiting.clone() });
+        let folder =
+            Arc::new(MountedDisk { disk, node: self.node(), is_exiting: is_exiting.clone() });
         (host.clone(), DataDir::simulated(folder, host), is_exiting)
     }
 
@@ -308,7 +319,9 @@ impl Machine {
         let mut server = process.start(opened, Some(recorder)).await?;
         if let Some(address) = etcd {
             server.listen_for_etcd(
-                Listener::at(&address).await.map_err(|error| StartError::Other(error.to_string()))?,
+                Listener::at(&address)
+                    .await
+                    .map_err(|error| StartError::Other(error.to_string()))?,
             );
         }
         self.phase.replace(Phase::Listening);

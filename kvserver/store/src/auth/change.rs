@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 
 /// A change to users and roles.
 ///
-/// Invariant: the encoding never changes, because logs contain it. New variants are added at the end.
+/// Invariant: the encoding never changes, because logs contain it. New variants are added at the
+/// end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "the fields are named after what they hold")]
 pub enum AuthChange {
@@ -19,7 +20,8 @@ pub enum AuthChange {
     AddUser { user: String, hash: Option<Secret<Bytes>> },
     /// Deletes a user.
     DeleteUser { user: String },
-    /// Replaces a user's password, which ends the user's logins. A user without a password does not get one.
+    /// Replaces a user's password, which ends the user's logins. A user without a password does not
+    /// get one.
     SetPassword { user: String, hash: Secret<Bytes> },
     /// Gives a role to a user.
     GrantRole { user: String, role: String },
@@ -64,8 +66,11 @@ impl Auth {
             AuthChange::AddUser { user, hash } => {
                 require(!user.is_empty(), AuthError::EmptyUser)?;
                 require(!self.users.contains_key(user), AuthError::UserExists)?;
-                let new_user =
-                    User { password: hash.clone(), password_revision: revision, roles: BTreeSet::new() };
+                let new_user = User {
+                    password: hash.clone(),
+                    password_revision: revision,
+                    roles: BTreeSet::new(),
+                };
                 self.users.insert(user.clone(), new_user);
             }
             AuthChange::DeleteUser { user } => {
@@ -103,12 +108,16 @@ impl Auth {
             }
             AuthChange::GrantPermission { role, permission } => {
                 let first = permission.keys.first();
-                require(!first.is_empty() && permission.keys.contains(first), AuthError::EmptyRange)?;
+                require(
+                    !first.is_empty() && permission.keys.contains(first),
+                    AuthError::EmptyRange,
+                )?;
                 let permissions = self.role(role)?;
                 match permissions.iter_mut().find(|existing| existing.keys == permission.keys) {
                     Some(existing) => existing.access = permission.access,
                     None => {
-                        let index = permissions.partition_point(|existing| existing.keys.first() <= first);
+                        let index =
+                            permissions.partition_point(|existing| existing.keys.first() <= first);
                         permissions.insert(index, permission.clone());
                     }
                 }

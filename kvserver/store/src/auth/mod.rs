@@ -1,7 +1,7 @@
 //! Users, roles and their permissions, with etcd's semantics.
 //!
-//! The store only records them and answers whether a caller has a permission. Passwords and tokens are verified by the
-//! server that receives them.
+//! The store only records them and answers whether a caller has a permission. Passwords and tokens
+//! are verified by the server that receives them.
 //!
 //! Invariant: while authentication is enabled, the user `root` exists and has the role `root`.
 
@@ -113,7 +113,8 @@ pub enum Caller {
     User {
         /// The user's name.
         name: String,
-        /// For a login with a password, its [revision](User::password_revision). A new password ends the login.
+        /// For a login with a password, its [revision](User::password_revision). A new password
+        /// ends the login.
         password_revision: Option<u64>,
     },
     /// A server of the cluster, which may do everything.

@@ -40,8 +40,10 @@ enum Kind {
 
 impl Operations {
     pub(crate) fn draw(dice: &Dice, keys: Vec<String>) -> Operations {
-        let writes = dice
-            .sample(&[Kind::Put, Kind::Append, Kind::Append, Kind::Swap, Kind::Swap, Kind::Delete], 2..=6);
+        let writes = dice.sample(
+            &[Kind::Put, Kind::Append, Kind::Append, Kind::Swap, Kind::Swap, Kind::Delete],
+            2..=6,
+        );
         let kinds = [writes, vec![Kind::Get; dice.pick(&[1, 3, 6])]].concat();
         Operations {
             keys,
@@ -55,7 +57,8 @@ impl Operations {
     pub(crate) fn next(&self, dice: &Dice, unique_value: String) -> KvCall {
         let key = dice.pick(&self.keys);
         let kind = dice.pick(&self.kinds);
-        let value = if dice.percent(8) { dice.pick(&["", "ü\"\n"]).to_owned() } else { unique_value };
+        let value =
+            if dice.percent(8) { dice.pick(&["", "ü\"\n"]).to_owned() } else { unique_value };
         let from = dice.pick(&self.values.borrow());
         if matches!(kind, Kind::Put | Kind::Swap) {
             self.record_value(&value);
@@ -88,7 +91,8 @@ pub(super) struct Clients {
     adversary: Adversary,
     pub(super) dice: Rc<Dice>,
     unanswered: Rc<RefCell<Unanswered>>,
-    /// A client that gives up cannot know whether the network will repeat a request that was refused.
+    /// A client that gives up cannot know whether the network will repeat a request that was
+    /// refused.
     never_time_out: bool,
     /// The number of clients so far.
     count: Rc<Cell<u32>>,
@@ -123,7 +127,8 @@ impl Clients {
         } else {
             Patience::default().attempt
         };
-        let patience = Patience { operation: timeout, attempt: attempt_timeout, ..Patience::default() };
+        let patience =
+            Patience { operation: timeout, attempt: attempt_timeout, ..Patience::default() };
         Client::start(&self.sim, self.sim.start(Node::Client(id)), servers, patience)
     }
 
@@ -147,7 +152,8 @@ impl Clients {
             let operations = operations.clone();
             let servers = servers.len() as u64;
             let task = async move {
-                this.adversary.report(this.run_client(client, timeout, servers, &handle, &operations).await)
+                this.adversary
+                    .report(this.run_client(client, timeout, servers, &handle, &operations).await)
             };
             workload.spawn(&*host, Box::pin(task));
         }
@@ -174,9 +180,12 @@ impl Clients {
             let start = host.now();
             let before = count_requests();
             // Before its first operation, a client waits for a server that is ready.
-            let result =
-                until(&*host, start + 2 * timeout + Duration::from_secs(1), client.operate(call.clone()))
-                    .await;
+            let result = until(
+                &*host,
+                start + 2 * timeout + Duration::from_secs(1),
+                client.operate(call.clone()),
+            )
+            .await;
             let elapsed_ms = (host.now() - start).as_millis() as u64;
             let sent_count = count_requests() - before;
             let fail = |actual: String, expected: &str| -> Expectation {
@@ -201,11 +210,16 @@ impl Clients {
                 }
                 // One request to each server every 10 ms is the most that the other tests allow.
                 _ if sent_count > 20 + elapsed_ms * server_count.max(2) / 10 => {
-                    let expected = "It should wait at least `patience.pause` between attempts, and between checks of a server.";
-                    return Err(fail(format!("sent {sent_count} requests in {elapsed_ms} ms"), expected));
+                    let expected = "It should wait at least `patience.pause` between attempts, and \
+                                    between checks of a server.";
+                    return Err(fail(
+                        format!("sent {sent_count} requests in {elapsed_ms} ms"),
+                        expected,
+                    ));
                 }
                 Some(Ok(outcome)) => operations.observe(&outcome),
-                // If it went on with a get, the judge could not always tell whether the abandoned write takes effect.
+                // If it went on with a get, the judge could not always tell whether the abandoned
+                // write takes effect.
                 Some(Err(_)) => break,
             }
             remaining -= 1;

@@ -50,8 +50,12 @@ pub(crate) fn run(seed: u64, name: &'static str, has_snapshots: bool) -> Run {
         ..Setup::new(name, CLUSTER_SIZES[(seed % 10) as usize])
     };
     simulate(seed, setup, async move |cluster| {
-        let mut milestones =
-            vec![Action::CoordElected, Action::CoordElected, Action::CoordStepDown, Action::CoordCommit];
+        let mut milestones = vec![
+            Action::CoordElected,
+            Action::CoordElected,
+            Action::CoordStepDown,
+            Action::CoordCommit,
+        ];
         milestones.extend([
             Action::GetRecvd,
             Action::GetFwdRecvd,
@@ -62,24 +66,46 @@ pub(crate) fn run(seed: u64, name: &'static str, has_snapshots: bool) -> Run {
             Action::Executed,
         ]);
         if has_snapshots {
-            milestones.extend([Action::SnapshotTaken, Action::SnapshotWrite, Action::SnapshotInstalled]);
+            milestones.extend([
+                Action::SnapshotTaken,
+                Action::SnapshotWrite,
+                Action::SnapshotInstalled,
+            ]);
         }
         let restarter = cluster.clone();
         let allows_duplicates = seed.is_multiple_of(2);
         let restart = Some(Box::new(move |server| restarter.start_server(server)) as _);
         let election = Some(Action::CoordElected);
-        let target =
-            Target { groups: vec![cluster.all()], milestones, election, restart, repeats: allows_duplicates };
+        let target = Target {
+            groups: vec![cluster.all()],
+            milestones,
+            election,
+            restart,
+            repeats: allows_duplicates,
+        };
         let adversary = Adversary::new(&cluster.sim, target);
-        let conduct = Conduct::new(kv::Limits { waiting: limits.waiting, no_quorum: limits.no_quorum });
+        let conduct =
+            Conduct::new(kv::Limits { waiting: limits.waiting, no_quorum: limits.no_quorum });
         let conduct = Rc::new(RefCell::new(conduct));
         let monitor = conduct.clone();
         adversary.monitor(Box::new(move |record| monitor.borrow_mut().observe(record)));
         let unanswered = &cluster.counts.unanswered;
-        let clients =
-            Clients::new(&cluster.sim, &adversary, dice, unanswered, allows_duplicates, &cluster.clients);
-        let attack =
-            Attack { cluster, adversary: adversary.clone(), clients, conduct, limits, allows_duplicates };
+        let clients = Clients::new(
+            &cluster.sim,
+            &adversary,
+            dice,
+            unanswered,
+            allows_duplicates,
+            &cluster.clients,
+        );
+        let attack = Attack {
+            cluster,
+            adversary: adversary.clone(),
+            clients,
+            conduct,
+            limits,
+            allows_duplicates,
+        };
         adversary.supervise(Box::pin(attack.run())).await
     })
 }
@@ -104,7 +130,8 @@ impl Attack {
         }
     }
 
-    /// Checks the time, the calls and the disk space that operations take, and that the servers then come to rest.
+    /// Checks the time, the calls and the disk space that operations take, and that the servers
+    /// then come to rest.
     async fn check_cost(&self) -> ScenarioResult {
         const OPERATIONS: u64 = 12;
         let cluster = &self.cluster;
@@ -118,7 +145,8 @@ impl Attack {
             .map(|server| Node::Server(*server))
             .chain([client.host.recorder().node()])
             .collect();
-        let count_calls = || nodes.iter().map(|node| cluster.sim.sent_by(*node, SERVICE).rpcs).sum::<u64>();
+        let count_calls =
+            || nodes.iter().map(|node| cluster.sim.sent_by(*node, SERVICE).rpcs).sum::<u64>();
         let start = cluster.sim.now();
         let before = count_calls();
         for count in 0..OPERATIONS / 2 {
@@ -133,10 +161,12 @@ impl Attack {
             return Err(unmet(
                 DESIGN,
                 format!(
-                    "Without faults, {OPERATIONS} operations took {average_ms} ms each, and {calls} calls to the service."
+                    "Without faults, {OPERATIONS} operations took {average_ms} ms each, and \
+                     {calls} calls to the service."
                 ),
                 format!(
-                    "Each should take at most {MAX_OPERATION_MS} ms, one request and one forward. Idle servers should not call each other."
+                    "Each should take at most {MAX_OPERATION_MS} ms, one request and one forward. \
+                     Idle servers should not call each other."
                 ),
                 cluster.witnesses(&servers),
             ));
@@ -153,7 +183,8 @@ impl Attack {
             return Ok(());
         }
         let coordinator = cluster.await_coordinator(&servers).await?;
-        let mut readers = [(); 2].map(|()| self.clients.client(vec![coordinator], Duration::from_secs(60)));
+        let mut readers =
+            [(); 2].map(|()| self.clients.client(vec![coordinator], Duration::from_secs(60)));
         cluster.sim.links(&Link::reliable().with_fixed_delay(10));
         let reads = Cell::new(0);
         let uses_writes = self.limits.log_bytes.is_some() || self.clients.dice.percent(50);
@@ -166,7 +197,8 @@ impl Attack {
                 }
                 let key = format!("k{}", count % 3);
                 let value = format!("{count:<60}");
-                let call = if uses_writes { KvCall::Put { key, value } } else { KvCall::Get { key } };
+                let call =
+                    if uses_writes { KvCall::Put { key, value } } else { KvCall::Get { key } };
                 self.send_once(coordinator, call);
                 self.adversary.wait_ms(9).await;
                 self.check_logs()?;
@@ -177,7 +209,8 @@ impl Attack {
             Err(unmet(
                 DESIGN,
                 format!(
-                    "While requests kept arriving every 9 ms, {coordinator} did not answer two gets within {MAX_READ_MS} ms."
+                    "While requests kept arriving every 9 ms, {coordinator} did not answer two \
+                     gets within {MAX_READ_MS} ms."
                 ),
                 "A get should need only one round of heartbeats, whatever other requests arrive.",
                 cluster.witnesses(&[coordinator]),
@@ -194,7 +227,8 @@ impl Attack {
         self.adversary.await_tasks(SETTLE_MS).await
     }
 
-    /// Sends a request from a client of its own that does not retry, and so believes the server's answer.
+    /// Sends a request from a client of its own that does not retry, and so believes the server's
+    /// answer.
     fn send_once(&self, to: Server, call: KvCall) {
         let client = self.cluster.raw_client();
         let request = format!("for `{call}`");
@@ -213,7 +247,10 @@ impl Attack {
         for _ in 0..ms / 250 {
             if !self.allows_duplicates {
                 let value = format!("{:.3} ", self.cluster.sim.now().as_secs_f64());
-                self.send_once(dice.pick(&self.cluster.all()), KvCall::Put { key: value.clone(), value });
+                self.send_once(
+                    dice.pick(&self.cluster.all()),
+                    KvCall::Put { key: value.clone(), value },
+                );
             }
             self.adversary.sleep_ms(250).await;
         }
@@ -227,10 +264,14 @@ impl Attack {
             let bytes = server.raft().live_bytes();
             let max_bytes = 8 * limit + 2 * server.raft().snapshot_bytes();
             if bytes > max_bytes {
-                let history =
-                    cluster.counts.snapshot_history.borrow().describe(id, server.raft().state().commit_index);
+                let history = cluster
+                    .counts
+                    .snapshot_history
+                    .borrow()
+                    .describe(id, server.raft().state().commit_index);
                 let expected = format!(
-                    "It should be at most {max_bytes} bytes, because a snapshot is due at {limit} bytes."
+                    "It should be at most {max_bytes} bytes, because a snapshot is due at {limit} \
+                     bytes."
                 );
                 return Err(unmet(
                     "§7",
@@ -243,16 +284,17 @@ impl Attack {
         Ok(())
     }
 
-    /// Checks that the requests that wait at these servers are answered soon after they agree on a coordinator.
+    /// Checks that the requests that wait at these servers are answered soon after they agree on a
+    /// coordinator.
     async fn check_answers(&self, servers: &[Server]) -> ScenarioResult {
         let coordinator = self.cluster.await_coordinator(servers).await?;
         let agreed_ns = self.cluster.sim.now().as_nanos() as u64;
         let get_state = || self.cluster.server(coordinator).map(|server| server.raft().get_state());
         let before = get_state();
         let find_oldest = || {
-            servers
-                .iter()
-                .find_map(|server| Some((*server, self.conduct.borrow().waiting_since(*server, agreed_ns)?)))
+            servers.iter().find_map(|server| {
+                Some((*server, self.conduct.borrow().waiting_since(*server, agreed_ns)?))
+            })
         };
         self.adversary.wait_until(2 * MAX_LATE_MS + 300, &|| find_oldest().is_none()).await;
         let Some((server, (op, witness))) = find_oldest().filter(|_| get_state() == before) else {
@@ -261,15 +303,17 @@ impl Attack {
         Err(unmet(
             DESIGN,
             format!(
-                "{server} has known for over a second that {coordinator} is the coordinator, but has not answered {op}."
+                "{server} has known for over a second that {coordinator} is the coordinator, but \
+                 has not answered {op}."
             ),
-            "When the coordinator changes, it should stop waiting for the old one, even if that is itself, and send the request \
-             to the new one.",
+            "When the coordinator changes, it should stop waiting for the old one, even if that is \
+             itself, and send the request to the new one.",
             vec![witness],
         ))
     }
 
-    /// The coordinator fails for good. Its successor must take over the requests that wait at the other servers.
+    /// The coordinator fails for good. Its successor must take over the requests that wait at the
+    /// other servers.
     async fn lose_coordinator(&self) -> ScenarioResult {
         let cluster = &self.cluster;
         let servers = self.cluster.all();
@@ -278,12 +322,16 @@ impl Attack {
         let others = cluster.others(&[old_coordinator]);
         self.adversary.sleep_ms(100).await;
         self.adversary.disable(&[old_coordinator]);
-        self.send_once(old_coordinator, KvCall::Put { key: "late".to_owned(), value: "1".to_owned() });
+        self.send_once(
+            old_coordinator,
+            KvCall::Put { key: "late".to_owned(), value: "1".to_owned() },
+        );
         self.send_once(old_coordinator, KvCall::Get { key: "late".to_owned() });
         self.check_answers(&others).await?;
         if self.clients.dice.percent(50) {
-            let mut client =
-                self.clients.client([vec![old_coordinator], others].concat(), Duration::from_secs(20));
+            let mut client = self
+                .clients
+                .client([vec![old_coordinator], others].concat(), Duration::from_secs(20));
             ok("get late", client.get("late").await)?;
             client.stop();
         }
@@ -293,7 +341,8 @@ impl Attack {
         workload.finish(SETTLE_MS).await
     }
 
-    /// No server has a quorum for a long time. Clients must notice that, and notice when it is over.
+    /// No server has a quorum for a long time. Clients must notice that, and notice when it is
+    /// over.
     async fn lose_quorum(&self) -> ScenarioResult {
         let cluster = &self.cluster;
         let servers = self.cluster.all();
@@ -319,7 +368,8 @@ impl Attack {
             Err(unmet(
                 DESIGN,
                 format!("While no server had a quorum, {node} recorded {summary}."),
-                "It should record `Unavailable` when a server has no quorum, and `Available` only when that server is ready.",
+                "It should record `Unavailable` when a server has no quorum, and `Available` only \
+                 when that server is ready.",
                 cluster.witnesses(&servers),
             ))
         };
@@ -331,14 +381,16 @@ impl Attack {
         };
         self.adversary.wait_until(10_000, &|| list_unavailable().is_empty()).await;
         if let [(_, at), ..] = list_unavailable()[..] {
-            let servers: Vec<_> = list_unavailable().into_iter().map(|(server, _)| server).collect();
+            let servers: Vec<_> =
+                list_unavailable().into_iter().map(|(server, _)| server).collect();
             return Err(unmet(
                 DESIGN,
                 format!(
                     "10 s after a long outage, {node} has not recorded that {} is available again.",
                     list(&servers[..1])
                 ),
-                "It should keep checking an unavailable server until the server is ready, however long that takes.",
+                "It should keep checking an unavailable server until the server is ready, however \
+                 long that takes.",
                 vec![Witness { at, note: "marked as unavailable".to_owned() }],
             ));
         }

@@ -18,8 +18,8 @@ pub(super) fn retry_after_other_write(seed: u64) -> Run {
         let node = client.host.recorder().node();
         let key = || "a".to_owned();
         let text = str::to_owned;
-        // Each of these would have a different effect if it were executed again. For example, the swap would find the
-        // value that the other client wrote.
+        // Each of these would have a different effect if it were executed again. For example, the
+        // swap would find the value that the other client wrote.
         for (call, value) in [
             (KvCall::Cas { key: key(), from: text("2"), to: text("3") }, "2"),
             (KvCall::Delete { key: key() }, "4"),
@@ -46,11 +46,11 @@ pub(super) fn retry_after_other_write(seed: u64) -> Run {
     })
 }
 
-/// The maximum number of requests that a client may send in five seconds. Even a client that waits only 2 ms between
-/// attempts stays below it.
+/// The maximum number of requests that a client may send in five seconds. Even a client that waits
+/// only 2 ms between attempts stays below it.
 const MAX_REQUESTS: u64 = 1_000;
-/// If the client's timeout expires during an attempt, the outcome of that put is unknown. That is rare, and practically
-/// impossible for this many puts in a row.
+/// If the client's timeout expires during an attempt, the outcome of that put is unknown. That is
+/// rare, and practically impossible for this many puts in a row.
 const PUTS: usize = 10;
 
 pub(super) fn refused(seed: u64) -> Run {
@@ -68,11 +68,11 @@ pub(super) fn refused(seed: u64) -> Run {
             if requests > MAX_REQUESTS {
                 return Err(design_violation(
                     format!(
-                        "A server immediately refused every attempt at a put, and its client sent {requests} requests \
-                         within 5 s."
+                        "A server immediately refused every attempt at a put, and its client sent \
+                         {requests} requests within 5 s."
                     ),
-                    "It should wait for `patience.pause` between attempts. Otherwise it adds load to a server that \
-                     is already overloaded.",
+                    "It should wait for `patience.pause` between attempts. Otherwise it adds load \
+                     to a server that is already overloaded.",
                 ));
             }
             if matches!(result, Err(KvError::NoQuorum { .. })) {
@@ -83,11 +83,11 @@ pub(super) fn refused(seed: u64) -> Run {
         }
         Err(design_violation(
             format!(
-                "The server refused every attempt at {PUTS} consecutive puts without executing them, but the result \
-                 of each put was: {last_result}."
+                "The server refused every attempt at {PUTS} consecutive puts without executing \
+                 them, but the result of each put was: {last_result}."
             ),
-            "The client should report that the put did not take effect. Only then can the calling program \
-             safely submit it as a new operation.",
+            "The client should report that the put did not take effect. Only then can the calling \
+             program safely submit it as a new operation.",
         ))
     })
 }

@@ -15,10 +15,11 @@ use scenario::{Run, ScenarioResult, unmet};
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
-/// The maximum number of announcements per second once three servers know their coordinator. A few may still be in
-/// flight.
+/// The maximum number of announcements per second once three servers know their coordinator. A few
+/// may still be in flight.
 const MAX_ANNOUNCEMENTS: u64 = 20;
-/// The maximum number of calls by a client in 10 s without a quorum: one to each of three servers every 10 ms.
+/// The maximum number of calls by a client in 10 s without a quorum: one to each of three servers
+/// every 10 ms.
 const MAX_CALLS: u64 = 3_000;
 
 pub(super) fn no_flood(seed: u64) -> Run {
@@ -45,12 +46,12 @@ pub(super) fn no_flood(seed: u64) -> Run {
         if let Err(error) = result {
             return Err(design_violation(
                 format!(
-                    "No server had a quorum for 10 s, and a client gave up on its put after {elapsed_ms} ms, having \
-                     been refused by {} of the 3 servers: {error}.",
+                    "No server had a quorum for 10 s, and a client gave up on its put after \
+                     {elapsed_ms} ms, having been refused by {} of the 3 servers: {error}.",
                     BTreeSet::from_iter(cluster.counts.unavailable.borrow().iter().copied()).len()
                 ),
-                "It should keep retrying until its 60 s timeout expires, because the servers regain a quorum after \
-                 10 s.",
+                "It should keep retrying until its 60 s timeout expires, because the servers \
+                 regain a quorum after 10 s.",
             ));
         }
         client.stop();
@@ -59,9 +60,11 @@ pub(super) fn no_flood(seed: u64) -> Run {
         }
         Err(unmet(
             "the course's design, ServerRejoin",
-            format!("No server had a quorum for 10 s, and a client called the servers {calls} times."),
-            "It should wait at least `patience.pause` between attempts, and between checks to see whether a server \
-             is back.",
+            format!(
+                "No server had a quorum for 10 s, and a client called the servers {calls} times."
+            ),
+            "It should wait at least `patience.pause` between attempts, and between checks to see \
+             whether a server is back.",
             Vec::new(),
         ))
     })
@@ -84,8 +87,12 @@ async fn check_long_total_outage(cluster: &Cluster) -> ScenarioResult {
 /// Checks that servers exchange only Raft messages when there are no client requests.
 async fn check_idle_traffic(cluster: &Cluster) -> ScenarioResult {
     let servers = cluster.all();
-    let count_sent =
-        || servers.iter().map(|server| cluster.sim.sent_by(Node::Server(*server), SERVICE).rpcs).sum::<u64>();
+    let count_sent = || {
+        servers
+            .iter()
+            .map(|server| cluster.sim.sent_by(Node::Server(*server), SERVICE).rpcs)
+            .sum::<u64>()
+    };
     let before = count_sent();
     cluster.sleep_ms(1_000).await;
     let announcements = count_sent() - before;
@@ -95,16 +102,17 @@ async fn check_idle_traffic(cluster: &Cluster) -> ScenarioResult {
     Err(unmet(
         "the course's design, server_join",
         format!(
-            "Three servers already knew their coordinator, but still sent each other {announcements} announcements \
-             within 1 s."
+            "Three servers already knew their coordinator, but still sent each other \
+             {announcements} announcements within 1 s."
         ),
-        "A server should stop announcing itself once the others have received the announcement or it knows of a \
-         coordinator.",
+        "A server should stop announcing itself once the others have received the announcement or \
+         it knows of a coordinator.",
         cluster.witnesses(&servers),
     ))
 }
 
-/// A get takes longer than this if the client sends it to a server without a quorum, which refuses it after 3 s.
+/// A get takes longer than this if the client sends it to a server without a quorum, which refuses
+/// it after 3 s.
 const MAX_GET_MS: u128 = 2_500;
 
 pub(super) fn unavailable_server_skipped(seed: u64) -> Run {
@@ -118,25 +126,26 @@ pub(super) fn unavailable_server_skipped(seed: u64) -> Run {
         ok("put a 1", client.put("a", "1").await)?;
         // Disconnect the client from the server that last responded to it, five times over.
         for _ in 0..5 {
-            let is_marked_unavailable = cluster.counts.unavailable.borrow().contains(&isolated_server);
+            let is_marked_unavailable =
+                cluster.counts.unavailable.borrow().contains(&isolated_server);
             let silent_server = cluster.counts.last_target.get().unwrap_or(coordinator);
             cluster.sim.link(node, silent_server.into(), |link| link.cut = true);
             let before = cluster.sim.now();
             ok("get a", client.get("a").await)?;
             let elapsed_ms = (cluster.sim.now() - before).as_millis();
             cluster.sim.link(node, silent_server.into(), |link| link.cut = false);
-            // If the client has marked the disconnected server as unavailable, this gives it time to notice that it is
-            // back.
+            // If the client has marked the disconnected server as unavailable, this gives it time
+            // to notice that it is back.
             cluster.sleep_ms(2_000).await;
             if is_marked_unavailable && elapsed_ms > MAX_GET_MS {
                 return Err(unmet(
                     "the course's design, ServerFail",
                     format!(
-                        "A client knew that {isolated_server} was cut off and could not reach {silent_server}. Its get \
-                         took {elapsed_ms} ms."
+                        "A client knew that {isolated_server} was cut off and could not reach \
+                         {silent_server}. Its get took {elapsed_ms} ms."
                     ),
-                    "Three other servers respond immediately. The client should switch to one of them and stick \
-                     with it.",
+                    "Three other servers respond immediately. The client should switch to one of \
+                     them and stick with it.",
                     cluster.witnesses(&[isolated_server]),
                 ));
             }
@@ -161,11 +170,16 @@ pub(super) fn busy(seed: u64) -> Run {
             ok("put a 1", result)?;
         }
         clients.into_iter().for_each(|client| client.stop());
-        let Some(server) = cluster.counts.unavailable.borrow().first().copied() else { return Ok(()) };
+        let Some(server) = cluster.counts.unavailable.borrow().first().copied() else {
+            return Ok(());
+        };
         Err(unmet(
             "the course's design, ServerFail",
-            format!("{server} was overloaded with requests, and a client recorded it as unavailable."),
-            "A server is unavailable only if it reports that there is no quorum. A busy server can be tried again.",
+            format!(
+                "{server} was overloaded with requests, and a client recorded it as unavailable."
+            ),
+            "A server is unavailable only if it reports that there is no quorum. A busy server can \
+             be tried again.",
             cluster.witnesses(&[server]),
         ))
     })
@@ -197,9 +211,11 @@ pub(super) fn two_reads(seed: u64) -> Run {
             if elapsed_ms > MAX_READ_MS {
                 return Err(unmet(
                     "thesis §6.4",
-                    format!("Two clients read concurrently, and one of them waited {elapsed_ms} ms."),
-                    "A read that arrives during a heartbeat round belongs to the next round, which should start as \
-                     soon as the current one ends.",
+                    format!(
+                        "Two clients read concurrently, and one of them waited {elapsed_ms} ms."
+                    ),
+                    "A read that arrives during a heartbeat round belongs to the next round, which \
+                     should start as soon as the current one ends.",
                     cluster.witnesses(&[coordinator]),
                 ));
             }
@@ -212,7 +228,8 @@ pub(super) fn two_reads(seed: u64) -> Run {
     })
 }
 
-/// Keeps writes arriving faster than a round trip, so that the log is never fully committed, and reads meanwhile.
+/// Keeps writes arriving faster than a round trip, so that the log is never fully committed, and
+/// reads meanwhile.
 async fn check_read_during_writes(cluster: &Cluster) -> ScenarioResult {
     const WRITES: u64 = 60;
     const INTERVAL_MS: u64 = 9;
@@ -241,17 +258,18 @@ async fn check_read_during_writes(cluster: &Cluster) -> ScenarioResult {
     Err(unmet(
         "thesis §6.4",
         format!(
-            "Writes kept arriving for {} ms, and {coordinator} did not answer a read until they stopped.",
+            "Writes kept arriving for {} ms, and {coordinator} did not answer a read until they \
+             stopped.",
             WRITES * INTERVAL_MS
         ),
-        "A read should wait only for its round and for the entries that were already committed. While clients keep \
-         writing, the log always has uncommitted entries.",
+        "A read should wait only for its round and for the entries that were already committed. \
+         While clients keep writing, the log always has uncommitted entries.",
         cluster.witnesses(&[coordinator]),
     ))
 }
 
-/// The maximum duration of a read whose first heartbeats are lost, in virtual milliseconds: the minimum election timeout,
-/// within which every leader sends the next ones.
+/// The maximum duration of a read whose first heartbeats are lost, in virtual milliseconds: the
+/// minimum election timeout, within which every leader sends the next ones.
 const MAX_REPEATED_READ_MS: u64 = 300;
 
 /// Loses the heartbeats that would confirm a read. Nothing else happens that could confirm it.
@@ -262,7 +280,10 @@ async fn check_lost_heartbeats(cluster: &Cluster) -> ScenarioResult {
     for _ in 0..6 {
         cluster.sleep_ms(rng.draw(200..=500)).await;
         let coordinator = cluster.await_coordinator(&servers).await?;
-        cluster.others(&[coordinator]).into_iter().for_each(|other| cluster.sim.cut(coordinator, other));
+        cluster
+            .others(&[coordinator])
+            .into_iter()
+            .for_each(|other| cluster.sim.cut(coordinator, other));
         let get = reader.invoke(KvCall::Get { key: "a".to_owned() });
         let before = cluster.sim.now();
         let heal = async {
@@ -272,14 +293,17 @@ async fn check_lost_heartbeats(cluster: &Cluster) -> ScenarioResult {
         let (response, ()) = join(reader.send(&get, coordinator, 5_000), heal).await;
         reader.complete(&get, &response);
         let elapsed_ms = (cluster.sim.now() - before).as_millis() as u64;
-        if elapsed_ms > MAX_REPEATED_READ_MS && cluster.coordinator_among(&servers) == Some(coordinator) {
+        if elapsed_ms > MAX_REPEATED_READ_MS
+            && cluster.coordinator_among(&servers) == Some(coordinator)
+        {
             return Err(unmet(
                 "thesis §6.4",
                 format!(
-                    "The messages of {coordinator} were lost for 10 ms, and a read at that moment took {elapsed_ms} ms."
+                    "The messages of {coordinator} were lost for 10 ms, and a read at that moment \
+                     took {elapsed_ms} ms."
                 ),
-                "The next heartbeats should have confirmed the read, so every heartbeat must carry the number of the \
-                 current round.",
+                "The next heartbeats should have confirmed the read, so every heartbeat must carry \
+                 the number of the current round.",
                 cluster.witnesses(&[coordinator]),
             ));
         }
@@ -288,10 +312,12 @@ async fn check_lost_heartbeats(cluster: &Cluster) -> ScenarioResult {
     Ok(())
 }
 
-/// How long each outage lasts, in virtual milliseconds. There are more outages than servers, so one server has two.
+/// How long each outage lasts, in virtual milliseconds. There are more outages than servers, so one
+/// server has two.
 const OUTAGES_MS: [u64; 4] = [0, 0, 0, 40_000];
 
-/// Cuts off the server that a client uses, again and again. The client must notice every time that it is back.
+/// Cuts off the server that a client uses, again and again. The client must notice every time that
+/// it is back.
 pub(super) async fn check_long_and_repeated_outages(cluster: &Cluster) -> ScenarioResult {
     cluster.heal_all();
     let servers = cluster.all();
@@ -315,17 +341,20 @@ pub(super) async fn check_long_and_repeated_outages(cluster: &Cluster) -> Scenar
                 return Err(unmet(
                     "the course's design, ServerRejoin",
                     format!(
-                        "{isolated_server} was reconnected {} s ago, but its client has not recorded it as available. {}",
+                        "{isolated_server} was reconnected {} s ago, but its client has not \
+                         recorded it as available. {}",
                         limit_ms / 1_000,
                         match outage_ms {
                             0 => format!("This was the client's outage number {}.", round + 1),
                             _ => format!(
-                                "The outage lasted {} s; after shorter ones, the client did notice.",
+                                "The outage lasted {} s; after shorter ones, the client did \
+                                 notice.",
                                 outage_ms / 1_000
                             ),
                         }
                     ),
-                    "A client should keep polling an unavailable server, however long and however often it is gone.",
+                    "A client should keep polling an unavailable server, however long and however \
+                     often it is gone.",
                     cluster.witnesses(&[isolated_server]),
                 ));
             }
@@ -358,8 +387,14 @@ async fn check_server_is_used_again(
     result.map_err(|error| {
         unmet(
             "the course's design, ServerRejoin",
-            format!("{server} had been unavailable and was back, but a client that could reach no other server failed: {error}."),
-            format!("When it recorded {server} as available, it should also have stopped skipping that server."),
+            format!(
+                "{server} had been unavailable and was back, but a client that could reach no \
+                 other server failed: {error}."
+            ),
+            format!(
+                "When it recorded {server} as available, it should also have stopped skipping that \
+                 server."
+            ),
             cluster.witnesses(&[server]),
         )
     })

@@ -1,4 +1,5 @@
-//! Lab 3A: a single server, servers that wait for others, and reads on servers that are not the leader.
+//! Lab 3A: a single server, servers that wait for others, and reads on servers that are not the
+//! leader.
 
 use crate::check::ok;
 use crate::client::Client;
@@ -14,12 +15,14 @@ use raft::core::NotLeader;
 use scenario::{Run, ScenarioResult, unmet};
 use std::pin::pin;
 
-/// The time limit for an operation that involves no other server. It should take a few milliseconds.
+/// The time limit for an operation that involves no other server. It should take a few
+/// milliseconds.
 const MAX_LOCAL_OPERATION_MS: u128 = 500;
-/// The maximum number of announcements by a server that waits for two others for 5 s: one to each every 5 ms.
+/// The maximum number of announcements by a server that waits for two others for 5 s: one to each
+/// every 5 ms.
 const MAX_ANNOUNCEMENTS_WHILE_WAITING: u64 = 2_000;
-/// The maximum number of announcements per second from a server that knows of a coordinator. A few may still be in
-/// flight.
+/// The maximum number of announcements per second from a server that knows of a coordinator. A few
+/// may still be in flight.
 const MAX_ANNOUNCEMENTS_WITH_COORDINATOR: u64 = 20;
 /// The time limit for a response that involves no other server.
 const MAX_RESPONSE_MS: u64 = 100;
@@ -37,9 +40,12 @@ pub(super) fn single_server(seed: u64) -> Run {
             if elapsed_ms > MAX_LOCAL_OPERATION_MS {
                 return Err(unmet(
                     "§5.3",
-                    format!("A single-server cluster took {elapsed_ms} ms to complete an append and a get."),
-                    "The server is a majority by itself, so its proposals can be committed and executed before \
-                     `propose` returns.",
+                    format!(
+                        "A single-server cluster took {elapsed_ms} ms to complete an append and a \
+                         get."
+                    ),
+                    "The server is a majority by itself, so its proposals can be committed and \
+                     executed before `propose` returns.",
                     cluster.witnesses(&servers),
                 ));
             }
@@ -50,8 +56,8 @@ pub(super) fn single_server(seed: u64) -> Run {
     })
 }
 
-/// A hundred gets take about a second if each waits for a round of messages, and five seconds if each waits for the
-/// next heartbeat.
+/// A hundred gets take about a second if each waits for a round of messages, and five seconds if
+/// each waits for the next heartbeat.
 const MAX_READS_MS: u128 = 2_500;
 
 pub(super) async fn check_read_latency(cluster: &Cluster, client: &mut Client) -> ScenarioResult {
@@ -66,8 +72,8 @@ pub(super) async fn check_read_latency(cluster: &Cluster, client: &mut Client) -
     Err(unmet(
         "thesis §6.4",
         format!("A hundred consecutive gets took {elapsed_ms} ms."),
-        "A get that arrives while no round is in progress should start one immediately instead of waiting \
-         for the next heartbeat.",
+        "A get that arrives while no round is in progress should start one immediately instead of \
+         waiting for the next heartbeat.",
         cluster.witnesses(&cluster.all()),
     ))
 }
@@ -78,7 +84,8 @@ pub(super) fn server_starts_first(seed: u64) -> Run {
         let servers = cluster.all();
         let first = servers[0];
         servers.iter().for_each(|server| cluster.crash(*server));
-        // Calls to a server that is down fail at once, as they do when its machine refuses connections.
+        // Calls to a server that is down fail at once, as they do when its machine refuses
+        // connections.
         cluster.sim.links(&Link { failure_ns: 0..=200_000, ..Link::reliable() });
         cluster.start_server(first);
         let count_sent = || cluster.sim.sent_by(Node::Server(first), SERVICE).rpcs;
@@ -89,7 +96,8 @@ pub(super) fn server_starts_first(seed: u64) -> Run {
             return Err(unmet(
                 "the course's design, server_join",
                 format!(
-                    "{first} waited 5 s for two servers that were down, and called them {announcements} times."
+                    "{first} waited 5 s for two servers that were down, and called them \
+                     {announcements} times."
                 ),
                 "It should wait for `limits.pause` between announcements to the same server.",
                 cluster.witnesses(&[first]),
@@ -106,7 +114,8 @@ pub(super) fn server_starts_first(seed: u64) -> Run {
             return Err(unmet(
                 "the course's design, server_join",
                 format!(
-                    "{first} knows of a coordinator, but still called {} {announcements} times within 1 s.",
+                    "{first} knows of a coordinator, but still called {} {announcements} times \
+                     within 1 s.",
                     servers[2]
                 ),
                 "A server should stop announcing itself once it knows of a coordinator.",
@@ -129,7 +138,9 @@ pub(super) fn read_at_follower(seed: u64) -> Run {
         for other in cluster.others(&[coordinator]) {
             let Some(server) = cluster.server(other) else { continue };
             let actual =
-                match select(pin!(server.raft().read()), pin!(cluster.sleep_ms(MAX_RESPONSE_MS))).await {
+                match select(pin!(server.raft().read()), pin!(cluster.sleep_ms(MAX_RESPONSE_MS)))
+                    .await
+                {
                     Either::Left((Ok(_), _)) => "accepted the read".to_owned(),
                     Either::Left((Err(ProposeError::NotLeader(NotLeader { leader })), _))
                         if leader == Some(coordinator) =>
@@ -141,7 +152,9 @@ pub(super) fn read_at_follower(seed: u64) -> Run {
                 };
             return Err(unmet(
                 "thesis §6.4",
-                format!("{other}, a follower of {coordinator}, received a read request and {actual}."),
+                format!(
+                    "{other}, a follower of {coordinator}, received a read request and {actual}."
+                ),
                 format!("It should immediately return {coordinator} as the leader."),
                 cluster.witnesses(&[other]),
             ));
@@ -188,10 +201,11 @@ pub(super) fn slow_network(seed: u64) -> Run {
                 return Err(unmet(
                     "the course's design",
                     format!(
-                        "Messages took at most 15 ms, but an append and a get through {follower} took \
-                         {elapsed_ms} ms."
+                        "Messages took at most 15 ms, but an append and a get through {follower} \
+                         took {elapsed_ms} ms."
                     ),
-                    "A server that forwards a request should wait for the response instead of starting over.",
+                    "A server that forwards a request should wait for the response instead of \
+                     starting over.",
                     cluster.witnesses(&[follower, coordinator]),
                 ));
             }

@@ -1,6 +1,7 @@
 //! Lab 3A: requests that time out before their outcome is known.
 //!
-//! The rules judge the responses: K4 checks those that report success, and K6 those that report failure.
+//! The rules judge the responses: K4 checks those that report success, and K6 those that report
+//! failure.
 
 use crate::check::ok;
 use crate::cluster::Cluster;
@@ -15,8 +16,8 @@ use raft::core::Server;
 use scenario::Run;
 use std::time::Duration;
 
-/// How long a server lets a request wait, in virtual milliseconds. This is about as long as an election, so requests
-/// time out before, during and after one.
+/// How long a server lets a request wait, in virtual milliseconds. This is about as long as an
+/// election, so requests time out before, during and after one.
 const TIMEOUT_MS: u64 = 500;
 /// The number of requests, and the interval between them.
 const REQUESTS: u64 = 120;
@@ -41,8 +42,9 @@ pub(super) fn timeout_is_not_failure(seed: u64) -> Run {
     })
 }
 
-/// The coordinator can reach all three other servers, but only one of them can reply. Two out of four is not a quorum,
-/// so the coordinator commits nothing until it steps down or is paused. Requests arrive throughout.
+/// The coordinator can reach all three other servers, but only one of them can reply. Two out of
+/// four is not a quorum, so the coordinator commits nothing until it steps down or is paused.
+/// Requests arrive throughout.
 async fn stall_coordinator(cluster: &Cluster, old_leader: Server, prefix: &str, is_paused: bool) {
     let others = cluster.others(&[old_leader]);
     for other in &others[1..] {
@@ -52,13 +54,18 @@ async fn stall_coordinator(cluster: &Cluster, old_leader: Server, prefix: &str, 
         cluster.sleep_ms(n * INTERVAL_MS).await;
         let to = if n % 2 == 0 { old_leader } else { others[0] };
         let key = format!("{prefix}{n}");
-        let call = if n % 5 == 0 { KvCall::Get { key } } else { KvCall::Put { key, value: "x".to_owned() } };
+        let call = if n % 5 == 0 {
+            KvCall::Get { key }
+        } else {
+            KvCall::Put { key, value: "x".to_owned() }
+        };
         if n % 7 > 0 {
             cluster.send_once(to, call, 5_000).await;
             return;
         }
         // This client has time for only one attempt.
-        let patience = Patience { operation: Duration::from_millis(TIMEOUT_MS), ..Patience::default() };
+        let patience =
+            Patience { operation: Duration::from_millis(TIMEOUT_MS), ..Patience::default() };
         let mut client = cluster.client_with(to, patience);
         // The rules judge the result.
         let _ = client.operate(call).await;
@@ -83,13 +90,14 @@ pub(super) fn overwritten_entries(seed: u64) -> Run {
         let others = cluster.others(&[old_leader]);
         cluster.isolate(old_leader);
         let requests = join_all((0..3).map(|n| {
-            let swap = KvCall::Cas { key: format!("lost{n}"), from: String::new(), to: "x".to_owned() };
+            let swap =
+                KvCall::Cas { key: format!("lost{n}"), from: String::new(), to: "x".to_owned() };
             cluster.send_once(old_leader, swap, 5_000)
         }));
         let replace = async {
             cluster.sleep_ms(10).await;
-            // The coordinator is paused before it notices that it has no quorum. Its successor writes different
-            // operations at the same log indexes.
+            // The coordinator is paused before it notices that it has no quorum. Its successor
+            // writes different operations at the same log indexes.
             cluster.sim.pause(old_leader);
             cluster.await_coordinator(&others).await?;
             let mut client = cluster.client(others[0]);

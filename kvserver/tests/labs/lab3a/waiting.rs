@@ -1,4 +1,5 @@
-//! Lab 3A: requests that wait for a coordinator or a quorum, or that exceed the limit on waiting requests.
+//! Lab 3A: requests that wait for a coordinator or a quorum, or that exceed the limit on waiting
+//! requests.
 
 use crate::check::{check_value, describe, ok};
 use crate::cluster::Cluster;
@@ -23,8 +24,8 @@ pub(super) fn unavailable(seed: u64) -> Run {
         let isolated_server = cluster.counts.last_target.get().unwrap_or(coordinator);
         cluster.isolate(isolated_server);
         let before = cluster.sim.now();
-        // A second client also finds the server unavailable, and stops before it is back. That client must not record
-        // anything afterwards.
+        // A second client also finds the server unavailable, and stops before it is back. That
+        // client must not record anything afterwards.
         let mut second_client = cluster.client(isolated_server);
         let (result, second_result) = join(client.put("a", "2"), second_client.put("b", "1")).await;
         let elapsed_ms = (cluster.sim.now() - before).as_millis();
@@ -35,12 +36,13 @@ pub(super) fn unavailable(seed: u64) -> Run {
             return Err(unmet(
                 "the course's design, ServerFail",
                 format!(
-                    "{isolated_server} was cut off from the other servers. Its client's put succeeded after \
-                     {elapsed_ms} ms, but the client did not record {isolated_server} as unavailable."
+                    "{isolated_server} was cut off from the other servers. Its client's put \
+                     succeeded after {elapsed_ms} ms, but the client did not record \
+                     {isolated_server} as unavailable."
                 ),
                 format!(
-                    "{isolated_server} should report within 4 s that there is no quorum; the client should then record \
-                     Unavailable and use another server."
+                    "{isolated_server} should report within 4 s that there is no quorum; the \
+                     client should then record Unavailable and use another server."
                 ),
                 cluster.witnesses(&[isolated_server]),
             ));
@@ -50,8 +52,12 @@ pub(super) fn unavailable(seed: u64) -> Run {
         if cluster.counts.available.borrow().contains(&isolated_server) {
             return Err(unmet(
                 "the course's design, ServerRejoin",
-                format!("{isolated_server} is still cut off, but its client recorded it as available again."),
-                "A server is available when its status shows that it has joined and knows of a coordinator.",
+                format!(
+                    "{isolated_server} is still cut off, but its client recorded it as available \
+                     again."
+                ),
+                "A server is available when its status shows that it has joined and knows of a \
+                 coordinator.",
                 cluster.witnesses(&[isolated_server]),
             ));
         }
@@ -62,15 +68,17 @@ pub(super) fn unavailable(seed: u64) -> Run {
             return Err(unmet(
                 "the course's design, ServerRejoin",
                 format!(
-                    "{isolated_server} was reconnected 4 s ago, but its client has not recorded it as available."
+                    "{isolated_server} was reconnected 4 s ago, but its client has not recorded it \
+                     as available."
                 ),
-                "A client should periodically check whether an unavailable server is back, and record Available \
-                 when it is.",
+                "A client should periodically check whether an unavailable server is back, and \
+                 record Available when it is.",
                 cluster.witnesses(&[isolated_server]),
             ));
         }
         client.stop();
-        // A crashed server does not respond at all. Its client must switch to another server in this case too.
+        // A crashed server does not respond at all. Its client must switch to another server in
+        // this case too.
         let mut client = cluster.client(isolated_server);
         ok("put a 4", client.put("a", "4").await)?;
         cluster.crash(cluster.counts.last_target.get().unwrap_or(isolated_server));
@@ -101,19 +109,21 @@ pub(super) fn minority(seed: u64) -> Run {
         cluster.sim.partition(&servers, &[&minority, &majority]);
         // Both servers in the minority receive writes and a read, while the majority carries on.
         let requests = async {
-            // Rule K4 checks that they do not report success: two of five servers cannot commit writes or confirm
-            // reads.
-            for (server, call) in
-                [(minority[0], put("a", "few")), (minority[1], get("a")), (minority[1], put("b", "few"))]
-            {
+            // Rule K4 checks that they do not report success: two of five servers cannot commit
+            // writes or confirm reads.
+            for (server, call) in [
+                (minority[0], put("a", "few")),
+                (minority[1], get("a")),
+                (minority[1], put("b", "few")),
+            ] {
                 cluster.send_once(server, call, 3_600).await;
             }
         };
         let ((), result) = join(requests, client.put("a", "2")).await;
         ok("put a 2", result)?;
         cluster.sim.heal_all(&servers);
-        let expected = "The server has been reconnected, so it should follow the others' coordinator and forward \
-            requests to it.";
+        let expected = "The server has been reconnected, so it should follow the others' \
+                        coordinator and forward requests to it.";
         expect_success(&cluster, minority[0], put("c", "healed"), 3_000, expected).await?;
         client.stop();
         Ok(())
@@ -146,15 +156,17 @@ async fn expect_success(
 pub(super) fn request_waits_for_election(seed: u64) -> Run {
     simulate(seed, Setup::new("lab3a_07_request_waits_for_election", 5), async |cluster| {
         cluster.await_ready().await?;
-        let expected = "Four of five servers are running. They should elect a coordinator, and the request \
-            should wait for it.";
+        let expected = "Four of five servers are running. They should elect a coordinator, and the \
+                        request should wait for it.";
         for round in 0..3 {
             let old_leader = cluster.await_coordinator(&cluster.all()).await?;
             cluster.crash(old_leader);
             let follower = cluster.others(&[old_leader])[round];
-            // The others have missed a few heartbeats, but have not elected another coordinator yet.
+            // The others have missed a few heartbeats, but have not elected another coordinator
+            // yet.
             cluster.sleep_ms(150).await;
-            expect_success(&cluster, follower, put("a", &round.to_string()), 3_500, expected).await?;
+            expect_success(&cluster, follower, put("a", &round.to_string()), 3_500, expected)
+                .await?;
             cluster.start_server(old_leader);
         }
         Ok(())
@@ -227,7 +239,8 @@ pub(super) fn bounded_queue(seed: u64) -> Run {
                 let response = raw_client.send(&request, server, 10_000).await;
                 raw_client.complete(&request, &response);
                 raw_client.stop();
-                let is_busy = matches!(response, Some(Response::Refused { why: Refusal::Busy, .. }));
+                let is_busy =
+                    matches!(response, Some(Response::Refused { why: Refusal::Busy, .. }));
                 (is_busy, (sim.now() - before).as_millis())
             }
         });
@@ -243,10 +256,11 @@ pub(super) fn bounded_queue(seed: u64) -> Run {
         Err(unmet(
             "the course's design",
             format!(
-                "30 requests arrived at {server} simultaneously, but only 10 are allowed to wait. Within 100 ms it \
-                 refused {immediate_refusals} because too many were waiting."
+                "30 requests arrived at {server} simultaneously, but only 10 are allowed to wait. \
+                 Within 100 ms it refused {immediate_refusals} because too many were waiting."
             ),
-            "There is no coordinator, so 10 requests should wait and 20 should be refused immediately.",
+            "There is no coordinator, so 10 requests should wait and 20 should be refused \
+             immediately.",
             cluster.witnesses(&[server]),
         ))
     })
@@ -270,13 +284,13 @@ pub(super) fn coordinator_changes(seed: u64) -> Run {
         for round in 0..3 {
             let old_leader = cluster.await_coordinator(&servers).await?;
             let others = cluster.others(&[old_leader]);
-            // The old coordinator receives requests from the others, but its messages do not reach them, so it cannot
-            // commit.
+            // The old coordinator receives requests from the others, but its messages do not reach
+            // them, so it cannot commit.
             for other in &others {
                 cluster.sim.cut(old_leader, *other);
             }
-            let reason = "A new coordinator is elected within 2 s, and the server holding the request should forward \
-                it to that coordinator.";
+            let reason = "A new coordinator is elected within 2 s, and the server holding the \
+                          request should forward it to that coordinator.";
             let append = KvCall::Append { key: "a".to_owned(), value: format!("{round},") };
             let forwarded = expect_success(&cluster, others[round], append, 3_500, reason);
             // A get waits at the old coordinator, which cannot confirm that it is still the leader.
@@ -301,12 +315,13 @@ pub(super) fn pending_requests_taken_over(seed: u64) -> Run {
         let servers = cluster.all();
         let old_leader = cluster.await_coordinator(&servers).await?;
         let others = cluster.others(&[old_leader]);
-        // The coordinator receives requests from the others, but its messages do not reach them, so it cannot commit.
+        // The coordinator receives requests from the others, but its messages do not reach them, so
+        // it cannot commit.
         for other in &others {
             cluster.sim.cut(old_leader, *other);
         }
-        let expected = "The server should learn of the new coordinator, and forward the requests that it could not \
-             complete itself.";
+        let expected = "The server should learn of the new coordinator, and forward the requests \
+                        that it could not complete itself.";
         let requests = join3(
             expect_success(&cluster, old_leader, put("a", "1"), 3_500, expected),
             expect_success(&cluster, old_leader, get("b"), 3_500, expected),
@@ -321,8 +336,9 @@ pub(super) fn pending_requests_taken_over(seed: u64) -> Run {
         let old_leader = cluster.await_coordinator(&servers).await?;
         let follower = cluster.others(&[old_leader])[0];
         cluster.sim.pause(old_leader);
-        let expected = "The coordinator is paused without warning. A new one is elected within 2 s, and servers that \
-            forwarded requests to the old coordinator should forward them to the new one.";
+        let expected = "The coordinator is paused without warning. A new one is elected within 2 \
+                        s, and servers that forwarded requests to the old coordinator should \
+                        forward them to the new one.";
         expect_success(&cluster, follower, put("a", "2"), 3_500, expected).await?;
         cluster.sim.resume(old_leader);
         cluster.sleep_ms(500).await;
@@ -350,8 +366,10 @@ pub(super) fn lost_forward_reply(seed: u64) -> Run {
 
 pub(super) fn no_forwarding_loops(seed: u64) -> Run {
     let scripted_server = Server(4);
-    let setup =
-        Setup { scripted_server: Some(scripted_server), ..Setup::new("lab3a_12_no_forwarding_loops", 3) };
+    let setup = Setup {
+        scripted_server: Some(scripted_server),
+        ..Setup::new("lab3a_12_no_forwarding_loops", 3)
+    };
     simulate(seed, setup, async move |cluster| {
         cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
@@ -368,12 +386,12 @@ pub(super) fn no_forwarding_loops(seed: u64) -> Run {
         Err(unmet(
             "the course's design",
             format!(
-                "A put was forwarded to {follower}, which is not the coordinator. It was {}, after {forwards} \
-                 forwards in total.",
+                "A put was forwarded to {follower}, which is not the coordinator. It was {}, after \
+                 {forwards} forwards in total.",
                 describe(response.as_ref())
             ),
-            "A server that is not the coordinator should refuse a forwarded request. The server that received it \
-             from the client then retries.",
+            "A server that is not the coordinator should refuse a forwarded request. The server \
+             that received it from the client then retries.",
             cluster.witnesses(&[follower]),
         ))
     })

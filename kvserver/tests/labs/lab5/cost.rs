@@ -1,4 +1,5 @@
-//! Checks that the cost of recovery is proportional to the length of the log. Real logs have millions of batches.
+//! Checks that the cost of recovery is proportional to the length of the log. Real logs have
+//! millions of batches.
 
 use super::disk::Disk;
 use raft::core::Server;
@@ -8,7 +9,8 @@ use raft_wal::segment::{Batch, Segment, batches_read};
 use raft_wal::specimen::long_log;
 use scenario::{ScenarioResult, total_allocated, unmet};
 
-/// How many times recovery may read or copy the log. One pass is enough; a quadratic recovery needs about a hundred.
+/// How many times recovery may read or copy the log. One pass is enough; a quadratic recovery needs
+/// about a hundred.
 const MAX_PASSES: u64 = 20;
 
 /// Recovers one long segment, and then many short ones.
@@ -43,9 +45,13 @@ pub(super) async fn check_linear_cost(disk: &Disk) -> ScenarioResult {
         };
         return Err(unmet(
             "Lab 5",
-            format!("To recover an intact log of {batches} batches {layout_description}, recovery {cost}."),
             format!(
-                "Its cost should be proportional to the length of the log, not to the square of it. {remedy}"
+                "To recover an intact log of {batches} batches {layout_description}, recovery \
+                 {cost}."
+            ),
+            format!(
+                "Its cost should be proportional to the length of the log, not to the square of \
+                 it. {remedy}"
             ),
             Vec::new(),
         ));

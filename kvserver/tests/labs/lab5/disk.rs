@@ -30,7 +30,9 @@ pub(super) fn random_commands(
     count: RangeInclusive<u64>,
     bytes: RangeInclusive<u64>,
 ) -> Vec<Vec<u8>> {
-    (0..rng.draw(count)).map(|_| vec![rng.draw(0..=255) as u8; rng.draw(bytes.clone()) as usize]).collect()
+    (0..rng.draw(count))
+        .map(|_| vec![rng.draw(0..=255) as u8; rng.draw(bytes.clone()) as usize])
+        .collect()
 }
 
 /// Returns a segment's bytes as a mutable slice.
@@ -63,11 +65,13 @@ impl Disk {
         Err(wrong_data_failure(
             image,
             format!(
-                "{} is intact, but `accept` rejects its records. Recovery reports no damage, and ends the log {}.",
+                "{} is intact, but `accept` rejects its records. Recovery reports no damage, and \
+                 ends the log {}.",
                 describe_batch(batch),
                 recovered.describe_end()
             ),
-            "It should return that error. A crash cannot produce such a batch, and the server may have acknowledged it.",
+            "It should return that error. A crash cannot produce such a batch, and the server may \
+             have acknowledged it.",
         ))
     }
 
@@ -94,22 +98,29 @@ impl Disk {
 }
 
 impl RecoveryResult {
-    /// Checks the recovery of a log whose only damage is the kind a crash can cause. `event` describes what happened.
+    /// Checks the recovery of a log whose only damage is the kind a crash can cause. `event`
+    /// describes what happened.
     pub(super) fn check_crash_recovery(&self, image: &CrashImage, event: &str) -> ScenarioResult {
         self.check_accepted_batches(image, event)?;
         if let Err(Damage { segment, at, what: problem }) = &self.result {
             return Err(rejected_log_failure(
                 image,
-                format!("{event}. Recovery reports damage in segment {segment}, byte {at}: {problem}."),
+                format!(
+                    "{event}. Recovery reports damage in segment {segment}, byte {at}: {problem}."
+                ),
                 self.describe_continuation(image),
             ));
         }
-        let last_synced = image.written.iter().filter(|batch| batch.synced).map(|batch| batch.number).max();
-        if let Some(last_synced) = last_synced.filter(|last_synced| self.last_accepted() < *last_synced) {
+        let last_synced =
+            image.written.iter().filter(|batch| batch.synced).map(|batch| batch.number).max();
+        if let Some(last_synced) =
+            last_synced.filter(|last_synced| self.last_accepted() < *last_synced)
+        {
             return Err(wrong_data_failure(
                 image,
                 format!(
-                    "{event}. Recovery ends the log {}, even though batch {last_synced} was acknowledged.",
+                    "{event}. Recovery ends the log {}, even though batch {last_synced} was \
+                     acknowledged.",
                     self.describe_end()
                 ),
                 "It should keep that batch: a completed sync covered it, so the server may have \
@@ -121,35 +132,42 @@ impl RecoveryResult {
 
     /// Describes how the log continues after the accepted batches.
     fn describe_continuation(&self, image: &CrashImage) -> String {
-        let Some(next) = image.written.iter().find(|batch| batch.number > self.last_accepted()) else {
+        let Some(next) = image.written.iter().find(|batch| batch.number > self.last_accepted())
+        else {
             return "There is no damage: every batch that was written is intact.".to_owned();
         };
         let WrittenBatch { number, segment, begin: start, .. } = next;
         if intact_batch(image, next).is_none() {
             return format!(
-                "There is no damage: nothing on this disk shows that batch {number} was ever durable, so \
-                 the log ends before it, as it can after any crash."
+                "There is no damage: nothing on this disk shows that batch {number} was ever \
+                 durable, so the log ends before it, as it can after any crash."
             );
         }
-        let log = if self.accepted_batches.is_empty() { "The log starts" } else { "The log continues" };
+        let log =
+            if self.accepted_batches.is_empty() { "The log starts" } else { "The log continues" };
         format!("{log} with batch {number}, which is intact: segment {segment}, byte {start}.")
     }
 
-    /// Checks that the server will write its next batch where the next recovery looks for it, and that no valid batch
-    /// will be erased.
+    /// Checks that the server will write its next batch where the next recovery looks for it, and
+    /// that no valid batch will be erased.
     fn check_can_resume(&self, image: &CrashImage, event: &str) -> ScenarioResult {
         let Tail { segment, at, leftovers, .. } = &self.tail;
-        let mut accepted = image.written.iter().filter(|batch| batch.number <= self.last_accepted());
+        let mut accepted =
+            image.written.iter().filter(|batch| batch.number <= self.last_accepted());
         let contains = |batch: &&WrittenBatch, offset: &usize| {
             (batch.begin..batch.begin + batch.bytes.len()).contains(offset)
         };
         let mut tail_batches = accepted.clone().filter(|batch| batch.segment == *segment);
-        let erased_batch = tail_batches.find(|batch| leftovers.iter().any(|offset| contains(batch, offset)));
+        let erased_batch =
+            tail_batches.find(|batch| leftovers.iter().any(|offset| contains(batch, offset)));
         if let Some(WrittenBatch { number, .. }) = erased_batch {
             return Err(wrong_data_failure(
                 image,
-                format!("{event}. Recovery accepts batch {number}, but also lists it as a leftover."),
-                "The kit erases leftovers, so the list must contain only batches after the end of the log.",
+                format!(
+                    "{event}. Recovery accepts batch {number}, but also lists it as a leftover."
+                ),
+                "The kit erases leftovers, so the list must contain only batches after the end of \
+                 the log.",
             ));
         }
         let Some((last, batch)) =
@@ -181,12 +199,14 @@ impl RecoveryResult {
         ))
     }
 
-    /// Checks that the accepted batches are the first ones that were written, in order and without duplicates.
+    /// Checks that the accepted batches are the first ones that were written, in order and without
+    /// duplicates.
     fn check_accepted_batches(&self, image: &CrashImage, event: &str) -> ScenarioResult {
         let mut expected = image.written.iter();
         for (number, records) in &self.accepted_batches {
             let batch = expected.next();
-            if !batch.is_some_and(|batch| batch.number == *number && batch.bytes.ends_with(records)) {
+            if !batch.is_some_and(|batch| batch.number == *number && batch.bytes.ends_with(records))
+            {
                 let detail = match batch {
                     None => "the log ends there".to_owned(),
                     Some(batch) if intact_batch(image, batch).is_none() => {
@@ -197,9 +217,11 @@ impl RecoveryResult {
                 return Err(wrong_data_failure(
                     image,
                     format!(
-                        "{event}. Recovery accepts batch {number}, which does not belong there: {detail}."
+                        "{event}. Recovery accepts batch {number}, which does not belong there: \
+                         {detail}."
                     ),
-                    "It should accept each batch of the log exactly once, in numerical order, and nothing else.",
+                    "It should accept each batch of the log exactly once, in numerical order, and \
+                     nothing else.",
                 ));
             }
         }
@@ -207,20 +229,26 @@ impl RecoveryResult {
     }
 
     /// Checks the recovery of a log in which one bit in this batch has flipped.
-    pub(super) fn check_damage_reported(&self, image: &CrashImage, batch: &WrittenBatch) -> ScenarioResult {
+    pub(super) fn check_damage_reported(
+        &self,
+        image: &CrashImage,
+        batch: &WrittenBatch,
+    ) -> ScenarioResult {
         let WrittenBatch { number, segment, begin: start, .. } = batch;
         let event = format!("A bit in batch {number} flipped");
-        let proves_durable =
-            |batch: &&WrittenBatch| intact_batch(image, batch).is_some_and(|batch| batch.durable >= *number);
+        let proves_durable = |batch: &&WrittenBatch| {
+            intact_batch(image, batch).is_some_and(|batch| batch.durable >= *number)
+        };
         let reason = if let Some(later) = image.written.iter().find(proves_durable) {
             format!(
-                "{} records that all batches up to {} were durable, so this is damage rather than an incomplete write.",
+                "{} records that all batches up to {} were durable, so this is damage rather than \
+                 an incomplete write.",
                 describe_batch(later),
                 intact_batch(image, later).map_or(*number, |later| later.durable)
             )
         } else if image.written.first() == Some(batch) {
-            "A log's first batch is always written before the server does anything else, so this is damage rather \
-             than an incomplete write."
+            "A log's first batch is always written before the server does anything else, so this \
+             is damage rather than an incomplete write."
                 .to_owned()
         } else {
             // On disk, this is indistinguishable from an incomplete write.
@@ -242,19 +270,27 @@ impl RecoveryResult {
                     damage.segment, damage.at
                 ),
                 format!(
-                    "It should report the location of the damaged batch: segment {segment}, byte {start}."
+                    "It should report the location of the damaged batch: segment {segment}, byte \
+                     {start}."
                 ),
             )),
             Ok(()) => Err(wrong_data_failure(
                 image,
-                format!("{event}. Recovery ends the log {} without reporting damage.", self.describe_end()),
+                format!(
+                    "{event}. Recovery ends the log {} without reporting damage.",
+                    self.describe_end()
+                ),
                 reason,
             )),
         }
     }
 
     /// Checks the recovery of a log in which this segment and all later ones are missing.
-    pub(super) fn check_missing_segment(&self, image: &CrashImage, missing_number: u64) -> ScenarioResult {
+    pub(super) fn check_missing_segment(
+        &self,
+        image: &CrashImage,
+        missing_number: u64,
+    ) -> ScenarioResult {
         let event = format!("Segment {missing_number} is missing");
         self.check_accepted_batches(image, &event)?;
         if self.result.is_err() {
@@ -263,7 +299,10 @@ impl RecoveryResult {
         let last = image.written.iter().rfind(|batch| batch.segment < missing_number);
         Err(wrong_data_failure(
             image,
-            format!("{event}. Recovery ends the log {} without reporting damage.", self.describe_end()),
+            format!(
+                "{event}. Recovery ends the log {} without reporting damage.",
+                self.describe_end()
+            ),
             format!(
                 "{} says that the log continues in segment {missing_number}.",
                 last.map_or_else(String::new, describe_batch)
@@ -275,10 +314,15 @@ impl RecoveryResult {
     pub(super) fn resume(&self, image: &CrashImage) -> Result<SimulatedLog, Expectation> {
         SimulatedLog::resume(image, &self.tail, false).map_err(|error| {
             let message = format!(
-                "Recovery ends the log in segment {}, where the server cannot resume writing: {error}.",
+                "Recovery ends the log in segment {}, where the server cannot resume writing: \
+                 {error}.",
                 self.tail.segment
             );
-            wrong_data_failure(image, message, "The log should end in the segment that holds its last batch.")
+            wrong_data_failure(
+                image,
+                message,
+                "The log should end in the segment that holds its last batch.",
+            )
         })
     }
 
@@ -292,34 +336,40 @@ impl RecoveryResult {
             return Err(wrong_data_failure(
                 after,
                 format!(
-                    "A server resumed writing its log after a crash, and the next recovery found damage in segment \
-                     {segment}, byte {at}: {event}."
+                    "A server resumed writing its log after a crash, and the next recovery found \
+                     damage in segment {segment}, byte {at}: {event}."
                 ),
-                "Recovery should list ignored batches as leftovers. Otherwise they remain on disk past the new end \
-                 of the log.",
+                "Recovery should list ignored batches as leftovers. Otherwise they remain on disk \
+                 past the new end of the log.",
             ));
         }
         let new_batches = after.written.iter().filter(|batch| batch.number > first.last_accepted());
-        let new_batches = new_batches.map(|batch| (batch.number, batch.bytes[BATCH_HEADER_BYTES..].to_vec()));
+        let new_batches =
+            new_batches.map(|batch| (batch.number, batch.bytes[BATCH_HEADER_BYTES..].to_vec()));
         let expected: Vec<_> = first.accepted_batches.iter().cloned().chain(new_batches).collect();
         if self.accepted_batches == expected {
             return Ok(());
         }
         let last = after.written.last().map_or(0, |batch| batch.number);
-        let prefix =
-            format!("After a crash, a server extended its log up to batch {last}, and the next recovery");
+        let prefix = format!(
+            "After a crash, a server extended its log up to batch {last}, and the next recovery"
+        );
         Err(match self.accepted_batches.iter().find(|batch| !expected.contains(batch)) {
             Some((number, records)) => {
-                let is_same = |batch: &Batch<'_>| batch.number == *number && batch.records == records;
-                let start =
-                    after.segments.iter().find_map(|segment| segment.batches_after(HEAD).find(is_same));
+                let is_same =
+                    |batch: &Batch<'_>| batch.number == *number && batch.records == records;
+                let start = after
+                    .segments
+                    .iter()
+                    .find_map(|segment| segment.batches_after(HEAD).find(is_same));
                 let start = start.map_or(0, |batch| batch.begin);
                 wrong_data_failure(
                     after,
                     format!("{prefix} also accepted batch {number} from before the crash."),
                     format!(
-                        "The first recovery ignored this batch but did not list byte {start} as a leftover, as it \
-                         should have. The batch is therefore still on disk, and now follows a new one."
+                        "The first recovery ignored this batch but did not list byte {start} as a \
+                         leftover, as it should have. The batch is therefore still on disk, and \
+                         now follows a new one."
                     ),
                 )
             }
@@ -347,12 +397,21 @@ impl RecoveryResult {
 }
 
 /// Builds the failure for a recovery that loses data, or returns data that it should ignore.
-fn wrong_data_failure(image: &CrashImage, message: String, expected: impl Into<String>) -> Expectation {
+fn wrong_data_failure(
+    image: &CrashImage,
+    message: String,
+    expected: impl Into<String>,
+) -> Expectation {
     rejected_log_failure(image, message, expected).losing_data()
 }
 
-/// Builds the failure for a recovery that rejects a valid log, which would keep the server from starting.
-fn rejected_log_failure(image: &CrashImage, message: String, expected: impl Into<String>) -> Expectation {
+/// Builds the failure for a recovery that rejects a valid log, which would keep the server from
+/// starting.
+fn rejected_log_failure(
+    image: &CrashImage,
+    message: String,
+    expected: impl Into<String>,
+) -> Expectation {
     unmet(SOURCE, message, format!("{} {}", expected.into(), describe_disk(image)), Vec::new())
 }
 
@@ -371,14 +430,17 @@ fn describe_batch(WrittenBatch { number, segment, begin: start, .. }: &WrittenBa
 fn describe_disk(image: &CrashImage) -> String {
     let mut groups: Vec<[Vec<u64>; 3]> = Vec::new();
     for segment in &image.segments {
-        let written_batches = || image.written.iter().filter(|batch| batch.segment == segment.number);
+        let written_batches =
+            || image.written.iter().filter(|batch| batch.segment == segment.number);
         let batches: Vec<u64> = written_batches().map(|batch| batch.number).collect();
         let torn_batches = written_batches().filter(|batch| intact_batch(image, batch).is_none());
         let torn_batches: Vec<u64> = torn_batches.map(|batch| batch.number).collect();
         match groups.last_mut() {
             _ if batches.is_empty() => {}
             // Intact segments are listed together.
-            Some([segments, earlier, damage_note]) if damage_note.is_empty() && torn_batches.is_empty() => {
+            Some([segments, earlier, damage_note])
+                if damage_note.is_empty() && torn_batches.is_empty() =>
+            {
                 segments.push(segment.number);
                 earlier.extend(batches);
             }

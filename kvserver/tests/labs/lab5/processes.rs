@@ -1,8 +1,8 @@
-//! Tests that run the student's own servers as real processes: one server is killed, and a log is damaged before a
-//! restart.
+//! Tests that run the student's own servers as real processes: one server is killed, and a log is
+//! damaged before a restart.
 //!
-//! These tests do not count towards the grade, because they depend on real time. If the host machine causes a failure,
-//! the test is reported as not judged.
+//! These tests do not count towards the grade, because they depend on real time. If the host
+//! machine causes a failure, the test is reported as not judged.
 
 use super::servers::{Binaries, Cluster, TestError, TestResult, error_context, name, wait};
 use super::{new_log, run_disk_scenario};
@@ -24,8 +24,8 @@ pub(crate) fn with_process_tests(mut tests: Vec<ExtraTest>) -> Vec<ExtraTest> {
 
 fn run(name: &str, test: fn(&mut Cluster) -> TestResult) -> anyhow::Result<()> {
     check_implemented()?;
-    let result =
-        Binaries::build().and_then(|programs| Cluster::start(programs, name)).and_then(|mut cluster| {
+    let result = Binaries::build().and_then(|programs| Cluster::start(programs, name)).and_then(
+        |mut cluster| {
             test(&mut cluster).and_then(|()| cluster.judge()).map_err(|stop| match stop {
                 TestError::Failed(message) => TestError::Failed(format!(
                     "{message}\n  traces, logs and data are in {}",
@@ -36,7 +36,8 @@ fn run(name: &str, test: fn(&mut Cluster) -> TestResult) -> anyhow::Result<()> {
             // Failing to delete the directory is not the servers' fault.
             let _ = fs::remove_dir_all(&cluster.dir);
             Ok(())
-        });
+        },
+    );
     match result {
         Ok(()) => Ok(()),
         Err(TestError::Failed(message)) => anyhow::bail!(message),
@@ -47,7 +48,8 @@ fn run(name: &str, test: fn(&mut Cluster) -> TestResult) -> anyhow::Result<()> {
     }
 }
 
-/// Fails immediately if recovery is not implemented, because building the servers takes minutes the first time.
+/// Fails immediately if recovery is not implemented, because building the servers takes minutes the
+/// first time.
 fn check_implemented() -> anyhow::Result<()> {
     let run = run_disk_scenario("lab5_servers", 0, async |disk| {
         let log = new_log(0, true);
@@ -55,7 +57,10 @@ fn check_implemented() -> anyhow::Result<()> {
         Ok(())
     });
     match run.ending {
-        Ending::Aborted(Abort::NotImplemented(NotImplemented { what: message, place: location })) => {
+        Ending::Aborted(Abort::NotImplemented(NotImplemented {
+            what: message,
+            place: location,
+        })) => {
             anyhow::bail!("not implemented: {} ({location})", message.trim_end_matches('.'))
         }
         Ending::Aborted(Abort::Panic { message, place: location, .. }) => {
@@ -78,16 +83,18 @@ fn killed_leader(cluster: &mut Cluster) -> TestResult {
     cluster.check_all_keys(80)
 }
 
-/// Damages a server's log: first its last bytes, which were never acknowledged, and then one bit in an acknowledged
-/// batch.
+/// Damages a server's log: first its last bytes, which were never acknowledged, and then one bit in
+/// an acknowledged batch.
 fn torn_log(cluster: &mut Cluster) -> TestResult {
     (1..=20).try_for_each(|key| cluster.put(key))?;
     let victim = (cluster.leader()? + 1) % 3;
     let (path, offset) = kill_when_idle(cluster, victim)?;
-    modify_file(&path, offset + BATCH_HEADER_BYTES / 2, |half| half[..BATCH_HEADER_BYTES / 2].fill(0))?;
+    modify_file(&path, offset + BATCH_HEADER_BYTES / 2, |half| {
+        half[..BATCH_HEADER_BYTES / 2].fill(0)
+    })?;
     cluster.run(victim)?;
-    // The other servers form a quorum without this one, so wait until it has read its log. Otherwise the test would
-    // prove nothing.
+    // The other servers form a quorum without this one, so wait until it has read its log.
+    // Otherwise the test would prove nothing.
     cluster.wait_until_ready(victim)?;
     (21..=40).try_for_each(|key| cluster.put(key))?;
     cluster.check_all_keys(40)?;
@@ -100,8 +107,8 @@ fn torn_log(cluster: &mut Cluster) -> TestResult {
     let output = cluster.expect_start_failure(victim)?;
     if !output.contains(&format!("{file}, byte {HEAD}")) {
         return Err(TestError::Failed(format!(
-            "The first batch of {file} (byte {HEAD}) is damaged, but recovery did not report it. {} \
-             printed:\n{}",
+            "The first batch of {file} (byte {HEAD}) is damaged, but recovery did not report it. \
+             {} printed:\n{}",
             name(victim),
             output.trim_end()
         )));
@@ -112,8 +119,8 @@ fn torn_log(cluster: &mut Cluster) -> TestResult {
     cluster.check_all_keys(40)
 }
 
-/// Kills an idle server. Returns the position of its last batch, which is empty and was never acknowledged. A server
-/// writes such a batch after being idle for a moment.
+/// Kills an idle server. Returns the position of its last batch, which is empty and was never
+/// acknowledged. A server writes such a batch after being idle for a moment.
 fn kill_when_idle(cluster: &mut Cluster, server: usize) -> TestResult<(PathBuf, usize)> {
     let log_dir = cluster.log_dir(server);
     let find_empty_tail = || {
@@ -143,12 +150,15 @@ fn last_segment(dir: &Path) -> TestResult<(PathBuf, Segment)> {
     let mut paths: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
     paths.sort();
     for path in paths.into_iter().rev() {
-        let number = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".segment")?.parse().ok());
+        let number =
+            path.file_name().and_then(|name| name.to_str()?.strip_suffix(".segment")?.parse().ok());
         let Some(number) = number else { continue };
         let bytes = fs::read(&path).map_err(error_context("read a log"))?;
         // The salt is the fifth field of a segment's header.
-        let salt =
-            bytes.get(32..).and_then(|rest| rest.first_chunk()).map_or(0, |salt| u64::from_le_bytes(*salt));
+        let salt = bytes
+            .get(32..)
+            .and_then(|rest| rest.first_chunk())
+            .map_or(0, |salt| u64::from_le_bytes(*salt));
         let segment = Segment { number, salt, bytes };
         if segment.batch_at(HEAD).is_some() {
             return Ok((path, segment));

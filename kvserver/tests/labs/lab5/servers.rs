@@ -1,8 +1,8 @@
 //! Three real servers running the student's own code: processes with disks, accessed over HTTP.
 //!
 //! Invariants
-//! - No server outlives its test: it exits when its standard input closes, and the operating system closes that pipe
-//!   even if the test is killed.
+//! - No server outlives its test: it exits when its standard input closes, and the operating system
+//!   closes that pipe even if the test is killed.
 //! - Slowness is never a failure. A test that takes too long is reported as not judged.
 
 use labrpc::process::{Process, free_addresses, http};
@@ -29,7 +29,9 @@ pub(super) enum TestError {
 pub(super) type TestResult<T = ()> = Result<T, TestError>;
 
 /// Turns a system error into a message that names the failed step.
-pub(super) fn error_context<E: std::fmt::Display>(description: &str) -> impl FnOnce(E) -> TestError + '_ {
+pub(super) fn error_context<E: std::fmt::Display>(
+    description: &str,
+) -> impl FnOnce(E) -> TestError + '_ {
     move |error| TestError::NotJudged(format!("this machine cannot {description}: {error}"))
 }
 
@@ -44,8 +46,9 @@ impl Binaries {
         let test = std::env::current_exe().map_err(error_context("find this test program"))?;
         let profile_dir = test.parent().and_then(Path::parent).unwrap_or(Path::new("."));
         let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-        // Cargo reuses what `cargo test` has built only if the whole workspace is selected, which decides the features,
-        // and if the variables that describe this package are unset, which ring's build script watches.
+        // Cargo reuses what `cargo test` has built only if the whole workspace is selected, which
+        // decides the features, and if the variables that describe this package are unset, which
+        // ring's build script watches.
         cargo.args(["build", "--quiet", "--bin", "kvserver", "--bin", "tracecheck"]);
         for (name, _) in std::env::vars_os() {
             if ["CARGO_PKG_", "CARGO_MANIFEST_"]
@@ -59,8 +62,10 @@ impl Binaries {
         if profile_dir.ends_with("release") {
             cargo.arg("--release");
         }
-        let build =
-            cargo.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../..")).stdin(Stdio::null()).output();
+        let build = cargo
+            .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../.."))
+            .stdin(Stdio::null())
+            .output();
         let build = build.map_err(error_context("start cargo"))?;
         let output = String::from_utf8_lossy(&build.stderr).into_owned();
         if build.status.success() {
@@ -88,7 +93,8 @@ pub(super) struct Cluster {
 
 impl Cluster {
     pub(super) fn start(binaries: Binaries, name: &str) -> TestResult<Cluster> {
-        let folder = binaries.dir.with_file_name("tmp").join(format!("{name}-{}", std::process::id()));
+        let folder =
+            binaries.dir.with_file_name("tmp").join(format!("{name}-{}", std::process::id()));
         fs::create_dir_all(&folder).map_err(error_context("create a directory"))?;
         let free = free_addresses(2 * SERVERS).map_err(error_context("find free ports"))?;
         let (http, nodes) = free.split_at(SERVERS);
@@ -105,9 +111,17 @@ impl Cluster {
     /// Starts a server with its existing data.
     pub(super) fn run(&mut self, server: usize) -> TestResult {
         let name = name(server);
-        let log_file = File::create(self.output_file(server)).map_err(error_context("create a file"))?;
+        let log_file =
+            File::create(self.output_file(server)).map_err(error_context("create a file"))?;
         let mut command = labrpc::process::command(self.binaries.path("kvserver"));
-        command.args(["run", "--until-stdin-closes", "--id", &name, "--cluster-nodes", &self.nodes]);
+        command.args([
+            "run",
+            "--until-stdin-closes",
+            "--id",
+            &name,
+            "--cluster-nodes",
+            &self.nodes,
+        ]);
         // The store would not use the student's lab 3 code.
         command.args(["--service", "lab"]);
         command.args(["--api-listen", &format!("127.0.0.1:{}", self.http_ports[server])]);
@@ -184,7 +198,9 @@ impl Cluster {
             if let Some(status) = exit_status {
                 let output = self.output(server);
                 if output.contains("in use") {
-                    return Err(TestError::NotJudged(format!("another program took a port: {output}")));
+                    return Err(TestError::NotJudged(format!(
+                        "another program took a port: {output}"
+                    )));
                 }
                 return Err(TestError::Failed(format!(
                     "{} exited unexpectedly ({status}):\n{}",
@@ -196,11 +212,22 @@ impl Cluster {
         Ok(())
     }
 
-    /// Sends a request to each running server in turn until one responds with one of these status codes.
-    fn request(&mut self, method: &str, path: &str, body: &str, codes: &[u16]) -> TestResult<(u16, String)> {
+    /// Sends a request to each running server in turn until one responds with one of these status
+    /// codes.
+    fn request(
+        &mut self,
+        method: &str,
+        path: &str,
+        body: &str,
+        codes: &[u16],
+    ) -> TestResult<(u16, String)> {
         wait(&format!("a server answered {method} {path}"), || {
             self.check_running()?;
-            let ports = self.http_ports.iter().zip(&self.processes).filter(|(_, process)| process.is_some());
+            let ports = self
+                .http_ports
+                .iter()
+                .zip(&self.processes)
+                .filter(|(_, process)| process.is_some());
             let mut responses = ports.filter_map(|(port, _)| http(*port, method, path, body));
             Ok(responses.find(|(code, _)| codes.contains(code)))
         })
@@ -228,7 +255,8 @@ impl Cluster {
     /// Returns the current leader.
     pub(super) fn leader(&mut self) -> TestResult<usize> {
         let (_, response) = self.request("GET", "/cluster/leader", "", &[200])?;
-        let is_leader = |server: &usize| response.contains(&format!("\"leader\":\"{}\"", name(*server)));
+        let is_leader =
+            |server: &usize| response.contains(&format!("\"leader\":\"{}\"", name(*server)));
         (0..SERVERS)
             .find(is_leader)
             .ok_or_else(|| TestError::Failed(format!("no server is the leader in {response}")))
@@ -247,8 +275,10 @@ impl Cluster {
             .flatten()
             .map(|entry| entry.path())
             .filter(|path| path.extension().is_some_and(|extension| extension == "jsonl"));
-        let output =
-            Command::new(self.binaries.path("tracecheck")).args(["check", "--merge"]).args(traces).output();
+        let output = Command::new(self.binaries.path("tracecheck"))
+            .args(["check", "--merge"])
+            .args(traces)
+            .output();
         let output = output.map_err(error_context("start the judge"))?;
         match output.status.code() {
             Some(0) => Ok(()),

@@ -64,8 +64,10 @@ pub(super) fn run(seed: u64, name: &'static str, mode: Controllers) -> Run {
         let restarter = world.clone();
         let groups = world.groups().into_iter().map(|group| world.servers(group)).collect();
         let restart = Some(Box::new(move |server| restarter.start_server(server)) as _);
-        let adversary =
-            Adversary::new(&world.sim, Target { groups, milestones, election: None, restart, repeats: true });
+        let adversary = Adversary::new(
+            &world.sim,
+            Target { groups, milestones, election: None, restart, repeats: true },
+        );
         adversary.monitor(Box::new(check_stored));
         let attack = Attack {
             world,
@@ -117,7 +119,11 @@ impl Attack {
         let operations = Rc::new(Operations::draw(dice, dice.sample(&keys, 2..=5)));
         for _ in 0..3 {
             // The first configuration may name a group that has left.
-            let owner = if self.mode == Controllers::None { GroupId(world.groups().len() as u8) } else { G1 };
+            let owner = if self.mode == Controllers::None {
+                GroupId(world.groups().len() as u8)
+            } else {
+                G1
+            };
             let initial_config = config(1, &[owner]);
             let layout = dice.pick(&[
                 Layout::stable(&initial_config),
@@ -151,7 +157,8 @@ impl Attack {
             if timeout.as_secs() > 0 {
                 operations.observe(&client.run(call).await?);
             } else {
-                // Clerks have longer timeouts, so this can take long. A client that has given up leaves.
+                // Clerks have longer timeouts, so this can take long. A client that has given up
+                // leaves.
                 match client.run_without_timeout(call).await {
                     Ok(outcome) => operations.observe(&outcome),
                     Err(_) => break,
@@ -161,7 +168,8 @@ impl Attack {
             let refusals = self.world.observer.borrow().attempts(node).refusals;
             if u128::from(refusals) > 20 + elapsed_ms / 10 {
                 let (operation, witnesses) = self.world.observer.borrow().operation(node);
-                let expected = "The client should sleep until `patience.pause` from now between attempts.";
+                let expected =
+                    "The client should sleep until `patience.pause` from now between attempts.";
                 return Err(unmet(
                     DESIGN,
                     format!("{operation} was refused {refusals} times in {elapsed_ms} ms."),
@@ -178,7 +186,8 @@ impl Attack {
     fn draw_change(&self) -> Change {
         let members = Vec::from_iter(self.world.layout().latest().groups.iter().copied());
         // With several controllers, nobody knows which groups will be left.
-        let retained_group = if self.mode == Controllers::Many { G1 } else { self.dice.pick(&members) };
+        let retained_group =
+            if self.mode == Controllers::Many { G1 } else { self.dice.pick(&members) };
         let others: Vec<GroupId> =
             self.world.groups().into_iter().filter(|group| *group != retained_group).collect();
         let groups = self.dice.sample(&others, 1..=2);
@@ -235,7 +244,8 @@ impl Attack {
         controller.reconnect();
     }
 
-    /// Waits for the controllers, and shuts down the groups that have left before the stragglers return.
+    /// Waits for the controllers, and shuts down the groups that have left before the stragglers
+    /// return.
     async fn finish_controllers(&self) -> ScenarioResult {
         if self.mode == Controllers::None {
             return Ok(());

@@ -42,7 +42,12 @@ impl World {
         self.client_with_pause(layout, timeout, Duration::from_millis(50))
     }
 
-    pub(super) fn client_with_pause(&self, layout: Layout, timeout: Duration, pause: Duration) -> Client {
+    pub(super) fn client_with_pause(
+        &self,
+        layout: Layout,
+        timeout: Duration,
+        pause: Duration,
+    ) -> Client {
         let network = self.new_client(None);
         // The router needs no timeout for an attempt, because the clerks have their own.
         let patience = Patience { operation: timeout, pause, attempt: timeout + 2 * GRACE };
@@ -60,14 +65,17 @@ impl World {
     /// Makes the servers' responses to a client get lost, or arrive again.
     pub(super) fn lose_responses(&self, client: Node, should_drop: bool) {
         for server in self.groups().into_iter().flat_map(|group| self.servers(group)) {
-            self.sim
-                .link(server.into(), client, |link| link.lose_replies = if should_drop { 1_000 } else { 0 });
+            self.sim.link(server.into(), client, |link| {
+                link.lose_replies = if should_drop { 1_000 } else { 0 }
+            });
         }
     }
 }
 
 fn client_id(network: &Network) -> u32 {
-    let Node::Client(id) = network.host.recorder().node() else { unreachable!("the node is a client") };
+    let Node::Client(id) = network.host.recorder().node() else {
+        unreachable!("the node is a client")
+    };
     id
 }
 
@@ -135,8 +143,13 @@ pub(super) struct RawClient {
 }
 
 impl RawClient {
-    /// Sends an operation once to a group's leader. The outcome is `Failed` if the group does not serve the key.
-    pub(super) async fn send(&mut self, group: GroupId, call: KvCall) -> Result<KvOutcome, Expectation> {
+    /// Sends an operation once to a group's leader. The outcome is `Failed` if the group does not
+    /// serve the key.
+    pub(super) async fn send(
+        &mut self,
+        group: GroupId,
+        call: KvCall,
+    ) -> Result<KvOutcome, Expectation> {
         let leader = self.world.await_leader(group).await?;
         let host = self.network.host.clone();
         self.last_op.op_id += 1;
@@ -148,7 +161,11 @@ impl RawClient {
             Some(Response::Done(outcome)) => outcome,
             _ => KvOutcome::Unknown {},
         };
-        host.recorder().record(Event::Return { op: self.last_op, outcome: outcome.clone() }, None, None);
+        host.recorder().record(
+            Event::Return { op: self.last_op, outcome: outcome.clone() },
+            None,
+            None,
+        );
         Ok(outcome)
     }
 
@@ -165,9 +182,11 @@ impl RawClient {
                         return Err(unmet(
                             DESIGN,
                             format!(
-                                "{group} answered {operation} with {outcome}, but does not serve shard {shard}."
+                                "{group} answered {operation} with {outcome}, but does not serve \
+                                 shard {shard}."
                             ),
-                            "It should refuse. In lab 3's `read`, call `machine.read`, which reaches `serve_get`.",
+                            "It should refuse. In lab 3's `read`, call `machine.read`, which \
+                             reaches `serve_get`.",
                             witnesses,
                         ));
                     }
@@ -200,7 +219,8 @@ impl Workload {
         self.is_stopped.get()
     }
 
-    /// Starts clients that run random operations on one key per shard. Every value that they write is unique.
+    /// Starts clients that run random operations on one key per shard. Every value that they write
+    /// is unique.
     pub(super) fn random(world: &World, clients: u32) -> Workload {
         let workload = Workload {
             world: world.clone(),
@@ -254,11 +274,14 @@ impl Workload {
         }));
     }
 
-    /// Waits for the operations in progress, each of which has its own timeout. Returns the first failure.
+    /// Waits for the operations in progress, each of which has its own timeout. Returns the first
+    /// failure.
     pub(super) async fn finish(self) -> ScenarioResult {
         self.is_stopped.set(true);
         self.world
-            .wait_until(120_000, || self.running_count.get() == 0 || self.failure.borrow().is_some())
+            .wait_until(120_000, || {
+                self.running_count.get() == 0 || self.failure.borrow().is_some()
+            })
             .await;
         self.failure.take().map_or(Ok(()), Err)
     }

@@ -78,13 +78,15 @@ impl World {
                 Task::TakeOver => returned_config = Some(controller.take_over().await),
             }
             controller.stop();
-            let outcome = world.check_return(network.host.recorder(), &task, start_number, returned_config);
+            let outcome =
+                world.check_return(network.host.recorder(), &task, start_number, returned_config);
             result.get_or_init(|| outcome);
         }));
         running
     }
 
-    /// Checks the layout when a controller returns. `start_number` is the latest configuration at its start.
+    /// Checks the layout when a controller returns. `start_number` is the latest configuration at
+    /// its start.
     fn check_return(
         &self,
         controller: &Recorder,
@@ -99,9 +101,11 @@ impl World {
         };
         let was_done = is_done(&layout.current)
             || task.change().is_some_and(|change| self.was_undone(change, start_number));
-        let initial_layouts = self.observer.borrow().begun.get(&controller).cloned().unwrap_or_default();
-        let apply =
-            |groups| task.change().map_or_else(|| BTreeSet::clone(groups), |change| change.apply(groups));
+        let initial_layouts =
+            self.observer.borrow().begun.get(&controller).cloned().unwrap_or_default();
+        let apply = |groups| {
+            task.change().map_or_else(|| BTreeSet::clone(groups), |change| change.apply(groups))
+        };
         let wrong_change = initial_layouts
             .iter()
             .filter_map(|layout| Some((&layout.current, layout.next.as_ref()?)))
@@ -110,17 +114,19 @@ impl World {
             let [before, after] = [old, new].map(|config| names(&config.groups));
             return Err(design_violation(
                 format!(
-                    "Controller {controller} (`{task}`) changed the groups from {before} to {after} in configuration {}.",
+                    "Controller {controller} (`{task}`) changed the groups from {before} to \
+                     {after} in configuration {}.",
                     new.number
                 ),
-                "It should apply its change to the groups of the configuration that it replaces. Otherwise it undoes the \
-                 change of another controller.",
+                "It should apply its change to the groups of the configuration that it replaces. \
+                 Otherwise it undoes the change of another controller.",
             ));
         }
         let (message, expected) = match (&layout.next, task.change()) {
             (Some(next), _) if next.number <= start_number || (is_done(next) && !was_done) => (
                 format!(
-                    "Controller {controller} returned before the change to configuration {} was complete: {}.",
+                    "Controller {controller} returned before the change to configuration {} was \
+                     complete: {}.",
                     next.number,
                     self.observer.borrow().explain_change(controller, next)
                 ),
@@ -128,13 +134,16 @@ impl World {
             ),
             (_, Some(change)) if !was_done => (
                 format!(
-                    "Controller {controller} returned from `{change}`, but never stored a configuration with that change."
+                    "Controller {controller} returned from `{change}`, but never stored a \
+                     configuration with that change."
                 ),
-                "If another controller changes the layout first, it should start over from the new layout.",
+                "If another controller changes the layout first, it should start over from the new \
+                 layout.",
             ),
             _ if returned_config.as_ref().is_some_and(|config| config.number < start_number) => (
                 format!(
-                    "Controller {controller} took over and returned a configuration older than {start_number}."
+                    "Controller {controller} took over and returned a configuration older than \
+                     {start_number}."
                 ),
                 "It should return the configuration that is current once the change is complete.",
             ),
@@ -143,9 +152,14 @@ impl World {
         Err(design_violation(message, expected))
     }
 
-    /// Whether a configuration from number `since` on contained the change, although the current one does not.
+    /// Whether a configuration from number `since` on contained the change, although the current
+    /// one does not.
     fn was_undone(&self, change: &Change, since: u64) -> bool {
-        self.observer.borrow().configs.range(since..).any(|(_, groups)| change.apply(groups) == *groups)
+        self.observer
+            .borrow()
+            .configs
+            .range(since..)
+            .any(|(_, groups)| change.apply(groups) == *groups)
     }
 
     /// Runs a controller until it returns.
@@ -153,7 +167,8 @@ impl World {
         self.start_controller(task, None).finish().await
     }
 
-    /// Returns the change that removes a group if it is in the latest configuration, and otherwise adds it.
+    /// Returns the change that removes a group if it is in the latest configuration, and otherwise
+    /// adds it.
     pub(super) fn toggle(&self, group: GroupId) -> Change {
         let is_member = self.layout().latest().groups.contains(&group);
         if is_member { Change::Leave(vec![group]) } else { Change::Join(vec![group]) }
@@ -197,7 +212,8 @@ impl RunningController {
         let layout = self.world.layout();
         let observer = self.world.observer.borrow();
         let task = &self.task;
-        let head = format!("Controller {node} (`{task}`) has not returned after {} s", CHANGE_MS / 1_000);
+        let head =
+            format!("Controller {node} (`{task}`) has not returned after {} s", CHANGE_MS / 1_000);
         let number = layout.latest().number;
         let (detail, expected) = match (&layout.next, observer.last_commands.get(&node)) {
             (Some(next), _) => (
@@ -209,18 +225,24 @@ impl RunningController {
             ),
             (None, Some((shard, to))) if self.world.running(*to).is_empty() => (
                 format!(
-                    ": it keeps sending commands for shard {shard} to {to}, which has left and shut down"
+                    ": it keeps sending commands for shard {shard} to {to}, which has left and \
+                     shut down"
                 ),
-                "When a group does not reply, it should check whether another controller has completed the change.",
+                "When a group does not reply, it should check whether another controller has \
+                 completed the change.",
             ),
             (None, _) if observer.failed_swaps.get(&node).is_some_and(|count| *count > 10) => (
                 format!(
-                    ": it keeps repeating a swap that fails, although configuration {number} is complete"
+                    ": it keeps repeating a swap that fails, although configuration {number} is \
+                     complete"
                 ),
-                "A swap fails because another controller has changed the layout, so it should not be repeated as it is.",
+                "A swap fails because another controller has changed the layout, so it should not \
+                 be repeated as it is.",
             ),
             (None, _) => (
-                format!(", although configuration {number} is complete and no change is in progress"),
+                format!(
+                    ", although configuration {number} is complete and no change is in progress"
+                ),
                 "It should read the layout again, and return once its task is done.",
             ),
         };

@@ -1,4 +1,5 @@
-//! Intercepts the messages of controllers and groups, so that a scenario can hold them back or repeat them.
+//! Intercepts the messages of controllers and groups, so that a scenario can hold them back or
+//! repeat them.
 
 use kvclient::protocol::{KvRpcRequest, SERVICE};
 use kvclient::shards::protocol::{GROUP_SERVICE, GroupRpcRequest, variant_name};
@@ -11,7 +12,8 @@ use std::rc::Rc;
 use std::task::{Poll, Waker};
 use tarpc::client::RpcError;
 
-/// An encoded request and its receiver. A retry is the same message, even if it goes to another server of the group.
+/// An encoded request and its receiver. A retry is the same message, even if it goes to another
+/// server of the group.
 pub(super) type Message = (GroupId, Vec<u8>);
 /// The distinct commands that have been sent.
 pub(super) type SentCommands = Rc<RefCell<BTreeSet<Message>>>;
@@ -53,8 +55,9 @@ impl Gate {
     /// Returns the lanes in which a message exceeds the quota.
     pub(super) fn blocked_lanes(&self) -> Vec<Lane> {
         let lanes = self.lanes.borrow();
-        let over_quota =
-            lanes.iter().filter(|(lane, messages)| !self.allows(Some((**lane, messages.len() - 1))));
+        let over_quota = lanes
+            .iter()
+            .filter(|(lane, messages)| !self.allows(Some((**lane, messages.len() - 1))));
         over_quota.map(|(lane, _)| *lane).collect()
     }
 
@@ -114,17 +117,22 @@ impl GatedWire {
     /// Returns a message's lane, or `None` if it changes nothing.
     fn lane(&self, body: &[u8]) -> Option<Lane> {
         match self.service {
-            GROUP_SERVICE => {
-                decode(body).ok().map(|GroupRpcRequest::Command { command }| Lane::Shard(command.shard))
+            GROUP_SERVICE => decode(body)
+                .ok()
+                .map(|GroupRpcRequest::Command { command }| Lane::Shard(command.shard)),
+            SERVICE => {
+                matches!(decode(body), Ok(KvRpcRequest::Request { .. })).then_some(Lane::Layout)
             }
-            SERVICE => matches!(decode(body), Ok(KvRpcRequest::Request { .. })).then_some(Lane::Layout),
             _ => None,
         }
     }
 }
 
 impl Wire for GatedWire {
-    fn call(&self, request: Packet<Vec<u8>>) -> LocalBoxFuture<'static, Result<Packet<Vec<u8>>, RpcError>> {
+    fn call(
+        &self,
+        request: Packet<Vec<u8>>,
+    ) -> LocalBoxFuture<'static, Result<Packet<Vec<u8>>, RpcError>> {
         let message = (self.group, request.body.clone());
         if self.service == GROUP_SERVICE {
             self.sent.borrow_mut().insert(message.clone());

@@ -18,7 +18,8 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     };
     vec![
         scenario("lab6a_01_balanced", 2, &[],
-            "After groups join and leave, every shard has an owner, and their numbers of shards differ by at most one.",
+            "After groups join and leave, every shard has an owner, and their numbers of shards \
+             differ by at most one.",
             balanced),
         scenario("lab6a_02_few_moves", 3, &[],
             "A new configuration moves no more shards than balance requires.", few_moves),
@@ -29,15 +30,18 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         scenario("lab6a_05_one_group", 2, &["G2", "K6"],
             "A client uses a store with a single group, whose leader crashes twice.", one_group),
         scenario("lab6a_06_outdated_layout", 3, &["G2", "K6", "K7"],
-            "A client with an outdated layout is refused, reads the layout again and finds the right group.",
+            "A client with an outdated layout is refused, reads the layout again and finds the \
+             right group.",
             outdated_layout),
         scenario("lab6a_07_group_is_gone", 2, &["G2", "K6"],
             "A client's outdated layout names a group that has left and shut down.", group_is_gone),
         scenario("lab6a_08_during_a_change", 3, &["G2", "K6"],
-            "During a change, a client reaches the shards that have already moved, and those that have not.",
+            "During a change, a client reaches the shards that have already moved, and those that \
+             have not.",
             during_a_change),
         scenario("lab6a_09_client_times_out", 3, &["K6"],
-            "A client pauses between attempts, gives up after its timeout, and reports that the outcome is unknown.",
+            "A client pauses between attempts, gives up after its timeout, and reports that the \
+             outcome is unknown.",
             client_times_out),
         scenario("lab6a_10_lossy", 1, &["G2", "K4", "K6"],
             "Five clients use three groups on a lossy network.", lossy),
@@ -48,7 +52,8 @@ pub(super) fn scenarios() -> Vec<Scenario> {
     ]
 }
 
-/// A configuration, the one computed from it, and what is wrong with that: what happened and what should have.
+/// A configuration, the one computed from it, and what is wrong with that: what happened and what
+/// should have.
 type Check = fn(&ShardConfig, &BTreeSet<GroupId>, &ShardConfig) -> Option<(String, String)>;
 
 /// Checks the configurations for a random sequence of changes. Some have more groups than shards.
@@ -72,7 +77,8 @@ fn check_assignments(seed: u64, name: &'static str, check: Check) -> Run {
                 }
                 let new = rebalance(&old, &groups);
                 check_assignment(&old, &groups, &new, check)?;
-                // Continue with the same numbers of shards in another order, which another solution could have chosen.
+                // Continue with the same numbers of shards in another order, which another solution
+                // could have chosen.
                 old = ShardConfig { groups, ..new };
                 rng.shuffle(&mut old.owners);
             }
@@ -89,8 +95,10 @@ pub(super) fn check_assignment(
 ) -> ScenarioResult {
     let Some((violation, expected)) = check(old, groups, new) else { return Ok(()) };
     let [before, after] = [old, new].map(|config| names(&config.owners));
-    let message =
-        format!("For the groups {}, the owners change from {before} to {after}: {violation}.", names(groups));
+    let message = format!(
+        "For the groups {}, the owners change from {before} to {after}: {violation}.",
+        names(groups)
+    );
     Err(design_violation(message, expected))
 }
 
@@ -111,7 +119,10 @@ fn check_balance(
     let (min_owned, smallest) = shard_counts().min()?;
     let (max_owned, largest) = shard_counts().max()?;
     Some(if let Some(owner) = new.owners.iter().find(|owner| !groups.contains(owner)) {
-        (format!("{owner} still owns a shard"), "Only the given groups should own shards.".to_owned())
+        (
+            format!("{owner} still owns a shard"),
+            "Only the given groups should own shards.".to_owned(),
+        )
     } else if max_owned > min_owned + 1 {
         (
             format!("{largest} owns {max_owned} and {smallest} owns {min_owned}"),
@@ -150,18 +161,21 @@ pub(super) fn check_moves(
     let moved_count = (0..SHARDS).filter(|n| old.owners[*n] != new.owners[*n]).count();
     let min_moves = SHARDS - max_unmoved;
     let expected = format!(
-        "Only {min_moves} should move. A group keeps as many of its shards as it can, and those with the most keep \
-             the extra ones."
+        "Only {min_moves} should move. A group keeps as many of its shards as it can, and those \
+         with the most keep the extra ones."
     );
-    check_balance(old, groups, new)
-        .or_else(|| (moved_count > min_moves).then(|| (format!("{moved_count} of them move"), expected)))
+    check_balance(old, groups, new).or_else(|| {
+        (moved_count > min_moves).then(|| (format!("{moved_count} of them move"), expected))
+    })
 }
 
 fn deterministic(seed: u64) -> Run {
     check_assignments(seed, "lab6a_03_deterministic", |old, groups, new| {
         let second = rebalance(old, groups);
-        let expected = "The result should depend only on the arguments, and not on the order of a HashMap.";
-        let violation = || (format!("a second call gives {}", names(&second.owners)), expected.to_owned());
+        let expected =
+            "The result should depend only on the arguments, and not on the order of a HashMap.";
+        let violation =
+            || (format!("a second call gives {}", names(&second.owners)), expected.to_owned());
         check_balance(old, groups, new).or_else(|| (second != *new).then(violation))
     })
 }
@@ -189,8 +203,9 @@ fn one_group(seed: u64) -> Run {
         client.run(get(0)).await?;
         if world.sim.now() - start >= pause {
             let (operation, witnesses) = world.observer.borrow().operation(client.node());
-            let message =
-                format!("{operation} took longer than `patience.pause`, although its layout was up to date.");
+            let message = format!(
+                "{operation} took longer than `patience.pause`, although its layout was up to date."
+            );
             let expected = "The client should pause only after an attempt has failed.";
             return Err(unmet(DESIGN, message, expected, witnesses));
         }
@@ -240,7 +255,8 @@ fn group_is_gone(seed: u64) -> Run {
     })
 }
 
-/// Returns a setup in which shards 5 to 9 are moving from g1 to g2. Shard 5 is in transit, and 6 and 7 have arrived.
+/// Returns a setup in which shards 5 to 9 are moving from g1 to g2. Shard 5 is in transit, and 6
+/// and 7 have arrived.
 fn setup_mid_change(name: &'static str) -> Setup {
     let old = config(1, &[G1]);
     let new = config(2, &[G1, G2]);
@@ -285,7 +301,8 @@ fn client_times_out(seed: u64) -> Run {
                 ),
                 Some(Ok(outcome)) => (
                     format!("returned the outcome {outcome}, which no group had sent as a result"),
-                    "It should retry, and return `KvError::Unknown` when its time is up.".to_owned(),
+                    "It should retry, and return `KvError::Unknown` when its time is up."
+                        .to_owned(),
                 ),
                 Some(Err(_)) if elapsed < TIMEOUT / 2 => (
                     format!("gave up after {:.1} s", elapsed.as_secs_f64()),
@@ -294,7 +311,8 @@ fn client_times_out(seed: u64) -> Run {
                 Some(Err(_)) if refusals > MAX_REFUSALS => (
                     format!("was refused {refusals} times while shard {shard} was in transit"),
                     format!(
-                        "It should sleep until `patience.pause` from now between attempts, and make at most {MAX_REFUSALS}."
+                        "It should sleep until `patience.pause` from now between attempts, and \
+                         make at most {MAX_REFUSALS}."
                     ),
                 ),
                 Some(Err(_)) => {

@@ -25,10 +25,12 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         scenario("lab6b_03_shards_return", 3, &["G1", "G2", "G3", "G4"],
             "Groups join, leave, shut down and join again, so shards return to their earlier owners.", shards_return),
         scenario("lab6b_04_executed_once", 4, &["G2", "K6"],
-            "Writes are executed but their responses are lost. Their shards move twice before the retries succeed.",
+            "Writes are executed but their responses are lost. Their shards move twice before the \
+             retries succeed.",
             executed_once),
         scenario("lab6b_05_late_commands", 4, &["G1", "G2", "G6"],
-            "Every command arrives again later: after new writes, after its shard has moved on, and during a later move.",
+            "Every command arrives again later: after new writes, after its shard has moved on, \
+             and during a later move.",
             |seed| late_commands(seed, "lab6b_05_late_commands", false)),
         scenario("lab6b_06_restart", 3, &["G5", "L12"],
             "All servers restart from snapshots that contain served, frozen and deleted shards.", restart),
@@ -52,10 +54,12 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "Ten clients keep working while groups join and leave.",
             |seed| busy(seed, "lab6b_13_ten_clients", 10, false)),
         scenario("lab6b_14_one_client_lossy", 2, &["G2", "K6"],
-            "One client keeps working while groups join and leave, on a lossy network and with crashing leaders.",
+            "One client keeps working while groups join and leave, on a lossy network and with \
+             crashing leaders.",
             |seed| busy(seed, "lab6b_14_one_client_lossy", 1, true)),
         scenario("lab6b_15_ten_clients_lossy", 2, &["G2", "G5", "K4", "K6"],
-            "Ten clients keep working while groups join and leave, on a lossy network and with crashing leaders.",
+            "Ten clients keep working while groups join and leave, on a lossy network and with \
+             crashing leaders.",
             |seed| busy(seed, "lab6b_15_ten_clients_lossy", 10, true)),
         scenario("lab6b_16_adversary", 4, &["G1", "G2", "G3", "G4", "K6"],
             "An adversary injects faults right after events, and holds messages back. \
@@ -73,8 +77,13 @@ impl World {
         self.run_controller(Task::Alone(Change::Leave(groups.to_vec()))).await
     }
 
-    /// Crashes a group and starts a change that needs it. Returns when the change has had time to get stuck.
-    async fn start_with_group_down(&self, down_group: GroupId, change: Change) -> RunningController {
+    /// Crashes a group and starts a change that needs it. Returns when the change has had time to
+    /// get stuck.
+    async fn start_with_group_down(
+        &self,
+        down_group: GroupId,
+        change: Change,
+    ) -> RunningController {
         self.crash_group(down_group);
         let controller = self.start_controller(Task::Alone(change), None);
         self.sleep_ms(300).await;
@@ -99,15 +108,17 @@ fn old_copy_deleted(seed: u64) -> Run {
     simulate(seed, Setup::new("lab6b_02_old_copy_deleted", 2, &[G1]), async |world| {
         let mut client = world.client();
         client.write_all(&"x".repeat(1_000)).await?;
-        let measure_size =
-            || world.running(G1).iter().map(|(_, server)| server.snapshot_bytes()).max().unwrap_or(0);
+        let measure_size = || {
+            world.running(G1).iter().map(|(_, server)| server.snapshot_bytes()).max().unwrap_or(0)
+        };
         let before = measure_size();
         world.join(&[G2]).await?;
         world.settle().await;
         if !world.wait_until(2_000, || measure_size() <= before * 3 / 4).await {
             return Err(design_violation(
                 format!(
-                    "g1 gave away half of its data, but its snapshot takes {} bytes; it took {before} before.",
+                    "g1 gave away half of its data, but its snapshot takes {} bytes; it took \
+                     {before} before.",
                     measure_size()
                 ),
                 "It should contain no data of the shards that were given away.",
@@ -163,7 +174,9 @@ fn executed_once(seed: u64) -> Run {
 fn late_commands(seed: u64, name: &'static str, restarts: bool) -> Run {
     simulate(seed, Setup::new(name, 2, &[G1]), async move |world| {
         let mut client = world.client();
-        for (round, change) in [Change::Join(vec![G2]), Change::Leave(vec![G2])].into_iter().enumerate() {
+        for (round, change) in
+            [Change::Join(vec![G2]), Change::Leave(vec![G2])].into_iter().enumerate()
+        {
             client.write_all("a ").await?;
             world.run_controller(Task::Alone(change)).await?;
             client.write_all("b ").await?;
@@ -203,7 +216,9 @@ fn unaffected_shards(world: &World, down_group: GroupId) -> Vec<Shard> {
     let layout = world.layout();
     (0..SHARDS)
         .filter(|shard| {
-            ![&layout.current, layout.latest()].iter().any(|config| config.owners[*shard] == down_group)
+            ![&layout.current, layout.latest()]
+                .iter()
+                .any(|config| config.owners[*shard] == down_group)
         })
         .collect()
 }
@@ -219,12 +234,16 @@ fn group_down(seed: u64) -> Run {
             let next = world.layout().latest().clone();
             for shard in unaffected_shards(&world, down_group) {
                 let to = next.owners[shard];
-                if !world.wait_until(5_000, || world.observer.borrow().serving(shard) == Some(to)).await {
+                if !world
+                    .wait_until(5_000, || world.observer.borrow().serving(shard) == Some(to))
+                    .await
+                {
                     let location = world.observer.borrow().whereabouts(shard, to);
                     return Err(design_violation(
                         format!("While {down_group} is down, {location}."),
                         format!(
-                            "That move does not involve {down_group}, so it should not wait for the moves that do."
+                            "That move does not involve {down_group}, so it should not wait for \
+                             the moves that do."
                         ),
                     ));
                 }
@@ -267,10 +286,12 @@ fn stays_fast(seed: u64) -> Run {
                     let max_latency = max_latency.as_millis();
                     return Err(design_violation(
                         format!(
-                            "During a change, a write and a get on shard {shard}, which is not moving, took {elapsed} ms."
+                            "During a change, a write and a get on shard {shard}, which is not \
+                             moving, took {elapsed} ms."
                         ),
                         format!(
-                            "They should not wait for the change. Before it, they took at most {max_latency} ms."
+                            "They should not wait for the change. Before it, they took at most \
+                             {max_latency} ms."
                         ),
                     ));
                 }

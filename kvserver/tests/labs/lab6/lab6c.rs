@@ -19,7 +19,8 @@ pub(super) fn scenarios() -> Vec<Scenario> {
         scenario("lab6c_01_take_over", 4, &["G2", "G3", "G4"],
             "A controller crashes during a change, and a new one completes it, ten times.", take_over),
         scenario("lab6c_02_unfinished_first", 3, &["G3", "G4"],
-            "A controller that is asked for a change first completes the one that a crashed controller began.",
+            "A controller that is asked for a change first completes the one that a crashed \
+             controller began.",
             unfinished_first),
         scenario("lab6c_03_concurrent", 4, &["G3", "G4"],
             "Three controllers make changes at the same time, and all of the changes take effect.",
@@ -28,13 +29,16 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "Three controllers make changes at the same time, on a lossy network.",
             |seed| concurrent(seed, "lab6c_04_concurrent_lossy", true)),
         scenario("lab6c_05_superseded", 3, &["G4"],
-            "A controller returns from a partition after its change was completed and the old group shut down.",
+            "A controller returns from a partition after its change was completed and the old \
+             group shut down.",
             superseded),
         Scenario { seeded: false, ..scenario("lab6c_06_every_crash_point", 5, &["G1", "G2", "G3", "G4"],
-            "A controller is cut off at every possible point of a change, is replaced, and later returns.",
+            "A controller is cut off at every possible point of a change, is replaced, and later \
+             returns.",
             crash_points::explore) },
         scenario("lab6c_07_partitions", 1, &["G3", "G4"],
-            "Again and again, a controller is cut off, is replaced, and returns during a later change.",
+            "Again and again, a controller is cut off, is replaced, and returns during a later \
+             change.",
             |seed| partitions(seed, "lab6c_07_partitions", 0, false)),
         scenario("lab6c_08_partitions_lossy", 1, &["G3", "G4"],
             "Controllers are cut off, are replaced and return, on a lossy network.",
@@ -43,7 +47,8 @@ pub(super) fn scenarios() -> Vec<Scenario> {
             "Five clients keep working while controllers are cut off, are replaced and return.",
             |seed| partitions(seed, "lab6c_09_with_clients", 5, false)),
         scenario("lab6c_10_everything", 1, &["G2", "G4", "G5", "K6"],
-            "Five clients keep working while controllers are cut off, are replaced and return, on a lossy network.",
+            "Five clients keep working while controllers are cut off, are replaced and return, on \
+             a lossy network.",
             |seed| partitions(seed, "lab6c_10_everything", 5, true)),
         scenario("lab6c_11_adversary", 4, &["G1", "G2", "G3", "G4", "K6"],
             "An adversary injects faults right after events, and holds messages back. \
@@ -79,7 +84,8 @@ fn unfinished_first(seed: u64) -> Run {
     simulate(seed, Setup::new("lab6c_02_unfinished_first", 3, &[G1]), async |world| {
         let mut client = world.client();
         client.write_all("a ").await?;
-        let first = world.start_controller(Task::Reconfigure(Change::Join(vec![G2])), config_only_quota());
+        let first =
+            world.start_controller(Task::Reconfigure(Change::Join(vec![G2])), config_only_quota());
         world.wait_until(1_000, || world.layout().next.is_some()).await;
         first.crash();
         world.run_controller(Task::Reconfigure(Change::Join(vec![G3]))).await?;
@@ -93,7 +99,8 @@ fn concurrent(seed: u64, name: &'static str, is_lossy: bool) -> Run {
         let mut client = world.client();
         client.write_all("a ").await?;
         for _ in 0..if is_lossy { 1 } else { 2 } {
-            let start = |group| world.start_controller(Task::Reconfigure(world.toggle(group)), None);
+            let start =
+                |group| world.start_controller(Task::Reconfigure(world.toggle(group)), None);
             for controller in world.groups().into_iter().skip(1).map(start).collect::<Vec<_>>() {
                 controller.finish().await?;
             }
@@ -107,7 +114,8 @@ fn superseded(seed: u64) -> Run {
     simulate(seed, Setup::new("lab6c_05_superseded", 3, &[G1, G2]), async |world| {
         let mut client = world.client();
         client.write_all("a ").await?;
-        let first = world.start_controller(Task::Reconfigure(Change::Leave(vec![G2])), config_only_quota());
+        let first =
+            world.start_controller(Task::Reconfigure(Change::Leave(vec![G2])), config_only_quota());
         world.wait_until(1_000, || world.layout().next.is_some()).await;
         first.disconnect();
         world.run_controller(Task::TakeOver).await?;

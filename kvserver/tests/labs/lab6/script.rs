@@ -1,7 +1,8 @@
 //! Scripts for the sharded store, which `cargo labs step lab6` writes and `cargo labs play` runs.
 //!
-//! A script begins with the line `shards`. The store has three groups of one server each, and g1 owns all shards. A
-//! controller sends a command or writes the layout only when the script says so. [`HELP`] lists the steps.
+//! A script begins with the line `shards`. The store has three groups of one server each, and g1
+//! owns all shards. A controller sends a command or writes the layout only when the script says so.
+//! [`HELP`] lists the steps.
 
 use super::controllers::{RunningController, Task};
 use super::gate::{Lane, Quota};
@@ -34,9 +35,13 @@ enum Step {
 
 fn parse(line: &str) -> Option<Step> {
     let parse_group = |name: &str| {
-        ["g1", "g2", "g3"].iter().position(|candidate| *candidate == name).map(|n| GroupId(n as u8 + 1))
+        ["g1", "g2", "g3"]
+            .iter()
+            .position(|candidate| *candidate == name)
+            .map(|n| GroupId(n as u8 + 1))
     };
-    let parse_controller = |name: &str| name.parse().ok().filter(|node| matches!(node, Node::Client(_)));
+    let parse_controller =
+        |name: &str| name.parse().ok().filter(|node| matches!(node, Node::Client(_)));
     let lowercase = line.to_lowercase();
     let mut words = line.split_whitespace().skip(1);
     let key = words.next().unwrap_or_default().to_owned();
@@ -48,13 +53,18 @@ fn parse(line: &str) -> Option<Step> {
         [verb @ ("join" | "leave"), name, ref mode @ ..] if matches!(mode, [] | ["alone"]) => {
             let groups = vec![parse_group(name)?];
             let change = if verb == "join" { Change::Join(groups) } else { Change::Leave(groups) };
-            Step::Start(if mode.is_empty() { Task::Reconfigure(change) } else { Task::Alone(change) })
+            Step::Start(if mode.is_empty() {
+                Task::Reconfigure(change)
+            } else {
+                Task::Alone(change)
+            })
         }
         ["take", "over"] => Step::Start(Task::TakeOver),
         ["send", name, "layout"] => Step::Send(parse_controller(name)?, Lane::Layout),
-        ["send", name, shard] => {
-            Step::Send(parse_controller(name)?, Lane::Shard(shard.parse().ok().filter(|n| *n < SHARDS)?))
-        }
+        ["send", name, shard] => Step::Send(
+            parse_controller(name)?,
+            Lane::Shard(shard.parse().ok().filter(|n| *n < SHARDS)?),
+        ),
         ["finish", name] => Step::Finish(parse_controller(name)?),
         ["crash", name] => parse_group(name)
             .map(Step::CrashGroup)
@@ -71,12 +81,16 @@ fn parse(line: &str) -> Option<Step> {
 /// # Errors
 /// Returns a message that names the first invalid line.
 pub(crate) fn play(text: &str) -> anyhow::Result<Run> {
-    let lines =
-        text.lines().map(str::trim).zip(1..).filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
+    let lines = text
+        .lines()
+        .map(str::trim)
+        .zip(1..)
+        .filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
     let parse_step = |(line, number): (&str, u32)| {
         Ok((
             line.to_owned(),
-            parse(line).ok_or_else(|| anyhow::anyhow!("line {number}: invalid step {line:?}. {HELP}"))?,
+            parse(line)
+                .ok_or_else(|| anyhow::anyhow!("line {number}: invalid step {line:?}. {HELP}"))?,
         ))
     };
     let steps = lines.skip(1).map(parse_step).collect::<anyhow::Result<Vec<_>>>()?;
@@ -96,8 +110,8 @@ pub(crate) fn play(text: &str) -> anyhow::Result<Run> {
             if let Step::Operation(call) = step {
                 client.try_run(call).await;
             } else if !run_step(&world, &mut controllers, step).await? {
-                let expected = "A step should name a controller that is running, and one of its waiting messages. At \
-                    least one group must remain.";
+                let expected = "A step should name a controller that is running, and one of its \
+                                waiting messages. At least one group must remain.";
                 return Err(unmet(
                     "the script",
                     format!("`{line}` is not possible here."),
@@ -127,11 +141,16 @@ async fn run_step(
     let find = |node| controllers.iter().position(|candidate| candidate.node() == node);
     match step {
         Step::Start(task) => {
-            let leave_changes =
-                controllers.iter().map(|candidate| &candidate.task).chain([&task]).filter_map(Task::change);
+            let leave_changes = controllers
+                .iter()
+                .map(|candidate| &candidate.task)
+                .chain([&task])
+                .filter_map(Task::change);
             let leave_changes = leave_changes.filter(|change| matches!(change, Change::Leave(_)));
             if leave_changes
-                .fold(world.layout().latest().groups.clone(), |groups, change| change.apply(&groups))
+                .fold(world.layout().latest().groups.clone(), |groups, change| {
+                    change.apply(&groups)
+                })
                 .is_empty()
             {
                 return Ok(false);
@@ -162,7 +181,8 @@ async fn run_step(
 fn print_choices(world: &World, controllers: &[RunningController]) {
     for controller in controllers {
         for lane in controller.gate.blocked_lanes() {
-            let name = if let Lane::Shard(shard) = lane { shard.to_string() } else { "layout".to_owned() };
+            let name =
+                if let Lane::Shard(shard) = lane { shard.to_string() } else { "layout".to_owned() };
             let step = format!("send {} {name}", controller.node());
             print(world, format!("{step:<16}{}", controller.gate.describe_blocked(lane)));
         }

@@ -72,12 +72,19 @@ impl Setup {
 
     /// Uses a network that loses, duplicates and reorders messages, if `is_lossy`.
     pub(super) fn lossy(self, is_lossy: bool) -> Setup {
-        Setup { link: if is_lossy { Link::unreliable().duplicating(50) } else { self.link }, ..self }
+        Setup {
+            link: if is_lossy { Link::unreliable().duplicating(50) } else { self.link },
+            ..self
+        }
     }
 
     fn directory(&self) -> Directory {
-        let servers_of = |group: u8| (1..=self.servers_per_group).map(|n| Server(10 * group + n)).collect();
-        Directory { store: STORE, groups: (1..=self.groups).map(|n| (GroupId(n), servers_of(n))).collect() }
+        let servers_of =
+            |group: u8| (1..=self.servers_per_group).map(|n| Server(10 * group + n)).collect();
+        Directory {
+            store: STORE,
+            groups: (1..=self.groups).map(|n| (GroupId(n), servers_of(n))).collect(),
+        }
     }
 
     pub(super) fn setting(&self, seed: u64) -> Setting {
@@ -85,12 +92,19 @@ impl Setup {
             schema: SCHEMA,
             run: RunId { name: self.name.to_owned(), seed },
             kit: env!("CARGO_PKG_VERSION").to_owned(),
-            servers: std::iter::once(STORE).chain(self.directory().groups.into_values().flatten()).collect(),
+            servers: std::iter::once(STORE)
+                .chain(self.directory().groups.into_values().flatten())
+                .collect(),
             voters: vec![STORE],
             scripted: Vec::new(),
             durability: Durability::Real,
         };
-        Setting { header, link: Link::reliable(), options: Options::default(), without: self.exemptions }
+        Setting {
+            header,
+            link: Link::reliable(),
+            options: Options::default(),
+            without: self.exemptions,
+        }
     }
 }
 
@@ -124,7 +138,11 @@ pub(super) struct World {
 }
 
 impl World {
-    async fn start(sim: Sim, setup: Setup, observer: Rc<RefCell<Observer>>) -> Result<World, Expectation> {
+    async fn start(
+        sim: Sim,
+        setup: Setup,
+        observer: Rc<RefCell<Observer>>,
+    ) -> Result<World, Expectation> {
         let directory = Rc::new(setup.directory());
         for (group, servers) in directory.groups.clone() {
             sim.controller().record(Event::GroupFormed { group, servers }, None, None);
@@ -177,7 +195,11 @@ impl World {
                 gate: gate.clone(),
             })
         };
-        Network { host: self.sim.start(node), directory: self.directory.clone(), dial: Rc::new(dial) }
+        Network {
+            host: self.sim.start(node),
+            directory: self.directory.clone(),
+            dial: Rc::new(dial),
+        }
     }
 
     /// Starts the node of the next client or controller.
@@ -197,11 +219,16 @@ impl World {
     pub(super) fn start_server(&self, me: Server) {
         let group = GroupId(me.0 / 10);
         let network = self.start_node(me.into(), None);
-        let connect_peer =
-            |to| PeerEnds { server: to, raft: network.connect(to, RAFT), kv: network.connect(to, SERVICE) };
-        let peers = self.servers(group).into_iter().filter(|to| *to != me).map(connect_peer).collect();
+        let connect_peer = |to| PeerEnds {
+            server: to,
+            raft: network.connect(to, RAFT),
+            kv: network.connect(to, SERVICE),
+        };
+        let peers =
+            self.servers(group).into_iter().filter(|to| *to != me).map(connect_peer).collect();
         let config = Config::new(self.servers(group), Durability::Real);
-        let limits = Limits { log_bytes: self.setup.snapshots.then_some(1_000), ..Limits::default() };
+        let limits =
+            Limits { log_bytes: self.setup.snapshots.then_some(1_000), ..Limits::default() };
         let start = || {
             GroupServer::start(
                 &network,
@@ -212,7 +239,8 @@ impl World {
                 limits,
             )
         };
-        let server = self.sim.on_sync(me.into(), start).expect("the configuration and the disk are valid");
+        let server =
+            self.sim.on_sync(me.into(), start).expect("the configuration and the disk are valid");
         let host = &network.host;
         let recorder = host.recorder().clone();
         let raft = server.kv().raft().service().into_handler(me, Rc::new(move || recorder.last()));
@@ -236,12 +264,14 @@ impl World {
 
     /// Returns the servers of a group that are running.
     pub(super) fn running(&self, group: GroupId) -> Vec<(Server, GroupServer)> {
-        let live_servers = self.servers(group).into_iter().filter(|server| self.sim.is_up((*server).into()));
+        let live_servers =
+            self.servers(group).into_iter().filter(|server| self.sim.is_up((*server).into()));
         live_servers.map(|server| (server, self.running.borrow()[&server].clone())).collect()
     }
 
     pub(super) fn leader(&self, group: GroupId) -> Option<Server> {
-        let states = self.running(group).into_iter().map(|(id, server)| (server.kv().raft().state(), id));
+        let states =
+            self.running(group).into_iter().map(|(id, server)| (server.kv().raft().state(), id));
         states
             .filter(|(state, _)| state.role == Role::Leader)
             .max_by_key(|(state, _)| state.term)
@@ -273,22 +303,27 @@ impl World {
         condition()
     }
 
-    /// Repairs the network, and gives the groups time to delete their old shards. Rule G3 then checks that they did.
+    /// Repairs the network, and gives the groups time to delete their old shards. Rule G3 then
+    /// checks that they did.
     pub(super) async fn settle(&self) {
         self.sim.links(&Link::reliable());
-        self.wait_until(DELETION_MS, || self.observer.borrow().holds_only(&self.layout().current)).await;
+        self.wait_until(DELETION_MS, || self.observer.borrow().holds_only(&self.layout().current))
+            .await;
         self.sim.controller().record(Event::ShardsSettled {}, None, None);
         self.sim.links(&self.setup.link);
     }
 
-    /// Makes every server of the groups take a snapshot of all that has been committed, and restarts them.
+    /// Makes every server of the groups take a snapshot of all that has been committed, and
+    /// restarts them.
     pub(super) async fn restart_from_snapshots(&self, groups: &[GroupId]) -> ScenarioResult {
         for group in groups.iter().copied() {
             self.await_leader(group).await?;
-            let kv_servers = || self.running(group).into_iter().map(|(_, server)| server.kv().clone());
+            let kv_servers =
+                || self.running(group).into_iter().map(|(_, server)| server.kv().clone());
             let commit_index =
                 kv_servers().map(|server| server.raft().state().commit_index).max().unwrap_or(0);
-            let is_saved = || kv_servers().all(|server| server.raft().snapshot_index() >= commit_index);
+            let is_saved =
+                || kv_servers().all(|server| server.raft().snapshot_index() >= commit_index);
             let mut client = self.raw_client();
             // Deleting a long key that does not exist makes the log grow, but not the data.
             let filler = kvclient::protocol::KvCall::Delete { key: "0".repeat(500) };
@@ -300,7 +335,8 @@ impl World {
             }
             client.stop();
             if !self.wait_until(1_000, is_saved).await {
-                let message = format!("{group} took no snapshot, although its log grew by 100,000 bytes.");
+                let message =
+                    format!("{group} took no snapshot, although its log grew by 100,000 bytes.");
                 return Err(design_violation(message, "Your lab 3B code should take one."));
             }
             self.crash_group(group);

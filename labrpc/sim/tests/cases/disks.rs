@@ -47,7 +47,9 @@ fn a_sync_covers_earlier_writes() {
             let sync = disk.sync();
             disk.write(b"after");
             sync.await.unwrap();
-            assert!(sim.now() >= Duration::from_micros(500) && sim.now() <= Duration::from_millis(2));
+            assert!(
+                sim.now() >= Duration::from_micros(500) && sim.now() <= Duration::from_millis(2)
+            );
             sim.crash(s(1).into());
             assert_eq!(read_records(&sim)[0], b"before");
         });
@@ -92,7 +94,8 @@ fn old_records_are_dropped_once_later_ones_are_durable() {
 
 #[test]
 fn every_crash_point_can_be_hit() {
-    // Two writes and two syncs give four crash points. After each one, only certain records can exist.
+    // Two writes and two syncs give four crash points. After each one, only certain records can
+    // exist.
     for point in 1..=4 {
         run(7, Options::default(), async move |sim| {
             let host = sim.start(s(1).into());

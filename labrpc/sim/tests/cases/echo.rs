@@ -10,7 +10,8 @@ use std::time::Duration;
 
 #[tarpc::service]
 pub(crate) trait Echo {
-    /// Counts the call, waits for `ms` of virtual time, and returns the text. "write" also goes to the disk.
+    /// Counts the call, waits for `ms` of virtual time, and returns the text. "write" also goes to
+    /// the disk.
     async fn echo(text: String, ms: u64) -> String;
 }
 
@@ -35,7 +36,8 @@ pub(crate) fn s(number: u8) -> Server {
     Server(number)
 }
 
-/// Sets up servers s1 and s2, with the service on s2. Returns a counter of the calls that s2 has handled.
+/// Sets up servers s1 and s2, with the service on s2. Returns a counter of the calls that s2 has
+/// handled.
 pub(crate) fn start_echo_cluster(sim: &Sim) -> Rc<Cell<u64>> {
     sim.start(s(1).into());
     serve(sim, s(2))
@@ -58,7 +60,8 @@ pub(crate) async fn call(sim: &Sim, text: &str, ms: u64) -> Option<String> {
     client.echo(context(), text.to_owned(), ms).await.ok()
 }
 
-/// Runs a test in a new world, and expects it to complete. A failed assertion in the test ends the run, not the thread.
+/// Runs a test in a new world, and expects it to complete. A failed assertion in the test ends the
+/// run, not the thread.
 pub(crate) fn run<F, T>(seed: u64, options: Options, main: F) -> Vec<Record>
 where
     F: FnOnce(Sim) -> T + 'static,

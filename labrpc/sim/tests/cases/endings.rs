@@ -14,8 +14,8 @@ fn a_deadlock_is_reported_immediately() {
         let (_sender, receiver) = tokio::sync::oneshot::channel::<()>();
         receiver.await.unwrap();
     });
-    let expected = "At 0.005 s the run is deadlocked: no timer is set, no message is in transit and no task \
-        can run. Still waiting: the test, s1 (1 task).";
+    let expected = "At 0.005 s the run is deadlocked: no timer is set, no message is in transit \
+                    and no task can run. Still waiting: the test, s1 (1 task).";
     assert_eq!(outcome, Outcome::Aborted(Abort::Deadlock(expected.to_owned())));
 }
 
@@ -124,7 +124,8 @@ fn a_watcher_stops_the_run_immediately() {
         recorder.record(Event::ServerJoined { server_id: s(1) }, None, None);
     });
     assert_eq!(outcome, Outcome::Stopped);
-    let actions: Vec<_> = finished.records.iter().map(|record| record.event.action().name()).collect();
+    let actions: Vec<_> =
+        finished.records.iter().map(|record| record.event.action().name()).collect();
     assert_eq!(actions, ["ServerStart", "ServerJoining", "RunEnd"]);
 }
 

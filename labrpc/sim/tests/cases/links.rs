@@ -34,7 +34,8 @@ fn a_slow_link_queues_messages() {
         let (first, second) = futures::join!(call(&sim, &text, 0), call(&sim, &text, 0));
         assert!(first.is_some() && second.is_some());
         let elapsed = sim.now().as_millis();
-        // 10 ms for each request, 10 ms for the second reply, whose link is free by then, and 4 ms of delay.
+        // 10 ms for each request, 10 ms for the second reply, whose link is free by then, and 4 ms
+        // of delay.
         assert_eq!(elapsed, 34);
     });
 }
@@ -74,8 +75,8 @@ fn requests_and_replies_are_lost_separately() {
             other => panic!("{other:?}"),
         }
     }
-    // 30% of requests are lost, and 30% of the replies to the 70% that arrive. The tolerance is four standard
-    // deviations.
+    // 30% of requests are lost, and 30% of the replies to the 70% that arrive. The tolerance is
+    // four standard deviations.
     assert!((58..=122).contains(&lost_requests), "{lost_requests}");
     assert!((35..=92).contains(&lost_replies), "{lost_replies}");
 }
@@ -142,9 +143,9 @@ fn one_direction_can_be_cut() {
     assert!(events.contains(&Event::Cut { from: s(2), to: s(1) }));
     assert!(events.contains(&Event::Heal { from: s(2), to: s(1) }));
     let was_lost = |from, to| {
-        events
-            .iter()
-            .any(|event| matches!(event, Event::Lost { from: f, to: t, .. } if (*f, *t) == (from, to)))
+        events.iter().any(
+            |event| matches!(event, Event::Lost { from: f, to: t, .. } if (*f, *t) == (from, to)),
+        )
     };
     assert!(was_lost(s(2), s(1)) && was_lost(s(1), s(2)));
 }

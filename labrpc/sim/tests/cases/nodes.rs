@@ -18,7 +18,8 @@ fn crash_kills_only_tasks_of_crashed_node() {
             let ticks = ticks.clone();
             host.clone().spawn(Box::pin(async move {
                 let task_host = host.clone();
-                // Spawned by one of the node's tasks rather than by the test, but the crash still ends it.
+                // Spawned by one of the node's tasks rather than by the test, but the crash still
+                // ends it.
                 host.spawn(Box::pin(async move {
                     loop {
                         task_host.sleep_until(task_host.now() + Duration::from_millis(1)).await;
@@ -83,9 +84,11 @@ fn each_incarnation_is_numbered_and_resets_stamps() {
     });
     let stamps: Vec<Stamp> =
         records.iter().map(|record| record.at).filter(|at| at.node == s(1).into()).collect();
-    let expected = [(1, 1), (1, 2), (2, 1), (2, 2)].map(|(inc, seq)| Stamp { node: s(1).into(), inc, seq });
+    let expected =
+        [(1, 1), (1, 2), (2, 1), (2, 2)].map(|(inc, seq)| Stamp { node: s(1).into(), inc, seq });
     assert_eq!(stamps, expected);
-    let crashes = records.iter().filter(|record| record.event == Event::Crash { server_id: s(1) }).count();
+    let crashes =
+        records.iter().filter(|record| record.event == Event::Crash { server_id: s(1) }).count();
     assert_eq!(crashes, 2);
     let last = records.last().map(|record| record.event.clone());
     assert_eq!(last, Some(Event::RunEnd { records: 6, completed: true }));
@@ -144,5 +147,8 @@ fn a_paused_server_resumes_with_late_timers() {
     });
     let count = |event: &Event| records.iter().filter(|record| record.event == *event).count();
     assert_eq!(count(&Event::Pause { server_id: s(3) }), 1, "pausing twice has no further effect");
-    assert_eq!((count(&Event::Pause { server_id: s(2) }), count(&Event::Resume { server_id: s(2) })), (2, 1));
+    assert_eq!(
+        (count(&Event::Pause { server_id: s(2) }), count(&Event::Resume { server_id: s(2) })),
+        (2, 1)
+    );
 }

@@ -29,7 +29,8 @@ fn run_faults(plan: Plan) -> (Vec<Event>, FaultLog) {
         sim.sleep(Duration::from_millis(1)).await;
         sim.pause(s(2));
         sim.resume(s(2));
-        // Two cuts at the same instant count as one fault, and a partition heals the links that it does not cut.
+        // Two cuts at the same instant count as one fault, and a partition heals the links that it
+        // does not cut.
         sim.cut(s(1), s(2));
         sim.cut(s(1), s(3));
         sim.partition(&servers, &[&[s(1), s(2)]]);
@@ -76,7 +77,8 @@ fn plans_select_faults() {
         let injected: Vec<u64> = fault_log.faults.iter().map(|fault| fault.number).collect();
         assert_eq!(injected, [number]);
     }
-    let (without_faults, fault_log) = run_faults(Plan { faults: select_only(&[]), ..Plan::default() });
+    let (without_faults, fault_log) =
+        run_faults(Plan { faults: select_only(&[]), ..Plan::default() });
     assert_eq!(fault_log, FaultLog::default());
     // The plan skipped s1's crash, so its incarnation ends only when the test restarts it.
     let [Event::Crash { server_id }, Event::RunEnd { .. }] = &without_faults[..] else {
@@ -125,14 +127,16 @@ fn a_server_loses_nothing_if_its_crash_is_skipped() {
     }
 }
 
-/// Calls a service over a network that loses, duplicates and delays messages. Returns the results and the losses.
+/// Calls a service over a network that loses, duplicates and delays messages. Returns the results
+/// and the losses.
 fn run_calls(plan: Plan) -> (String, FaultLog) {
     let result: Rc<RefCell<(String, FaultLog)>> = Rc::default();
     let shared_result = result.clone();
     run(3, options_with(plan), async move |sim| {
         let handled_count = start_echo_cluster(&sim);
         sim.links(
-            &Link { late_replies: (300, 200_000_000..=900_000_000), ..Link::unreliable() }.duplicating(200),
+            &Link { late_replies: (300, 200_000_000..=900_000_000), ..Link::unreliable() }
+                .duplicating(200),
         );
         let mut text = String::new();
         for n in 0..40u64 {
@@ -149,12 +153,16 @@ fn run_calls(plan: Plan) -> (String, FaultLog) {
 fn plans_select_losses() {
     let (baseline, fault_log) = run_calls(Plan::default());
     let numbers: Vec<u64> = fault_log.losses.iter().map(|loss| loss.number).collect();
-    assert!(numbers.len() > 10 && numbers == (1..=numbers.len() as u64).collect::<Vec<_>>(), "{numbers:?}");
+    assert!(
+        numbers.len() > 10 && numbers == (1..=numbers.len() as u64).collect::<Vec<_>>(),
+        "{numbers:?}"
+    );
     let kinds: BTreeSet<&str> = fault_log.losses.iter().map(|loss| loss.action).collect();
     let expected = ["delay a reply", "lose a reply", "lose a request", "repeat a request"];
     assert_eq!(kinds, BTreeSet::from(expected));
     assert_eq!(run_calls(Plan { losses: select_only(&numbers), ..Plan::default() }).0, baseline);
-    let (without_faults, empty_log) = run_calls(Plan { losses: select_only(&[]), ..Plan::default() });
+    let (without_faults, empty_log) =
+        run_calls(Plan { losses: select_only(&[]), ..Plan::default() });
     assert!(
         empty_log.losses.is_empty()
             && !without_faults.contains("None")
@@ -162,9 +170,13 @@ fn plans_select_losses() {
         "{without_faults}"
     );
     // Nothing changes before the first skipped loss.
-    let (partial_results, _) = run_calls(Plan { losses: select_only(&numbers[..5]), ..Plan::default() });
-    let common_lines =
-        baseline.lines().zip(partial_results.lines()).take_while(|(first, other)| first == other).count();
+    let (partial_results, _) =
+        run_calls(Plan { losses: select_only(&numbers[..5]), ..Plan::default() });
+    let common_lines = baseline
+        .lines()
+        .zip(partial_results.lines())
+        .take_while(|(first, other)| first == other)
+        .count();
     assert!(common_lines > 3 && partial_results != baseline, "{common_lines}");
 }
 

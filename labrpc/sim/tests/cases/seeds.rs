@@ -15,7 +15,8 @@ fn transcript(seed: u64) -> String {
     let records = run(seed, Options::default(), async move |sim| {
         start_echo_cluster(&sim);
         sim.links(
-            &Link { late_replies: Link::reordering().late_replies, ..Link::unreliable() }.duplicating(200),
+            &Link { late_replies: Link::reordering().late_replies, ..Link::unreliable() }
+                .duplicating(200),
         );
         for n in 0..20u64 {
             let reply = call(&sim, &n.to_string(), n).await;
@@ -44,8 +45,8 @@ fn streams_are_independent_and_stable() {
     };
     assert_eq!(draw("a"), draw("a"));
     assert_ne!(draw("a"), draw("b"));
-    // Recorded seeds must reproduce the same run in every version of the kit. If this fails, mention it in the release
-    // notes.
+    // Recorded seeds must reproduce the same run in every version of the kit. If this fails,
+    // mention it in the release notes.
     assert_eq!(draw("golden"), GOLDEN);
 }
 

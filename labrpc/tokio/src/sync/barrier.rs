@@ -22,11 +22,15 @@ impl Barrier {
     /// Creates a barrier for `n` tasks; 0 counts as 1.
     pub fn new(n: usize) -> Barrier {
         let (release_sender, wait) = watch::channel(0);
-        Barrier { state: Mutex::new(State { release_sender, arrived: 0, generation: 1 }), wait, n: n.max(1) }
+        Barrier {
+            state: Mutex::new(State { release_sender, arrived: 0, generation: 1 }),
+            wait,
+            n: n.max(1),
+        }
     }
 
-    /// Waits until `n` tasks have called this method. The last one to arrive is the leader. A task that is dropped
-    /// while waiting still counts.
+    /// Waits until `n` tasks have called this method. The last one to arrive is the leader. A task
+    /// that is dropped while waiting still counts.
     pub async fn wait(&self) -> BarrierWaitResult {
         let Some(generation) = self.arrive() else { return BarrierWaitResult(true) };
         let mut wait = self.wait.clone();
@@ -35,7 +39,8 @@ impl Barrier {
         BarrierWaitResult(false)
     }
 
-    /// Returns the generation to wait for, or `None` if this task was the last one and has opened the barrier.
+    /// Returns the generation to wait for, or `None` if this task was the last one and has opened
+    /// the barrier.
     fn arrive(&self) -> Option<usize> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let generation = state.generation;

@@ -1,5 +1,5 @@
-//! A channel that keeps only its latest value. It wraps tokio's, but in a simulation, receivers wake in the order in
-//! which they started waiting.
+//! A channel that keeps only its latest value. It wraps tokio's, but in a simulation, receivers
+//! wake in the order in which they started waiting.
 
 use crate::world::current_node;
 use real::sync::Notify;
@@ -32,7 +32,8 @@ pub struct Receiver<T> {
     notifier: Arc<Notify>,
 }
 
-/// In a simulation, wakes the receivers on each new value, and also on drop because that may close the channel.
+/// In a simulation, wakes the receivers on each new value, and also on drop because that may close
+/// the channel.
 #[derive(Debug, Default)]
 struct Notifier(Arc<Notify>);
 
@@ -64,8 +65,8 @@ impl<T> Sender<T> {
         self.notifier.0.notify_waiters();
     }
 
-    /// Modifies the value in place, and notifies every receiver if `modify` returns true. Returns the result of
-    /// `modify`.
+    /// Modifies the value in place, and notifies every receiver if `modify` returns true. Returns
+    /// the result of `modify`.
     pub fn send_if_modified<F: FnOnce(&mut T) -> bool>(&self, modify: F) -> bool {
         let modified = self.inner.send_if_modified(modify);
         if modified {
@@ -186,7 +187,8 @@ impl<T> Receiver<T> {
     /// Waits until `predicate` returns true for the value, and marks it as seen. Cancel-safe.
     ///
     /// # Errors
-    /// Returns an error if all senders have been dropped and `predicate` returns false for the last value.
+    /// Returns an error if all senders have been dropped and `predicate` returns false for the last
+    /// value.
     pub async fn wait_for(
         &mut self,
         mut predicate: impl FnMut(&T) -> bool,
@@ -195,7 +197,8 @@ impl<T> Receiver<T> {
             return self.inner.wait_for(predicate).await;
         }
         let mut recv_error = None;
-        // A simulation has only one thread, so the value cannot change between this check and the `borrow` below.
+        // A simulation has only one thread, so the value cannot change between this check and the
+        // `borrow` below.
         while !predicate(&self.inner.borrow_and_update()) {
             if let Some(recv_error) = recv_error {
                 return Err(recv_error);

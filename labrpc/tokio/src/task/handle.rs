@@ -1,7 +1,7 @@
 //! Task handles, and the implementation of simulated tasks.
 //!
-//! Invariants: the future of a simulated task is dropped before its handle completes. If a task is dropped early
-//! because its node crashed, its handle reports that it was cancelled.
+//! Invariants: the future of a simulated task is dropped before its handle completes. If a task is
+//! dropped early because its node crashed, its handle reports that it was cancelled.
 
 use super::JoinError;
 use crate::world::Node;
@@ -56,7 +56,11 @@ impl Control {
 
 impl<T> Slot<T> {
     fn new() -> Rc<Slot<T>> {
-        Rc::new(Slot { control: Rc::default(), result: RefCell::new(None), joiner: RefCell::new(None) })
+        Rc::new(Slot {
+            control: Rc::default(),
+            result: RefCell::new(None),
+            joiner: RefCell::new(None),
+        })
     }
 
     fn finish(&self, result: Result<T, JoinError>) {
@@ -127,8 +131,8 @@ impl<T> JoinHandle<T> {
         JoinHandle(Task::Real(handle))
     }
 
-    /// Cancels the task at its next poll. This handle then reports that it was cancelled, unless the task had already
-    /// finished.
+    /// Cancels the task at its next poll. This handle then reports that it was cancelled, unless
+    /// the task had already finished.
     pub fn abort(&self) {
         match &self.0 {
             Task::Real(handle) => handle.abort(),

@@ -7,7 +7,8 @@ use std::fmt;
 use std::future::Future;
 use std::task::{Context, Poll};
 
-/// Tasks whose results are returned in the order in which they complete. Dropping the set aborts the remaining tasks.
+/// Tasks whose results are returned in the order in which they complete. Dropping the set aborts
+/// the remaining tasks.
 pub struct JoinSet<T> {
     tasks: FuturesUnordered<JoinHandle<T>>,
 }
@@ -18,7 +19,8 @@ impl<T> JoinSet<T> {
         JoinSet { tasks: FuturesUnordered::new() }
     }
 
-    /// Returns the number of tasks in the set: running ones, and completed ones whose result has not been taken.
+    /// Returns the number of tasks in the set: running ones, and completed ones whose result has
+    /// not been taken.
     pub fn len(&self) -> usize {
         self.tasks.len()
     }
@@ -64,7 +66,8 @@ impl<T: 'static> JoinSet<T> {
         self.insert(spawn(task))
     }
 
-    /// Runs a closure on a thread for blocking work. Like [`spawn_blocking`], this fails in a simulation.
+    /// Runs a closure on a thread for blocking work. Like [`spawn_blocking`], this fails in a
+    /// simulation.
     ///
     /// # Panics
     /// Panics on a real system outside a runtime.
@@ -83,7 +86,8 @@ impl<T: 'static> JoinSet<T> {
         handle
     }
 
-    /// Returns the result of the next task that completes, or `None` if the set is empty. Cancel-safe.
+    /// Returns the result of the next task that completes, or `None` if the set is empty.
+    /// Cancel-safe.
     pub async fn join_next(&mut self) -> Option<Result<T, JoinError>> {
         self.tasks.next().await
     }

@@ -1,7 +1,7 @@
 //! A point in virtual or real time.
 //!
-//! Invariants: within one run or process, instants compare and subtract consistently with the clock. Nothing prints the
-//! reading of a real clock.
+//! Invariants: within one run or process, instants compare and subtract consistently with the
+//! clock. Nothing prints the reading of a real clock.
 
 use crate::world::current_node;
 use std::cell::OnceCell;
@@ -10,15 +10,15 @@ use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::sync::OnceLock;
 use std::time::Duration;
 
-/// The instant at which a run starts, or at which a real process first reads the clock. It is far from zero, so that
-/// code can subtract from it.
+/// The instant at which a run starts, or at which a real process first reads the clock. It is far
+/// from zero, so that code can subtract from it.
 const START_OFFSET: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
 
 /// Represents "never", as in tokio.
 const FAR_FUTURE: Duration = Duration::from_secs(30 * 365 * 24 * 60 * 60);
 
-/// A point in time: virtual in a simulation, otherwise the reading of the monotonic clock. In a simulation, it is
-/// displayed as the time since the start of the run.
+/// A point in time: virtual in a simulation, otherwise the reading of the monotonic clock. In a
+/// simulation, it is displayed as the time since the start of the run.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Instant(Duration);
 
@@ -28,9 +28,9 @@ fn start_instant() -> std::time::Instant {
     *START.get_or_init(|| real::time::Instant::now().into_std())
 }
 
-/// Returns the same moment as read from the system clock and from ours. In a simulation, this is the start of the run.
-/// It is stored per thread, because a process-wide value could belong to another run, and because unprotected threads
-/// read a real clock.
+/// Returns the same moment as read from the system clock and from ours. In a simulation, this is
+/// the start of the run. It is stored per thread, because a process-wide value could belong to
+/// another run, and because unprotected threads read a real clock.
 fn clock_pair() -> (std::time::Instant, Duration) {
     thread_local! {
         static START: OnceCell<std::time::Instant> = const { OnceCell::new() };
@@ -69,8 +69,8 @@ impl Instant {
         self.0.saturating_sub(START_OFFSET)
     }
 
-    /// Converts this instant to a real tokio instant. Anything before the process's first clock reading maps to an
-    /// instant in the past.
+    /// Converts this instant to a real tokio instant. Anything before the process's first clock
+    /// reading maps to an instant in the past.
     pub(super) fn into_real(self) -> real::time::Instant {
         real::time::Instant::from_std(start_instant() + self.since_start())
     }

@@ -24,7 +24,11 @@ pub fn interval(period: Duration) -> Interval {
 #[track_caller]
 pub fn interval_at(start: Instant, period: Duration) -> Interval {
     assert!(period > Duration::ZERO, "`period` must be non-zero.");
-    Interval { delay: Box::pin(sleep_until(start)), period, behavior: MissedTickBehavior::default() }
+    Interval {
+        delay: Box::pin(sleep_until(start)),
+        period,
+        behavior: MissedTickBehavior::default(),
+    }
 }
 
 /// Returned by [`interval`] and [`interval_at`].
@@ -105,8 +109,8 @@ fn next_after_missed_tick(
         MissedTickBehavior::Burst => add_or_far_future(due, period),
         MissedTickBehavior::Delay => add_or_far_future(now, period),
         MissedTickBehavior::Skip => {
-            // The remainder is less than the period, so it fits in a u64 unless the period is longer than five
-            // centuries.
+            // The remainder is less than the period, so it fits in a u64 unless the period is
+            // longer than five centuries.
             let nanos_into_period = (now - due).as_nanos() % period.as_nanos();
             add_or_far_future(
                 now,

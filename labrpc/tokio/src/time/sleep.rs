@@ -11,7 +11,8 @@ use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-/// Completes after `duration`: exactly in virtual time, and rounded up to a millisecond in real time.
+/// Completes after `duration`: exactly in virtual time, and rounded up to a millisecond in real
+/// time.
 ///
 /// # Panics
 /// Panics on a real system outside a runtime.
@@ -85,14 +86,16 @@ impl Future for Sleep {
         match this.timer.project() {
             TimerProjection::Real { sleep } => sleep.poll(cx),
             TimerProjection::Simulated { wait, elapsed } => {
-                // Like every tokio future, yield to other tasks once the cooperative budget is exhausted.
+                // Like every tokio future, yield to other tasks once the cooperative budget is
+                // exhausted.
                 let budget = ready!(poll_proceed(cx));
                 if *elapsed {
                     budget.made_progress();
                     return Poll::Ready(());
                 }
                 let start_timer = || {
-                    let node = current_node().expect("a simulated sleep is polled by its node's tasks");
+                    let node =
+                        current_node().expect("a simulated sleep is polled by its node's tasks");
                     node.sleep_until(this.deadline.since_start())
                 };
                 ready!(wait.get_or_insert_with(start_timer).as_mut().poll(cx));

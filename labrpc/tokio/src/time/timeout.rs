@@ -10,7 +10,8 @@ use std::future::{Future, IntoFuture};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-/// Returns the future's result, or [`Elapsed`] after `duration`. Dropping this future drops the inner one.
+/// Returns the future's result, or [`Elapsed`] after `duration`. Dropping this future drops the
+/// inner one.
 ///
 /// # Panics
 /// Panics on a real system outside a runtime.

@@ -1,4 +1,5 @@
-//! Without a simulated node, the crate uses the real tokio. These tests only check that time passes, not how much.
+//! Without a simulated node, the crate uses the real tokio. These tests only check that time
+//! passes, not how much.
 
 use super::ms;
 use std::future::{Future, pending, ready};
@@ -8,8 +9,10 @@ use tokio::task::{JoinSet, block_in_place, spawn_blocking, yield_now};
 use tokio::time::{Duration, Instant, interval, sleep, sleep_until, timeout};
 
 fn run_on_real_tokio<T>(main: impl Future<Output = T>) -> T {
-    let runtime =
-        real::runtime::Builder::new_current_thread().enable_time().build().expect("the runtime starts");
+    let runtime = real::runtime::Builder::new_current_thread()
+        .enable_time()
+        .build()
+        .expect("the runtime starts");
     real::task::LocalSet::new().block_on(&runtime, main)
 }
 
@@ -27,7 +30,8 @@ fn tasks_run_on_real_tokio() {
         let mut set: JoinSet<u64> = [2, 1].into_iter().map(ready).collect();
         let endless_task = set.spawn(pending());
         let sum = [set.join_next().await, set.join_next().await];
-        let sum: u64 = sum.into_iter().flatten().map(|result| result.expect("the task completes")).sum();
+        let sum: u64 =
+            sum.into_iter().flatten().map(|result| result.expect("the task completes")).sum();
         assert_eq!((sum, set.len(), set.try_join_next().is_none()), (3, 1, true));
         set.shutdown().await;
         assert!(endless_task.is_finished());
@@ -46,7 +50,8 @@ fn join_error_contains_panic() {
 #[test]
 fn blocking_work_runs_on_another_thread() {
     let main_thread = std::thread::current().id();
-    let blocking_thread = run_on_real_tokio(async { spawn_blocking(|| std::thread::current().id()).await });
+    let blocking_thread =
+        run_on_real_tokio(async { spawn_blocking(|| std::thread::current().id()).await });
     assert_ne!(blocking_thread.expect("the task completes"), main_thread);
 }
 
@@ -80,7 +85,8 @@ fn time_is_real() {
 fn select_uses_its_own_randomness_and_channels_work() {
     run_on_real_tokio(async {
         let mut winners = [false; 2];
-        // One of two branches wins each time. The probability that either branch never wins is 2^-199.
+        // One of two branches wins each time. The probability that either branch never wins is
+        // 2^-199.
         for _ in 0..200 {
             tokio::select! {
                 () = ready(()) => winners[0] = true,

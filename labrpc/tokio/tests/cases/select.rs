@@ -33,7 +33,8 @@ fn the_node_determines_the_branch_order() {
     for branch in 0..3 {
         assert!(first.contains(&branch), "{branch} never wins: {first:?}");
     }
-    // The test world's random numbers, computed by hand. They will differ if anything else draws a number.
+    // The test world's random numbers, computed by hand. They will differ if anything else draws a
+    // number.
     let mut state = 7_u32;
     let expected: Vec<u32> = std::iter::repeat_with(|| {
         state = state.wrapping_mul(2_654_435_761).wrapping_add(12_345);
@@ -72,7 +73,8 @@ fn select_supports_every_syntax() {
         assert_eq!(result, "else");
         assert_eq!(tokio::select! { else => 1 }, 1);
         assert_eq!(tokio::select! { biased; else => 2, }, 2);
-        // A single branch, blocks without commas, a mutable borrow in a branch, and control flow out of it.
+        // A single branch, blocks without commas, a mutable borrow in a branch, and control flow
+        // out of it.
         let mut sum = 0;
         let (sender, mut receiver) = mpsc::channel(4);
         for number in 1..=3 {

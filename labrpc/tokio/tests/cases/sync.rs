@@ -21,7 +21,10 @@ fn watch_receivers_wake_in_order() {
             tasks.spawn(async move {
                 receiver.changed().await.expect("the sender exists");
                 order.borrow_mut().push(number);
-                assert_eq!(*receiver.wait_for(|value| *value == 2).await.expect("the value is sent"), 2);
+                assert_eq!(
+                    *receiver.wait_for(|value| *value == 2).await.expect("the value is sent"),
+                    2
+                );
                 order.borrow_mut().push(number);
                 assert!(receiver.changed().await.is_err(), "the sender is gone");
                 order.borrow_mut().push(number);
@@ -43,7 +46,10 @@ fn watch_receivers_wake_in_order() {
 fn a_watch_keeps_the_last_value() {
     run(async {
         let (sender, mut receiver) = watch::channel(1);
-        assert_eq!((*receiver.borrow(), receiver.has_changed().expect("the channel is open")), (1, false));
+        assert_eq!(
+            (*receiver.borrow(), receiver.has_changed().expect("the channel is open")),
+            (1, false)
+        );
         sender.send_modify(|value| *value += 1);
         assert!(!sender.send_if_modified(|_| false));
         assert_eq!(sender.send_replace(3), 2);
@@ -60,10 +66,17 @@ fn a_watch_keeps_the_last_value() {
         second.send(4).expect("there are receivers");
         drop(second);
         receiver.changed().await.expect("the last value is still new");
-        assert!(receiver.changed().await.is_err() && receiver.wait_for(|value| *value == 5).await.is_err());
+        assert!(
+            receiver.changed().await.is_err()
+                && receiver.wait_for(|value| *value == 5).await.is_err()
+        );
         assert_eq!(*receiver.wait_for(|value| *value == 4).await.expect("the value was sent"), 4);
         let unsubscribed = watch::Sender::<u8>::default();
-        assert!(unsubscribed.is_closed() && unsubscribed.send(1).is_err() && *unsubscribed.borrow() == 0);
+        assert!(
+            unsubscribed.is_closed()
+                && unsubscribed.send(1).is_err()
+                && *unsubscribed.borrow() == 0
+        );
         unsubscribed.closed().await;
     });
 }

@@ -148,20 +148,26 @@ fn a_set_returns_results_in_completion_order() {
         let endless_task = set.spawn_local(pending());
         assert_eq!(set.len(), 4);
         assert!(set.try_join_next().is_none());
-        assert_eq!(set.join_next().await.expect("the set is not empty").expect("the task completes"), 1);
+        assert_eq!(
+            set.join_next().await.expect("the set is not empty").expect("the task completes"),
+            1
+        );
         sleep(ms(5)).await;
-        assert_eq!(set.try_join_next().expect("the set is not empty").expect("the task completes"), 2);
-        assert_eq!(set.try_join_next().expect("the set is not empty").expect("the task completes"), 3);
+        assert_eq!(
+            set.try_join_next().expect("the set is not empty").expect("the task completes"),
+            2
+        );
+        assert_eq!(
+            set.try_join_next().expect("the set is not empty").expect("the task completes"),
+            3
+        );
         assert!(set.try_join_next().is_none());
         assert_eq!(set.len(), 1);
         set.shutdown().await;
         assert!(set.is_empty() && endless_task.is_finished());
         assert_eq!(
             Instant::now() - ms(6),
-            Instant::now().checked_sub(ms(6)).expect(
-                "the clock starts late \
-            enough to subtract"
-            )
+            Instant::now().checked_sub(ms(6)).expect("the clock starts late enough to subtract")
         );
     });
 }

@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use std::future::{pending, ready};
 use tokio::time::error::Elapsed;
 use tokio::time::{
-    Duration, Instant, MissedTickBehavior, interval, interval_at, sleep, sleep_until, timeout, timeout_at,
+    Duration, Instant, MissedTickBehavior, interval, interval_at, sleep, sleep_until, timeout,
+    timeout_at,
 };
 
 #[test]
@@ -50,7 +51,10 @@ fn a_timeout_returns_the_result_or_an_error() {
         assert_eq!(timeout(ms(2), async { 1 }).await, Ok(1));
         let timed_out: Result<(), Elapsed> = timeout(ms(2), pending()).await;
         let timed_out = timed_out.expect_err("the future never completes");
-        assert_eq!((start.elapsed(), timed_out.to_string()), (ms(2), "deadline has elapsed".to_owned()));
+        assert_eq!(
+            (start.elapsed(), timed_out.to_string()),
+            (ms(2), "deadline has elapsed".to_owned())
+        );
         assert_eq!(std::io::Error::from(timed_out).kind(), std::io::ErrorKind::TimedOut);
         assert_eq!(timeout_at(start, ready(3)).await, Ok(3), "a completed future never times out");
         assert_eq!(timeout(Duration::MAX, sleep(ms(1))).await, Ok(()));
@@ -60,8 +64,8 @@ fn a_timeout_returns_the_result_or_an_error() {
     });
 }
 
-/// Returns when each tick was due and when it was received, in ms. The period is 10 ms, and the second tick is received
-/// 25 ms late.
+/// Returns when each tick was due and when it was received, in ms. The period is 10 ms, and the
+/// second tick is received 25 ms late.
 fn collect_ticks(behavior: Option<MissedTickBehavior>) -> Vec<(u128, u128)> {
     let ticks = new_log();
     let shared_ticks = ticks.clone();
@@ -74,7 +78,9 @@ fn collect_ticks(behavior: Option<MissedTickBehavior>) -> Vec<(u128, u128)> {
                 sleep(ms(35)).await;
             }
             let due = interval.tick().await;
-            shared_ticks.borrow_mut().push(((due - start).as_millis(), start.elapsed().as_millis()));
+            shared_ticks
+                .borrow_mut()
+                .push(((due - start).as_millis(), start.elapsed().as_millis()));
         }
     });
     ticks.take()

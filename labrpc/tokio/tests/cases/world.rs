@@ -48,7 +48,8 @@ impl Node for World {
     }
 
     fn sleep_until(&self, at: Duration) -> LocalBoxFuture<'static, ()> {
-        let timer = Rc::new(Timer { fired: Cell::new(at <= self.now.get()), waker: RefCell::default() });
+        let timer =
+            Rc::new(Timer { fired: Cell::new(at <= self.now.get()), waker: RefCell::default() });
         if !timer.fired.get() {
             let number = self.timer_count.get();
             self.timer_count.set(number + 1);
@@ -68,13 +69,17 @@ impl Node for World {
 
     fn choose(&self, count: u32) -> u32 {
         self.branch_counts.borrow_mut().push(count);
-        // Knuth's multiplicative generator: different for each seed, and its high bits are good enough.
+        // Knuth's multiplicative generator: different for each seed, and its high bits are good
+        // enough.
         self.seed.set(self.seed.get().wrapping_mul(2_654_435_761).wrapping_add(12_345));
         (self.seed.get() >> 16) % count
     }
 
     fn refuse(&self, call: Refused, location: &'static Location<'static>) {
-        assert!(location.file().ends_with("tasks.rs"), "{location} is the place of the call in the test");
+        assert!(
+            location.file().ends_with("tasks.rs"),
+            "{location} is the place of the call in the test"
+        );
         self.refused_calls.borrow_mut().push((call, location.line()));
     }
 }
@@ -113,7 +118,8 @@ impl World {
     }
 }
 
-/// Runs `main` and everything it spawns until `main` completes. `seed` determines the node's random numbers.
+/// Runs `main` and everything it spawns until `main` completes. `seed` determines the node's random
+/// numbers.
 pub(crate) fn run_with(seed: u32, main: impl Future<Output = ()> + 'static) -> Rc<World> {
     let world = Rc::new(World { seed: Cell::new(seed), ..World::default() });
     let done = Rc::new(Cell::new(false));

@@ -1,4 +1,5 @@
-//! Checks, in any run, how a server treats the requests that wait at it, and tracks which servers clients avoid.
+//! Checks, in any run, how a server treats the requests that wait at it, and tracks which servers
+//! clients avoid.
 
 use labrpc::schema::{Event, KvKind, KvOutcome, Node, Op, Record, Server, Stamp};
 use raftlab_types::sorted::SortedMap;
@@ -60,8 +61,12 @@ impl Conduct {
         let node = record.at.node;
         match record.event {
             Event::Crash { server_id } => drop(self.queues.remove(&server_id)),
-            Event::Resume { server_id } => self.queues.get_or_default(server_id).resumed_ns = record.t_ns,
-            Event::Unavailable { server_id } => drop(self.unavailable.insert((node, server_id), record.at)),
+            Event::Resume { server_id } => {
+                self.queues.get_or_default(server_id).resumed_ns = record.t_ns
+            }
+            Event::Unavailable { server_id } => {
+                drop(self.unavailable.insert((node, server_id), record.at))
+            }
             Event::Available { server_id } => drop(self.unavailable.remove(&(node, server_id))),
             Event::Executed { op, ref call, .. } if !call.is_get() => {
                 self.executed_at.get_or_insert_with(op, || record.at);
@@ -72,36 +77,45 @@ impl Conduct {
                 self.check_failure(op)?;
             }
             Event::KvslibStop { .. } => {
-                let keys = self.unavailable.iter().map(|(key, _)| *key).filter(|(client, _)| *client == node);
+                let keys = self
+                    .unavailable
+                    .iter()
+                    .map(|(key, _)| *key)
+                    .filter(|(client, _)| *client == node);
                 for key in Vec::from_iter(keys) {
                     self.unavailable.remove(&key);
                 }
             }
             _ => {}
         }
-        record
-            .server()
-            .map_or(Ok(()), |server| self.queues.get_or_default(server).observe(server, record, self.limits))
+        record.server().map_or(Ok(()), |server| {
+            self.queues.get_or_default(server).observe(server, record, self.limits)
+        })
     }
 
     /// Rule K6 finds the same, but only if a later get happens to see the write.
     fn check_failure(&self, op: Op) -> ScenarioResult {
-        let Some((failed, executed)) = self.failed_at.get(&op).zip(self.executed_at.get(&op)) else {
+        let Some((failed, executed)) = self.failed_at.get(&op).zip(self.executed_at.get(&op))
+        else {
             return Ok(());
         };
         let witness = |at: &Stamp, note: &str| Witness { at: *at, note: note.to_owned() };
         Err(unmet(
             DESIGN_SOURCE,
-            format!("The client of {op} was told that it has no effect, but {} executed it.", executed.node),
-            "If any attempt has been proposed, or has been sent without a refusal coming back, the outcome is unknown: `taken` \
-             should be true, at the servers and at the client.",
+            format!(
+                "The client of {op} was told that it has no effect, but {} executed it.",
+                executed.node
+            ),
+            "If any attempt has been proposed, or has been sent without a refusal coming back, the \
+             outcome is unknown: `taken` should be true, at the servers and at the client.",
             vec![witness(failed, "reported as failed"), witness(executed, "executed")],
         ))
     }
 
     /// Returns the oldest client request that has been waiting at a server since before `ns`.
     pub fn waiting_since(&self, server: Server, ns: u64) -> Option<(Op, Witness)> {
-        let oldest = self.queues.get(&server)?.client_requests().find(|request| request.since_ns < ns)?;
+        let oldest =
+            self.queues.get(&server)?.client_requests().find(|request| request.since_ns < ns)?;
         Some((oldest.op, oldest.witness()))
     }
 }
@@ -126,8 +140,11 @@ impl Queue {
             .next()
             .filter(|oldest| now - oldest.since_ns.max(self.resumed_ns) > max_wait)
         {
-            let message =
-                format!("{server} has kept {} waiting for more than {} ms.", oldest.op, max_wait / 1_000_000);
+            let message = format!(
+                "{server} has kept {} waiting for more than {} ms.",
+                oldest.op,
+                max_wait / 1_000_000
+            );
             let expected = format!(
                 "It should refuse a request when `limits.no_quorum` has passed, which is {:?}.",
                 limits.no_quorum
@@ -141,27 +158,38 @@ impl Queue {
                 "{server} keeps {} waiting, in addition to {limit} earlier requests.",
                 excess_request.op
             );
-            let expected = "It should refuse a request at once if `limits.waiting` others are waiting.";
+            let expected =
+                "It should refuse a request at once if `limits.waiting` others are waiting.";
             return fail(message, expected, excess_request);
         }
         match &record.event {
             Event::KvRecv { kind: kind @ (KvKind::Request | KvKind::Forward), op, .. } => {
                 let is_forwarded = *kind == KvKind::Forward;
-                self.waiting.push(WaitingRequest { op: *op, is_forwarded, at: record.at, since_ns: now });
+                self.waiting.push(WaitingRequest {
+                    op: *op,
+                    is_forwarded,
+                    at: record.at,
+                    since_ns: now,
+                });
             }
             Event::KvSend { kind: kind @ (KvKind::Reply | KvKind::ForwardReply), op, .. } => {
                 let is_answered = |request: &WaitingRequest| {
                     request.op == *op && request.is_forwarded == (*kind == KvKind::ForwardReply)
                 };
-                self.waiting.iter().position(is_answered).map(|position| self.waiting.remove(position));
+                self.waiting
+                    .iter()
+                    .position(is_answered)
+                    .map(|position| self.waiting.remove(position));
             }
             Event::KvSend { kind: KvKind::Forward, op, .. }
                 if self.client_requests().all(|request| request.op != *op) =>
             {
                 if let Some(request) = self.waiting.iter().find(|request| request.op == *op) {
-                    let message =
-                        format!("{server} forwarded {op}, which another server had forwarded to it.");
-                    let expected = "It should refuse the request. Otherwise requests can go in circles.";
+                    let message = format!(
+                        "{server} forwarded {op}, which another server had forwarded to it."
+                    );
+                    let expected =
+                        "It should refuse the request. Otherwise requests can go in circles.";
                     return fail(message, expected, request);
                 }
             }
@@ -175,9 +203,11 @@ impl Queue {
                 {
                     let other_count = self.waiting.len() - 1;
                     let message = format!(
-                        "{server} refused {op} at once, although only {other_count} other requests were waiting."
+                        "{server} refused {op} at once, although only {other_count} other requests \
+                         were waiting."
                     );
-                    let expected = "A request should wait for a coordinator, unless `limits.waiting` others are waiting.";
+                    let expected = "A request should wait for a coordinator, unless \
+                                    `limits.waiting` others are waiting.";
                     return fail(message, expected, request);
                 }
             }

@@ -3,7 +3,8 @@
 use labrpc::schema::{Event, Index, Record, Server};
 use raftlab_types::sorted::SortedMap;
 
-/// The snapshots of each server, in order: the last index of each, and whether the server took it itself.
+/// The snapshots of each server, in order: the last index of each, and whether the server took it
+/// itself.
 #[derive(Default)]
 pub struct SnapshotHistory {
     by_server: SortedMap<Server, Vec<(Index, bool)>>,

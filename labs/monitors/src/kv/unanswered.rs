@@ -1,5 +1,5 @@
-//! Tracks pending operations and the servers that are handling them, so that a report can name the server that failed
-//! to respond.
+//! Tracks pending operations and the servers that are handling them, so that a report can name the
+//! server that failed to respond.
 
 use labrpc::schema::{Event, Index, KvKind, Op, Record, Server, Stamp};
 use raftlab_types::sorted::SortedMap;
@@ -19,7 +19,8 @@ struct PendingOp {
     pending_servers: Vec<(Server, Stamp)>,
     /// The log index at which each server executed it.
     executed: SortedMap<Server, Index>,
-    /// The record in which the client received a response, unless it has sent the request again since.
+    /// The record in which the client received a response, unless it has sent the request again
+    /// since.
     response: Option<Stamp>,
 }
 
@@ -33,7 +34,8 @@ impl Unanswered {
             if let Event::KvRecv { op, .. } | Event::KvSend { op, .. } = &record.event
                 && let Some(pending) = self.pending.get_mut(op)
             {
-                pending.response = matches!(record.event, Event::KvRecv { .. }).then_some(record.at);
+                pending.response =
+                    matches!(record.event, Event::KvRecv { .. }).then_some(record.at);
             }
             return;
         };
@@ -43,7 +45,9 @@ impl Unanswered {
             }
             Event::KvSend { kind: KvKind::Reply | KvKind::ForwardReply, op, .. } => {
                 let Some(pending) = self.pending.get_mut(op) else { return };
-                if let Some(index) = pending.pending_servers.iter().position(|(other, _)| *other == server) {
+                if let Some(index) =
+                    pending.pending_servers.iter().position(|(other, _)| *other == server)
+                {
                     pending.pending_servers.remove(index);
                 }
             }
@@ -56,7 +60,8 @@ impl Unanswered {
         }
     }
 
-    /// Describes the failure if all waiting clients have received a response, but neither return it nor retry.
+    /// Describes the failure if all waiting clients have received a response, but neither return it
+    /// nor retry.
     pub fn ignored_response(&self) -> Option<Expectation> {
         let (op, pending) = self
             .pending
@@ -65,14 +70,16 @@ impl Unanswered {
             .filter(|_| self.pending.values().all(|pending| pending.response.is_some()))?;
         Some(unmet(
             "the course's design",
-            format!("The client of {op} has received a response, but has neither returned nor retried."),
+            format!(
+                "The client of {op} has received a response, but has neither returned nor retried."
+            ),
             "It should return as soon as a server reports that the operation was executed.",
             vec![Witness { at: pending.response?, note: "the response".to_owned() }],
         ))
     }
 
-    /// Describes the failure if a server has not responded to an operation. Blames the last server that received the
-    /// operation, because the others are waiting for its reply.
+    /// Describes the failure if a server has not responded to an operation. Blames the last server
+    /// that received the operation, because the others are waiting for its reply.
     pub fn missing_response(&self, within_ms: u64) -> Option<Expectation> {
         let as_unanswered = |(op, pending): &(Op, PendingOp)| {
             Some((*op, *pending.pending_servers.last()?, pending.executed.clone()))
@@ -85,14 +92,17 @@ impl Unanswered {
             String::new()
         };
         let (progress, expected_action) = match executed.get(&server) {
-            Some(index) => (format!("executed {op} as entry {index}"), "responded after executing it"),
+            Some(index) => {
+                (format!("executed {op} as entry {index}"), "responded after executing it")
+            }
             None => (format!("received {op}"), "executed or forwarded it, and responded"),
         };
         Some(unmet(
             "the course's design",
             format!("{server} {progress}, but did not respond within {within_ms} ms.{suffix}"),
             format!(
-                "All servers are running and can reach each other: {server} should have {expected_action}."
+                "All servers are running and can reach each other: {server} should have \
+                 {expected_action}."
             ),
             vec![Witness { at, note: format!("{op}, not answered") }],
         ))

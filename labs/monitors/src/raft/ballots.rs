@@ -1,4 +1,5 @@
-//! Records the replies to each server's latest attempt to be elected, to explain why a cluster has no leader.
+//! Records the replies to each server's latest attempt to be elected, to explain why a cluster has
+//! no leader.
 
 use labrpc::schema::{Event, Kind, Record, RejectReason};
 use raftlab_types::sorted::SortedMap;
@@ -27,7 +28,9 @@ impl Ballots {
             Event::PreVoteConfirm { candidate_server_id, term, .. } => {
                 (candidate_server_id, true, term, None)
             }
-            Event::VoteConfirm { candidate_server_id, term, .. } => (candidate_server_id, false, term, None),
+            Event::VoteConfirm { candidate_server_id, term, .. } => {
+                (candidate_server_id, false, term, None)
+            }
             Event::PreVoteReject { candidate_server_id, term, reason, .. } => {
                 (candidate_server_id, true, term, Some(reason))
             }
@@ -53,10 +56,12 @@ impl Ballots {
 
     /// Describes the latest attempt by one of these servers, as a sentence.
     pub fn describe_latest(&self, candidates: &[Server]) -> Option<String> {
-        let attempts = self.by_candidate.iter().filter(|(candidate, _)| candidates.contains(candidate));
-        let (candidate, ballot) =
-            attempts.max_by_key(|(_, ballot)| (ballot.term, ballot.granted.len(), ballot.replied_ns))?;
-        let granted = (!ballot.granted.is_empty()).then(|| format!("{} granted it", list(&ballot.granted)));
+        let attempts =
+            self.by_candidate.iter().filter(|(candidate, _)| candidates.contains(candidate));
+        let (candidate, ballot) = attempts
+            .max_by_key(|(_, ballot)| (ballot.term, ballot.granted.len(), ballot.replied_ns))?;
+        let granted =
+            (!ballot.granted.is_empty()).then(|| format!("{} granted it", list(&ballot.granted)));
         let refused = ballot.refused.chunk_by(|previous, next| previous.1 == next.1).map(|group| {
             let reason = match group[0].1 {
                 Some(RejectReason::HigherTerm) => "because of a higher term",
@@ -66,7 +71,10 @@ impl Ballots {
                 Some(RejectReason::NotVoter) => "for not being a voter",
                 None => "although no leader was known and the log was up to date",
             };
-            format!("{} refused {reason}", list(&Vec::from_iter(group.iter().map(|(voter, _)| *voter))))
+            format!(
+                "{} refused {reason}",
+                list(&Vec::from_iter(group.iter().map(|(voter, _)| *voter)))
+            )
         });
         let replies: Vec<String> = granted.into_iter().chain(refused).collect();
         let kind = if ballot.is_pre_vote { "pre-vote" } else { "vote" };

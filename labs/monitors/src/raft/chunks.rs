@@ -1,11 +1,12 @@
-//! Detects followers that forget snapshot chunks they have received, which makes the leader resend them forever.
+//! Detects followers that forget snapshot chunks they have received, which makes the leader resend
+//! them forever.
 
 use labrpc::schema::{Event, Kind, Record, Says};
 use raftlab_types::sorted::SortedMap;
 use raftlab_types::{Index, Server};
 
-/// How many times a server's reported byte count must decrease before it is flagged. A restart or a late message can
-/// cause a single decrease.
+/// How many times a server's reported byte count must decrease before it is flagged. A restart or a
+/// late message can cause a single decrease.
 const MIN_REGRESSIONS: u64 = 5;
 
 /// The progress of snapshot transfers to all servers.
@@ -31,11 +32,14 @@ impl Chunks {
     pub fn observe(&mut self, server: Server, record: &Record) {
         match record.event {
             Event::Recv {
-                kind: Kind::InstallRequest, says: Some(Says::Chunk { upto, offset, .. }), ..
+                kind: Kind::InstallRequest,
+                says: Some(Says::Chunk { upto, offset, .. }),
+                ..
             } => {
                 let incoming = self.by_follower.get_or_default(server);
                 if incoming.last_index != upto {
-                    *incoming = IncomingSnapshot { last_index: upto, ..IncomingSnapshot::default() };
+                    *incoming =
+                        IncomingSnapshot { last_index: upto, ..IncomingSnapshot::default() };
                 }
                 incoming.restarts += u64::from(offset == 0 && incoming.received_bytes > 0);
             }
@@ -48,12 +52,14 @@ impl Chunks {
         }
     }
 
-    /// Returns whether the leader repeatedly starts over although this server has reported progress.
+    /// Returns whether the leader repeatedly starts over although this server has reported
+    /// progress.
     pub fn is_restarted_by_leader(&self, server: Server) -> bool {
         self.by_follower.get(&server).is_some_and(|incoming| incoming.restarts >= MIN_REGRESSIONS)
     }
 
-    /// Returns the last index of the snapshot whose chunks this server repeatedly forgets, if there is one.
+    /// Returns the last index of the snapshot whose chunks this server repeatedly forgets, if there
+    /// is one.
     pub fn forgotten_by(&self, server: Server) -> Option<Index> {
         self.by_follower
             .get(&server)

@@ -1,5 +1,6 @@
-//! Checks, in any run, the duties of a server that are not needed for safety, and so are not rules of the judge. A server
-//! that neglects them makes the cluster slow or unavailable, but only with the wrong timing.
+//! Checks, in any run, the duties of a server that are not needed for safety, and so are not rules
+//! of the judge. A server that neglects them makes the cluster slow or unavailable, but only with
+//! the wrong timing.
 
 use labrpc::schema::{Event, Index, Kind, Record, Role, Says, Server, Stamp, State};
 use raftlab_types::sorted::SortedMap;
@@ -45,7 +46,8 @@ struct ServerState {
     allowed_reset: TimedStamp,
     /// When each server last replied to this one while it was the leader.
     replies: SortedMap<Server, TimedStamp>,
-    /// The last `prevLogIndex` that it sent each follower in this role, and how often in a row that has decreased.
+    /// The last `prevLogIndex` that it sent each follower in this role, and how often in a row that
+    /// has decreased.
     probes: SortedMap<Server, (Index, u32)>,
     /// The number of vote and pre-vote requests since its last election timeout.
     vote_requests: u64,
@@ -102,10 +104,18 @@ impl Conduct {
                 server_state.check_probe(server, to, index, now)?
             }
             Event::Recv { .. } => server_state.check_message(server, &record.event, before, now)?,
-            Event::PreVoteConfirm { candidate_server_id: candidate, .. } if state.role == Role::Leader => {
-                let message = format!("{server} is the leader, but granted {candidate} a pre-vote.");
+            Event::PreVoteConfirm { candidate_server_id: candidate, .. }
+                if state.role == Role::Leader =>
+            {
+                let message =
+                    format!("{server} is the leader, but granted {candidate} a pre-vote.");
                 let expected = "It should refuse, because the leader is alive.";
-                return Err(unmet("thesis §9.6", message, expected, vec![now.witness("the pre-vote")]));
+                return Err(unmet(
+                    "thesis §9.6",
+                    message,
+                    expected,
+                    vec![now.witness("the pre-vote")],
+                ));
             }
             Event::PreVoteRequest { .. } => {
                 let timeout = now.t_ns - server_state.allowed_reset.t_ns;
@@ -122,7 +132,8 @@ impl Conduct {
         if timeout == 0 {
             return Ok(());
         }
-        self.equal_timeouts = if timeout == self.last_timeout_ns { self.equal_timeouts + 1 } else { 1 };
+        self.equal_timeouts =
+            if timeout == self.last_timeout_ns { self.equal_timeouts + 1 } else { 1 };
         self.last_timeout_ns = timeout;
         if self.equal_timeouts < MAX_EQUAL_TIMEOUTS {
             return Ok(());
@@ -141,7 +152,13 @@ impl Conduct {
 
 impl ServerState {
     /// Checks that a leader does not search for the end of a follower's log one entry at a time.
-    fn check_probe(&mut self, server: Server, to: Server, index: Index, now: TimedStamp) -> ScenarioResult {
+    fn check_probe(
+        &mut self,
+        server: Server,
+        to: Server,
+        index: Index,
+        now: TimedStamp,
+    ) -> ScenarioResult {
         let (last, steps) = self.probes.get_or_insert_with(to, || (index, 0));
         *steps = if index > *last { 0 } else { *steps + u32::from(index < *last) };
         *last = index;
@@ -151,9 +168,11 @@ impl ServerState {
         Err(unmet(
             "§5.3",
             format!(
-                "{server} has gone back {steps} times in a row to find where the log of {to} matches its own."
+                "{server} has gone back {steps} times in a row to find where the log of {to} \
+                 matches its own."
             ),
-            "It should use the hint in a rejection to skip a whole term, or all that the follower lacks.",
+            "It should use the hint in a rejection to skip a whole term, or all that the follower \
+             lacks.",
             vec![now.witness("the latest attempt")],
         ))
     }
@@ -178,7 +197,8 @@ impl ServerState {
                 self.allowed_reset = now;
                 if state.role != Role::Follower || state.leader_id != Some(from) {
                     let message = format!(
-                        "{server} received {} from {from}, the leader of term {term}, but does not follow {from}.",
+                        "{server} received {} from {from}, the leader of term {term}, but does not \
+                         follow {from}.",
                         kind.phrase()
                     );
                     let expected = "It should become a follower, and remember who the leader is.";
@@ -186,8 +206,9 @@ impl ServerState {
                 }
             }
             Kind::PreVoteRequest if has_vote_changed => {
-                let message =
-                    format!("A pre-vote request from {from} changed the term or the vote of {server}.");
+                let message = format!(
+                    "A pre-vote request from {from} changed the term or the vote of {server}."
+                );
                 let expected = "It should answer a pre-vote request without changing its state.";
                 return fail("thesis §9.6", message, expected);
             }
@@ -196,7 +217,8 @@ impl ServerState {
                     "{from} refused a pre-vote in term {term}, but {server} stays in term {}.",
                     state.term
                 );
-                let expected = "It should adopt the higher term. Otherwise it asks for an old term forever.";
+                let expected =
+                    "It should adopt the higher term. Otherwise it asks for an old term forever.";
                 return fail("§5.1", message, expected);
             }
             Kind::AppendReply | Kind::InstallReply => drop(self.replies.insert(from, now)),
@@ -205,7 +227,9 @@ impl ServerState {
             }
             _ => {}
         }
-        if kind == Kind::VoteRequest && state.voted_for == Some(from) || payload == Some(Says::Successor) {
+        if kind == Kind::VoteRequest && state.voted_for == Some(from)
+            || payload == Some(Says::Successor)
+        {
             self.allowed_reset = now;
         }
         Ok(())
@@ -222,7 +246,10 @@ impl ServerState {
         Err(unmet(
             "§5.2",
             format!("{server} requested pre-votes only {ms} ms after {reason}."),
-            format!("It should have restarted its election timer then, with at least {MIN_TIMEOUT_MS} ms."),
+            format!(
+                "It should have restarted its election timer then, with at least {MIN_TIMEOUT_MS} \
+                 ms."
+            ),
             vec![reset.witness(reason), now.witness("the timeout")],
         ))
     }
@@ -243,8 +270,15 @@ impl ServerState {
         ))
     }
 
-    /// Checks that a server has not waited too long for a quorum or a leader. `role` is its role while it waited.
-    fn check_silence(&self, server: Server, role: Role, now: TimedStamp, voters: usize) -> ScenarioResult {
+    /// Checks that a server has not waited too long for a quorum or a leader. `role` is its role
+    /// while it waited.
+    fn check_silence(
+        &self,
+        server: Server,
+        role: Role,
+        now: TimedStamp,
+        voters: usize,
+    ) -> ScenarioResult {
         if now.ms_since(self.allowed_reset) <= MAX_SILENCE_MS {
             return Ok(());
         }
@@ -252,11 +286,12 @@ impl ServerState {
             return Err(unmet(
                 "§5.2",
                 format!(
-                    "{server} has not heard from a leader for {} ms, but has not started an election.",
+                    "{server} has not heard from a leader for {} ms, but has not started an \
+                     election.",
                     now.ms_since(self.allowed_reset)
                 ),
-                "Its election timer should run whenever it is not the leader. Only a leader's message or a vote that it grants \
-                 should restart the timer.",
+                "Its election timer should run whenever it is not the leader. Only a leader's \
+                 message or a vote that it grants should restart the timer.",
                 vec![
                     self.allowed_reset.witness("the last reason to restart the timer"),
                     now.witness("still waiting"),
@@ -271,7 +306,8 @@ impl ServerState {
         Err(unmet(
             "thesis §6.2",
             format!(
-                "{server} is still the leader, although only {recent_replies} of the other servers have replied in the last 2 s."
+                "{server} is still the leader, although only {recent_replies} of the other servers \
+                 have replied in the last 2 s."
             ),
             "A leader that receives no replies from a quorum should step down.",
             vec![now.witness("still the leader")],

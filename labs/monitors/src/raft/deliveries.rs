@@ -1,7 +1,9 @@
-//! The service that runs on top of Raft in these tests. It stores the delivered commands, and checks that all servers
-//! receive the same commands in the same order and that each one was actually proposed.
+//! The service that runs on top of Raft in these tests. It stores the delivered commands, and
+//! checks that all servers receive the same commands in the same order and that each one was
+//! actually proposed.
 //!
-//! The judge performs the same checks on the trace and normally detects errors first. These checks need no trace.
+//! The judge performs the same checks on the trace and normally detects errors first. These checks
+//! need no trace.
 
 use labrpc::schema::{Index, Server, Term};
 use labrpc::{decode, encode};
@@ -42,7 +44,8 @@ impl Deliveries {
                 show(command),
                 show(known_command)
             );
-            let expected = "A proposal and a delivery should both name the index and the term of the command's own entry.";
+            let expected = "A proposal and a delivery should both name the index and the term of \
+                            the command's own entry.";
             self.first_error.get_or_insert(unmet("Figure 2", message, expected, Vec::new()));
         }
     }
@@ -52,8 +55,8 @@ impl Deliveries {
         self.services.insert(server, Service::default());
     }
 
-    /// Handles a command. Returns a snapshot for Raft after every `snapshot_interval` commands, or never if
-    /// `snapshot_interval` is 0.
+    /// Handles a command. Returns a snapshot for Raft after every `snapshot_interval` commands, or
+    /// never if `snapshot_interval` is 0.
     pub fn deliver_command(
         &mut self,
         server: Server,
@@ -80,11 +83,15 @@ impl Deliveries {
     fn compare(&mut self, server: Server, position: usize, command: &[u8]) {
         let first = self.order.get(position - 1);
         let message = if !self.proposals.contains_key(command) {
-            format!("{server} received the command {}, which no client had proposed.", show(command))
+            format!(
+                "{server} received the command {}, which no client had proposed.",
+                show(command)
+            )
         } else if first.is_some_and(|first| first != command) {
             let first = first.map(|first| show(first)).unwrap_or_default();
             format!(
-                "{server} received {} as command {position}, but another server received {first} at that position.",
+                "{server} received {} as command {position}, but another server received {first} \
+                 at that position.",
                 show(command)
             )
         } else {
@@ -93,9 +100,10 @@ impl Deliveries {
             }
             return;
         };
-        let expected =
-            "All servers should receive the same commands in the same order (State Machine Safety).";
-        self.first_error.get_or_insert(unmet("Figure 3", message, expected, Vec::new()).losing_data());
+        let expected = "All servers should receive the same commands in the same order (State \
+                        Machine Safety).";
+        self.first_error
+            .get_or_insert(unmet("Figure 3", message, expected, Vec::new()).losing_data());
     }
 
     /// Returns an error if a delivery was incorrect.
@@ -125,8 +133,9 @@ impl Deliveries {
 
     /// Returns how many of these servers have received the command.
     pub fn count(&self, command: &[u8], servers: &[Server]) -> usize {
-        let has_delivered =
-            |server: &&Server| self.history(**server).iter().rev().any(|delivered| delivered == command);
+        let has_delivered = |server: &&Server| {
+            self.history(**server).iter().rev().any(|delivered| delivered == command)
+        };
         servers.iter().filter(has_delivered).count()
     }
 

@@ -1,5 +1,5 @@
-//! Records which servers heard from each other and when, to distinguish a silent leader from a follower that ignored
-//! it.
+//! Records which servers heard from each other and when, to distinguish a silent leader from a
+//! follower that ignored it.
 
 use labrpc::schema::{Event, Kind, Record};
 use raftlab_types::sorted::SortedMap;
@@ -8,7 +8,8 @@ use raftlab_types::{Server, Term};
 /// A message that takes longer than this is considered lost. Reliable links are many times faster.
 const MAX_DELAY_NS: u64 = 100_000_000;
 
-/// The messages that leaders have sent and that servers have received. Times are in virtual nanoseconds.
+/// The messages that leaders have sent and that servers have received. Times are in virtual
+/// nanoseconds.
 #[derive(Default)]
 pub struct Heartbeats {
     /// For each pair of servers, the term and time of the last AppendEntries message sent.
@@ -19,12 +20,13 @@ pub struct Heartbeats {
     replies: SortedMap<Server, SortedMap<Server, u64>>,
     /// The last election timeout of each server.
     timeouts: SortedMap<Server, Timeout>,
-    /// For each server, the last peer that granted it a pre-vote despite having a live leader, and that leader.
+    /// For each server, the last peer that granted it a pre-vote despite having a live leader, and
+    /// that leader.
     improper_pre_votes: SortedMap<Server, (Server, Server)>,
 }
 
-/// An election timeout: when it fired, which leader the server had last heard from and when, and when that leader had
-/// last sent it a message.
+/// An election timeout: when it fired, which leader the server had last heard from and when, and
+/// when that leader had last sent it a message.
 struct Timeout {
     fired_ns: u64,
     leader: Server,
@@ -47,8 +49,10 @@ impl Heartbeats {
             Event::CoordFail { .. } => {
                 let Some(&(leader, received_ns)) = self.received.get(&server) else { return };
                 let sent = self.sent.get(&(leader, server)).map_or(0, |(_, sent)| *sent);
-                self.timeouts
-                    .insert(server, Timeout { fired_ns: record.t_ns, leader, received_ns, sent_ns: sent });
+                self.timeouts.insert(
+                    server,
+                    Timeout { fired_ns: record.t_ns, leader, received_ns, sent_ns: sent },
+                );
             }
             Event::PreVoteConfirm { candidate_server_id, .. } => {
                 let leader = record.state.and_then(|state| state.leader_id);
@@ -60,9 +64,13 @@ impl Heartbeats {
         }
     }
 
-    /// Returns the server, if any, that granted the candidate a pre-vote even though `leader` was alive.
+    /// Returns the server, if any, that granted the candidate a pre-vote even though `leader` was
+    /// alive.
     pub fn improper_pre_voter(&self, candidate: Server, leader: Server) -> Option<Server> {
-        self.improper_pre_votes.get(&candidate).filter(|(_, to)| *to == leader).map(|(voter, _)| *voter)
+        self.improper_pre_votes
+            .get(&candidate)
+            .filter(|(_, to)| *to == leader)
+            .map(|(voter, _)| *voter)
     }
 
     /// Returns whether the leader has sent that server an AppendEntries message in this term.
@@ -76,10 +84,16 @@ impl Heartbeats {
         replies.filter(|(_, at)| *at >= since_ns).map(|(from, _)| *from).collect()
     }
 
-    /// Returns how many milliseconds the server had gone without hearing from `leader` at its last election timeout,
-    /// provided that the timeout fired in the last `within_ms`. Returns `None` if the network dropped the leader's
-    /// messages.
-    pub fn silence_ms(&self, server: Server, leader: Server, now_ns: u64, within_ms: u64) -> Option<u64> {
+    /// Returns how many milliseconds the server had gone without hearing from `leader` at its last
+    /// election timeout, provided that the timeout fired in the last `within_ms`. Returns `None` if
+    /// the network dropped the leader's messages.
+    pub fn silence_ms(
+        &self,
+        server: Server,
+        leader: Server,
+        now_ns: u64,
+        within_ms: u64,
+    ) -> Option<u64> {
         let timeout = self.timeouts.get(&server).filter(|timeout| timeout.leader == leader)?;
         let is_lost = timeout.sent_ns > timeout.received_ns + MAX_DELAY_NS;
         (now_ns - timeout.fired_ns <= within_ms * 1_000_000 && !is_lost)

@@ -23,8 +23,8 @@ use std::cell::{Cell, RefCell};
 /// Statistics that a scenario collects during its run.
 #[derive(Default)]
 pub struct Tally {
-    /// For each server, the number of vote and pre-vote requests in its current attempt, and the maximum over all
-    /// attempts.
+    /// For each server, the number of vote and pre-vote requests in its current attempt, and the
+    /// maximum over all attempts.
     pub requests: RefCell<SortedMap<Server, (u64, u64)>>,
     /// The times at which each server's election timer fired, in virtual nanoseconds.
     pub timeouts: RefCell<SortedMap<Server, Vec<u64>>>,
@@ -32,7 +32,8 @@ pub struct Tally {
     pub heartbeats: RefCell<Heartbeats>,
     pub chunks: RefCell<Chunks>,
     pub ballots: RefCell<Ballots>,
-    /// When each server was last sent entries or a snapshot chunk, in virtual nanoseconds, and which of the two.
+    /// When each server was last sent entries or a snapshot chunk, in virtual nanoseconds, and
+    /// which of the two.
     pub last_sent: RefCell<SortedMap<Server, (u64, &'static str)>>,
     /// The number of AppendEntries messages with entries and the number without.
     pub appends: Cell<(u64, u64)>,

@@ -1,12 +1,12 @@
 //! Counts the rejected AppendEntries messages that a leader could have avoided (end of §5.3).
 //!
-//! A rejection counts if, in this term, the leader had never sent the follower the entry that precedes the new ones. In
-//! that case the leader was guessing where the logs match, and the follower's hints should have given it a better
-//! guess. If it had already sent that entry, an earlier message was rejected, lost or delayed, which the leader could
-//! not have known yet.
+//! A rejection counts if, in this term, the leader had never sent the follower the entry that
+//! precedes the new ones. In that case the leader was guessing where the logs match, and the
+//! follower's hints should have given it a better guess. If it had already sent that entry, an
+//! earlier message was rejected, lost or delayed, which the leader could not have known yet.
 //!
-//! A server records AppendEntry in the step that creates the message, and Send when the message is sent. The two kinds
-//! of record appear in the same order.
+//! A server records AppendEntry in the step that creates the message, and Send when the message is
+//! sent. The two kinds of record appear in the same order.
 
 use labrpc::schema::{EntryId, Event, Kind, Record, Says, Stamp};
 use raftlab_types::sorted::SortedMap;
@@ -18,11 +18,13 @@ use std::collections::VecDeque;
 pub struct Rejections {
     /// The link from each leader to each follower.
     links: SortedMap<(Server, Server), Link>,
-    /// For each server, the guess in the AppendEntries message that it is currently handling, if any.
+    /// For each server, the guess in the AppendEntries message that it is currently handling, if
+    /// any.
     current_guess: SortedMap<Server, Option<Index>>,
     /// The guesses that each follower rejected in each term.
     rejected: SortedMap<(Server, Term), Vec<Index>>,
-    /// For each follower, how many of its hints allowed the leader to skip entries, and how many did not.
+    /// For each follower, how many of its hints allowed the leader to skip entries, and how many
+    /// did not.
     hints: SortedMap<Server, (u64, u64)>,
 }
 
@@ -58,8 +60,9 @@ impl Rejections {
             }
             Event::Recv { kind, from, .. } => {
                 let link = self.links.get(&(from, server)).filter(|_| kind == Kind::AppendRequest);
-                let guess =
-                    link.zip(record.cause).and_then(|(link, cause)| link.guesses.get(&cause).copied());
+                let guess = link
+                    .zip(record.cause)
+                    .and_then(|(link, cause)| link.guesses.get(&cause).copied());
                 self.current_guess.insert(server, guess);
             }
             Event::Send { says: Some(Says::Differ { from, .. }), .. } => {
@@ -68,7 +71,9 @@ impl Rejections {
                 *if from < *guess { useful_hints } else { useless_hints } += 1;
             }
             // A rejection caused by a stale term says nothing about the logs.
-            Event::AppendReject { term, .. } if record.state.is_some_and(|state| state.term == term) => {
+            Event::AppendReject { term, .. }
+                if record.state.is_some_and(|state| state.term == term) =>
+            {
                 let guess = self.current_guess.get(&server).copied().flatten();
                 self.rejected.get_or_default((server, term)).extend(guess);
             }
@@ -76,8 +81,8 @@ impl Rejections {
         }
     }
 
-    /// Returns a leader's link for this incarnation and term. Unsent messages from earlier incarnations or terms are
-    /// discarded, because they will never be sent.
+    /// Returns a leader's link for this incarnation and term. Unsent messages from earlier
+    /// incarnations or terms are discarded, because they will never be sent.
     fn link(&mut self, leader: Server, to: Server, epoch: (u32, Term)) -> &mut Link {
         let link = self.links.get_or_default((leader, to));
         if link.epoch < epoch {
@@ -94,10 +99,13 @@ impl Rejections {
 
     /// Returns whether few of this follower's hints allowed the leader to skip entries.
     pub fn gives_useless_hints(&self, follower: Server) -> bool {
-        self.hints.get(&follower).is_none_or(|(useful_hints, useless_hints)| useful_hints < useless_hints)
+        self.hints
+            .get(&follower)
+            .is_none_or(|(useful_hints, useless_hints)| useful_hints < useless_hints)
     }
 
-    /// Returns the number of different guesses in the term in which this follower rejected the most.
+    /// Returns the number of different guesses in the term in which this follower rejected the
+    /// most.
     pub fn positions(&self, follower: Server) -> u64 {
         let terms = self.rejected.iter().filter(|((server, _), _)| *server == follower);
         let worst = terms.map(|(_, guesses)| guesses).max_by_key(|guesses| guesses.len());

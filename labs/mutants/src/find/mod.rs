@@ -23,11 +23,13 @@ const MAX_UNTYPED_CANDIDATES: usize = 3;
 pub struct FileMutants {
     /// The changes, in source order.
     pub mutants: Vec<Mutant>,
-    /// The line numbers of macro calls whose arguments are not expressions. These calls are not mutated.
+    /// The line numbers of macro calls whose arguments are not expressions. These calls are not
+    /// mutated.
     pub not_covered: Vec<usize>,
 }
 
-/// Returns every possible small change to the functions in `text`. `names` contains the types that the file uses.
+/// Returns every possible small change to the functions in `text`. `names` contains the types that
+/// the file uses.
 ///
 /// # Errors
 /// Returns an error if the file is not valid Rust.
@@ -81,7 +83,8 @@ struct Finder<'a> {
     variables: Vec<(String, Option<String>)>,
     /// The positions of statements whose value is not used.
     statements: BTreeSet<usize>,
-    /// The number of enclosing closures and async blocks. Inside them, `return` does not exit the function.
+    /// The number of enclosing closures and async blocks. Inside them, `return` does not exit the
+    /// function.
     closure_depth: usize,
     /// The mutated bodies found so far for this function, used to skip duplicates.
     seen_bodies: BTreeSet<String>,
@@ -95,9 +98,12 @@ impl Finder<'_> {
 
     fn add(&mut self, kind: Kind, range: Range<usize>, replacement: impl Into<String>) {
         let replacement = replacement.into();
-        let body =
-            [&self.text[self.bytes.start..range.start], &replacement, &self.text[range.end..self.bytes.end]]
-                .concat();
+        let body = [
+            &self.text[self.bytes.start..range.start],
+            &replacement,
+            &self.text[range.end..self.bytes.end],
+        ]
+        .concat();
         // Two different edits may have the same result.
         if self.seen_bodies.insert(without_spaces(&body)) {
             let line = self.text[..range.start].matches('\n').count() + 1;
@@ -127,8 +133,12 @@ impl Finder<'_> {
             Pat::Paren(inner) => self.declare(&inner.pat, ty),
             Pat::Guard(guarded) => self.declare(&guarded.pat, ty),
             Pat::Tuple(tuple) => tuple.elems.iter().for_each(|element| self.declare(element, None)),
-            Pat::TupleStruct(tuple) => tuple.elems.iter().for_each(|element| self.declare(element, None)),
-            Pat::Struct(record) => record.fields.iter().for_each(|field| self.declare(&field.pat, None)),
+            Pat::TupleStruct(tuple) => {
+                tuple.elems.iter().for_each(|element| self.declare(element, None))
+            }
+            Pat::Struct(record) => {
+                record.fields.iter().for_each(|field| self.declare(&field.pat, None))
+            }
             _ => {}
         }
     }
@@ -140,7 +150,8 @@ impl Finder<'_> {
         self.variables.truncate(outer_count);
     }
 
-    // ---- Statements ----------------------------------------------------------------------------------
+    // ----
+    // Statements ----------------------------------------------------------------------------------
 
     fn mutate_statement(&mut self, block: &Block, index: usize) {
         let statement = &block.stmts[index];
@@ -162,11 +173,14 @@ impl Finder<'_> {
             let first = statement.span().byte_range();
             let second = next.span().byte_range();
             let separator = &self.text[first.end..second.start];
-            let swapped_text = [&self.text[second.clone()], separator, &self.text[first.clone()]].concat();
+            let swapped_text =
+                [&self.text[second.clone()], separator, &self.text[first.clone()]].concat();
             self.add(Kind::Swapped, first.start..second.end, swapped_text);
         }
-        let is_jump =
-            matches!(statement, Stmt::Expr(Expr::Return(_) | Expr::Break(_) | Expr::Continue(_), _));
+        let is_jump = matches!(
+            statement,
+            Stmt::Expr(Expr::Return(_) | Expr::Break(_) | Expr::Continue(_), _)
+        );
         let is_last = index + 1 == block.stmts.len();
         if self.closure_depth == 0 && !is_jump && !(is_last && self.output.is_empty()) {
             let output = self.output.as_str();
@@ -175,7 +189,9 @@ impl Finder<'_> {
                 "bool" => &["return true;", "return false;"],
                 _ if output.starts_with("Option<") => &["return None;"],
                 _ if output.starts_with("Result<()") => &["return Ok(());"],
-                _ if output.starts_with("Result<bool") => &["return Ok(false);", "return Ok(true);"],
+                _ if output.starts_with("Result<bool") => {
+                    &["return Ok(false);", "return Ok(true);"]
+                }
                 _ if output.starts_with("Result<") => &["return Ok(Default::default());"],
                 _ if output.starts_with("Vec<") => &["return Vec::new();"],
                 _ => &[],
@@ -187,15 +203,18 @@ impl Finder<'_> {
             for value in values.iter().filter(|value| !is_end(value)) {
                 let line = self.text[..offset].rfind('\n').map_or(0, |newline| newline + 1);
                 let indent = &self.text[line..offset];
-                let gap =
-                    if indent.trim().is_empty() && line > 0 { format!("\n{indent}") } else { " ".to_owned() };
+                let gap = if indent.trim().is_empty() && line > 0 {
+                    format!("\n{indent}")
+                } else {
+                    " ".to_owned()
+                };
                 self.add(Kind::Return, offset..offset, format!("{value}{gap}"));
             }
         }
     }
 
-    /// Whether swapping these statements would be a no-op: each assigns to a place that the other does not reference,
-    /// or both only bind variables without side effects.
+    /// Whether swapping these statements would be a no-op: each assigns to a place that the other
+    /// does not reference, or both only bind variables without side effects.
     fn are_independent(&self, statement: &Stmt, next: &Stmt) -> bool {
         let is_pure_binding = |statement: &Stmt| {
             matches!(statement, Stmt::Local(_))
@@ -206,11 +225,13 @@ impl Finder<'_> {
         if is_pure_binding(statement) && is_pure_binding(next) {
             return true;
         }
-        let (Stmt::Expr(Expr::Assign(first), _), Stmt::Expr(Expr::Assign(second), _)) = (statement, next)
+        let (Stmt::Expr(Expr::Assign(first), _), Stmt::Expr(Expr::Assign(second), _)) =
+            (statement, next)
         else {
             return false;
         };
-        let mentions = |statement: &Stmt, target: &Expr| self.source(statement).contains(self.source(target));
+        let mentions =
+            |statement: &Stmt, target: &Expr| self.source(statement).contains(self.source(target));
         !mentions(next, &first.left) && !mentions(statement, &second.left)
     }
 
@@ -223,15 +244,23 @@ impl Finder<'_> {
         }
     }
 
-    // ---- Values --------------------------------------------------------------------------------------
+    // ----
+    // Values --------------------------------------------------------------------------------------
 
-    /// Mutates a value that is passed on: adds or subtracts one, or negates a method call that returns a boolean.
+    /// Mutates a value that is passed on: adds or subtracts one, or negates a method call that
+    /// returns a boolean.
     fn mutate_value(&mut self, value: &Expr) {
         let source = self.source(value).to_owned();
         match value {
-            Expr::Path(_) | Expr::Field(_) | Expr::MethodCall(_) | Expr::Call(_) | Expr::Index(_) => {
-                let is_type =
-                    source.rsplit("::").next().is_some_and(|last| last.starts_with(char::is_uppercase));
+            Expr::Path(_)
+            | Expr::Field(_)
+            | Expr::MethodCall(_)
+            | Expr::Call(_)
+            | Expr::Index(_) => {
+                let is_type = source
+                    .rsplit("::")
+                    .next()
+                    .is_some_and(|last| last.starts_with(char::is_uppercase));
                 if !is_type {
                     self.replace(Kind::OffByOne, value, format!("{source} + 1"));
                     self.replace(Kind::OffByOne, value, format!("{source} - 1"));
@@ -270,7 +299,9 @@ impl Finder<'_> {
         let mut others = Vec::new();
         for (other, other_type) in self.variables.iter().rev() {
             let is_compatible = match (&variable_type, other_type) {
-                (Some(left), Some(right)) => left.trim_start_matches('&') == right.trim_start_matches('&'),
+                (Some(left), Some(right)) => {
+                    left.trim_start_matches('&') == right.trim_start_matches('&')
+                }
                 _ => {
                     untyped_count += 1;
                     untyped_count <= MAX_UNTYPED_CANDIDATES
@@ -293,6 +324,7 @@ impl Finder<'_> {
 /// Whether the statement is only an assertion. A correct program behaves the same without it.
 fn is_assertion(statement: &Stmt) -> bool {
     let Stmt::Macro(invocation) = statement else { return false };
-    let name = invocation.mac.path.segments.last().map(|last| last.ident.to_string()).unwrap_or_default();
+    let name =
+        invocation.mac.path.segments.last().map(|last| last.ident.to_string()).unwrap_or_default();
     name.starts_with("assert") || name.starts_with("debug_assert")
 }

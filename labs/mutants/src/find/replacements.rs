@@ -69,7 +69,8 @@ pub(super) fn has_let(condition: &Expr) -> bool {
 /// Returns the replacements for a comparison: its negation, and variants that shift the boundary.
 pub(super) fn comparison_replacements(expression: &Expr) -> Option<&'static [&'static str]> {
     let Expr::Binary(binary) = expression else { return None };
-    // Indexes, terms and counts are never negative, so changing the boundary at 0 would have no effect.
+    // Indexes, terms and counts are never negative, so changing the boundary at 0 would have no
+    // effect.
     let is_zero = matches!(&*binary.right, Expr::Lit(literal) if matches!(&literal.lit, Lit::Int(number) if number.base10_digits() == "0"));
     Some(match binary.op {
         BinOp::Eq(_) if is_zero => &["!="],

@@ -67,7 +67,8 @@ impl<'ast> Visit<'ast> for Finder<'_> {
         self.visit_expr(&node.expr);
         for (number, arm) in node.arms.iter().enumerate() {
             let neighbors = [number.checked_sub(1), Some(number + 1)];
-            for neighbor in neighbors.into_iter().flatten().filter_map(|index| node.arms.get(index)) {
+            for neighbor in neighbors.into_iter().flatten().filter_map(|index| node.arms.get(index))
+            {
                 let replacement = self.source(&neighbor.body).to_owned();
                 self.replace(Kind::Arm, &arm.body, replacement);
             }
@@ -151,7 +152,11 @@ impl<'ast> Visit<'ast> for Finder<'_> {
                 if let Ok(number) = value.base10_parse::<u64>() {
                     self.replace(Kind::OffByOne, node, format!("{}{}", number + 1, value.suffix()));
                     if let Some(predecessor) = number.checked_sub(1) {
-                        self.replace(Kind::OffByOne, node, format!("{predecessor}{}", value.suffix()));
+                        self.replace(
+                            Kind::OffByOne,
+                            node,
+                            format!("{predecessor}{}", value.suffix()),
+                        );
                     }
                 }
             }
@@ -161,7 +166,8 @@ impl<'ast> Visit<'ast> for Finder<'_> {
 
     fn visit_expr_range(&mut self, node: &'ast syn::ExprRange) {
         if node.end.is_some() {
-            let replacement = if matches!(node.limits, syn::RangeLimits::Closed(_)) { ".." } else { "..=" };
+            let replacement =
+                if matches!(node.limits, syn::RangeLimits::Closed(_)) { ".." } else { "..=" };
             self.replace(Kind::Operator, &node.limits, replacement);
         }
         for end in [&node.start, &node.end].into_iter().flatten() {
@@ -189,8 +195,8 @@ impl<'ast> Visit<'ast> for Finder<'_> {
             let replacement = if pair[0] == name { pair[1] } else { pair[0] };
             self.replace(Kind::Operator, &node.method, replacement);
         }
-        // If the call is a whole statement, removing only the call would leave a statement with no effect. Removing the
-        // whole statement is a separate change.
+        // If the call is a whole statement, removing only the call would leave a statement with no
+        // effect. Removing the whole statement is a separate change.
         let is_statement = self.statements.contains(&node.span().byte_range().start);
         if !NEVER_REMOVED.contains(&name.as_str()) && !is_statement {
             let receiver = self.source(&node.receiver).to_owned();
@@ -220,7 +226,8 @@ impl<'ast> Visit<'ast> for Finder<'_> {
 
     fn visit_expr_field(&mut self, node: &'ast syn::ExprField) {
         if let syn::Member::Named(name) = &node.member {
-            let others: Vec<String> = self.names.similar_fields(&name.to_string()).cloned().collect();
+            let others: Vec<String> =
+                self.names.similar_fields(&name.to_string()).cloned().collect();
             for other in others {
                 self.replace(Kind::Name, name, other);
             }
@@ -269,8 +276,8 @@ impl<'ast> Visit<'ast> for Finder<'_> {
     fn visit_macro(&mut self, node: &'ast syn::Macro) {
         match node.parse_body_with(Punctuated::<Expr, Token![,]>::parse_terminated) {
             Ok(arguments) => {
-                // `Visit` requires the tree and the file to have the same lifetime, but this tree is local to this
-                // function.
+                // `Visit` requires the tree and the file to have the same lifetime, but this tree
+                // is local to this function.
                 let mut nested = Finder {
                     file_mutants: &mut *self.file_mutants,
                     variables: self.variables.clone(),

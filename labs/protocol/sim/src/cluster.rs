@@ -72,7 +72,9 @@ impl Network for SimNetwork {
 
 /// Returns the recorder of the node whose code is running, or else the test's.
 pub(crate) fn current_recorder(sim: &Sim) -> Recorder {
-    labrpc_sim::current_turn().and_then(|(node, _)| sim.recorder(node)).unwrap_or_else(|| sim.controller())
+    labrpc_sim::current_turn()
+        .and_then(|(node, _)| sim.recorder(node))
+        .unwrap_or_else(|| sim.controller())
 }
 
 impl Cluster {
@@ -102,7 +104,8 @@ impl Cluster {
         self.launcher.start(server);
     }
 
-    /// Starts a new client. It must return within a minute of virtual time after the faults have ended.
+    /// Starts a new client. It must return within a minute of virtual time after the faults have
+    /// ended.
     pub fn client(&self, client: impl AsyncFnOnce(Node) + 'static) {
         self.clients.set(self.clients.get() + 1);
         let node = self.launcher.node(schema::Node::Client(self.clients.get()));
@@ -114,7 +117,8 @@ impl Cluster {
         self.adversary.spawn(id, "to run its operations", Box::pin(task));
     }
 
-    /// Returns a history for the clients' operations. The run fails unless it is linearizable with respect to `model`.
+    /// Returns a history for the clients' operations. The run fails unless it is linearizable with
+    /// respect to `model`.
     pub fn history<M: Model>(&self, model: M) -> History<M> {
         let sim = self.sim.clone();
         let history = History::new(model, Rc::new(move || current_recorder(&sim)));
@@ -123,8 +127,9 @@ impl Cluster {
         history
     }
 
-    /// Lets the adversary attack for three to six seconds, and then ends its faults. The seed chooses among crashes,
-    /// pauses, partitions, and lost, late and repeated messages, often right after one of the protocol's events.
+    /// Lets the adversary attack for three to six seconds, and then ends its faults. The seed
+    /// chooses among crashes, pauses, partitions, and lost, late and repeated messages, often right
+    /// after one of the protocol's events.
     pub async fn attack(&self) {
         self.adversary.wait_ms(WARM_UP_MS).await;
         self.sim.sleep(Duration::from_millis(self.adversary.attack())).await;

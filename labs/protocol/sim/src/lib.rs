@@ -1,10 +1,13 @@
-//! Tests any protocol in the simulation. A [`Test`] tells a story with a [`Cluster`], and [`Rule`]s judge its [`Trace`]. A
-//! [`History`] checks that clients' operations are linearizable with respect to a [`Model`].
+//! Tests any protocol in the simulation. A [`Test`] tells a story with a [`Cluster`], and [`Rule`]s
+//! judge its [`Trace`]. A [`History`] checks that clients' operations are linearizable with respect
+//! to a [`Model`].
 //!
-//! The test program is the same as for the labs, so seeds, `cargo labs` and the grader work unchanged.
+//! The test program is the same as for the labs, so seeds, `cargo labs` and the grader work
+//! unchanged.
 //!
-//! Rules read the whole trace after the run, which is then cut off at the first violation. Rejected: judging each record
-//! as it arrives, which is faster, but would turn every rule into a state machine.
+//! Rules read the whole trace after the run, which is then cut off at the first violation.
+//! Rejected: judging each record as it arrives, which is faster, but would turn every rule into a
+//! state machine.
 
 mod cluster;
 mod linearizability;

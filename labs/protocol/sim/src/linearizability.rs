@@ -1,5 +1,6 @@
-//! Checks a history against any sequential model, with Lowe's just-in-time linearization ("Testing for
-//! linearizability", 2017). It fails at the first response that no order explains, which is the one to report.
+//! Checks a history against any sequential model, with Lowe's just-in-time linearization ("Testing
+//! for linearizability", 2017). It fails at the first response that no order explains, which is the
+//! one to report.
 //!
 //! The judge's own checker is much faster, but relies on what gets and puts do.
 
@@ -11,7 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::rc::Rc;
 
-/// A history that needs more steps is undecided. A time limit would make the verdict depend on the machine.
+/// A history that needs more steps is undecided. A time limit would make the verdict depend on the
+/// machine.
 const MAX_STEPS: usize = 1_000_000;
 /// The number of earlier responses and of possible results that a report shows.
 const MAX_SHOWN: usize = 3;
@@ -46,7 +48,8 @@ struct Operation<M: Model> {
 
 struct Log<M: Model> {
     operations: Vec<Operation<M>>,
-    /// The responses in order: the operation, the number of operations invoked so far, and the record.
+    /// The responses in order: the operation, the number of operations invoked so far, and the
+    /// record.
     responses: Vec<(usize, usize, Stamp)>,
 }
 
@@ -74,8 +77,9 @@ impl<M: Model> History<M> {
         operation: impl Future<Output = Outcome<M::Output>>,
     ) -> Outcome<M::Output> {
         let recorder = (self.recorder)();
-        let log =
-            |name| recorder.record(Event::Logged { name, fields: Fields::new(), span: None }, None, None);
+        let log = |name| {
+            recorder.record(Event::Logged { name, fields: Fields::new(), span: None }, None, None)
+        };
         let index = self.log.borrow().operations.len();
         let text = format!("{call:?}");
         let invoked = log(format!("invokes {text}"));
@@ -99,15 +103,19 @@ impl<M: Model> History<M> {
     /// Returns the number of results that the model explains.
     pub(crate) fn judge(&self) -> Result<usize, Violation> {
         let Log { operations, responses } = &*self.log.borrow();
-        let mut configurations: BTreeSet<Configuration<M>> = [(self.initial.clone(), BTreeMap::new())].into();
+        let mut configurations: BTreeSet<Configuration<M>> =
+            [(self.initial.clone(), BTreeMap::new())].into();
         let mut pending = BTreeSet::new();
         let mut invoked = 0;
         let mut steps = 0;
         let mut linearized = Vec::new();
         for &(index, count, at) in responses {
-            pending.extend((invoked..count).filter(|index| operations[*index].outcome != Outcome::Failed));
+            pending.extend(
+                (invoked..count).filter(|index| operations[*index].outcome != Outcome::Failed),
+            );
             invoked = count;
-            let Operation { call, outcome: Outcome::Done(output), invoked_at } = &operations[index] else {
+            let Operation { call, outcome: Outcome::Done(output), invoked_at } = &operations[index]
+            else {
                 continue;
             };
             let mut seen = configurations.clone();
@@ -123,23 +131,29 @@ impl<M: Model> History<M> {
                     let mut after = (state.clone(), results.clone());
                     after.1.insert(next, after.0.apply(&operations[next].call));
                     // An operation without a response matters only if it changes the state.
-                    let is_relevant = after.0 != state || operations[next].outcome != Outcome::Unknown;
+                    let is_relevant =
+                        after.0 != state || operations[next].outcome != Outcome::Unknown;
                     queue.extend((is_relevant && seen.insert(after.clone())).then_some(after));
                     steps += 1;
                 }
                 if steps > MAX_STEPS {
-                    let advice = "Use fewer clients, or retry operations until their outcome is known.";
+                    let advice =
+                        "Use fewer clients, or retry operations until their outcome is known.";
                     return Err(Violation::undecided(format!(
                         "the search gave up after {MAX_STEPS} steps. {advice}"
                     )));
                 }
             }
             if configurations.is_empty() {
-                let mut results: Vec<String> =
-                    possible_results.iter().take(MAX_SHOWN).map(|result| format!("{result:?}")).collect();
+                let mut results: Vec<String> = possible_results
+                    .iter()
+                    .take(MAX_SHOWN)
+                    .map(|result| format!("{result:?}"))
+                    .collect();
                 results.extend((possible_results.len() > MAX_SHOWN).then(|| "…".to_owned()));
                 let violation = Violation::new(format!(
-                    "{}'s {call:?} returned {output:?}, but in every valid order of the operations it returns {}.",
+                    "{}'s {call:?} returned {output:?}, but in every valid order of the operations \
+                     it returns {}.",
                     at.node,
                     results.join(" or ")
                 ));
@@ -147,10 +161,15 @@ impl<M: Model> History<M> {
                     .iter()
                     .filter(|other| **other != index)
                     .map(|other| operations[*other].invoked_at);
-                let context =
-                    linearized.into_iter().rev().take(MAX_SHOWN).chain(concurrent.rev().take(MAX_SHOWN));
+                let context = linearized
+                    .into_iter()
+                    .rev()
+                    .take(MAX_SHOWN)
+                    .chain(concurrent.rev().take(MAX_SHOWN));
                 let violation = context.fold(violation, |violation, at| violation.shown_at(at, ""));
-                return Err(violation.shown_at(*invoked_at, "").shown_at(at, "no order explains this"));
+                return Err(violation
+                    .shown_at(*invoked_at, "")
+                    .shown_at(at, "no order explains this"));
             }
             pending.remove(&index);
             linearized.push(at);

@@ -37,7 +37,11 @@ impl Pattern {
     }
 
     /// Returns the matching events, each with the values of its `key` fields.
-    fn select<'a>(&self, trace: &'a Trace<'_>, key: &[&str]) -> Result<Vec<(Key, &'a Event)>, Violation> {
+    fn select<'a>(
+        &self,
+        trace: &'a Trace<'_>,
+        key: &[&str],
+    ) -> Result<Vec<(Key, &'a Event)>, Violation> {
         let mut selected = Vec::new();
         for event in trace.events.iter().filter(|event| event.name == self.name) {
             let mut matches = true;
@@ -97,15 +101,18 @@ impl Rule {
         RuleBuilder { name, description, key: &[] }
     }
 
-    /// Returns the number of cases that the rule checked, or the first violation together with related events.
+    /// Returns the number of cases that the rule checked, or the first violation together with
+    /// related events.
     pub(crate) fn judge(&self, trace: &Trace<'_>) -> Result<usize, Violation> {
         (self.check)(trace).map_err(|mut violation| {
-            let is_witness = |event: &Event| violation.witnesses.iter().any(|witness| witness.at == event.at);
+            let is_witness =
+                |event: &Event| violation.witnesses.iter().any(|witness| witness.at == event.at);
             let Some(last) = trace.events.iter().rposition(is_witness) else { return violation };
             let fields = without_node(self.key);
             let key = trace.events[last].key(&fields).ok().filter(|key| !key.is_empty());
-            let is_related =
-                |event: &&Event| key.is_some() && event.key(&fields).ok() == key && !is_witness(event);
+            let is_related = |event: &&Event| {
+                key.is_some() && event.key(&fields).ok() == key && !is_witness(event)
+            };
             let related: Vec<&Event> =
                 trace.events[..last].iter().rev().filter(is_related).take(MAX_RELATED).collect();
             for event in related {
@@ -121,13 +128,15 @@ fn without_node<'a>(key: &[&'a str]) -> Vec<&'a str> {
 }
 
 impl RuleBuilder {
-    /// Applies the rule separately to events that agree in these fields. The field `node` is the recording node.
+    /// Applies the rule separately to events that agree in these fields. The field `node` is the
+    /// recording node.
     #[must_use]
     pub fn per(self, key: &'static [&'static str]) -> RuleBuilder {
         RuleBuilder { key, ..self }
     }
 
-    /// `later` occurs only after `earlier`, in happened-before order: the node must be able to know of it.
+    /// `later` occurs only after `earlier`, in happened-before order: the node must be able to know
+    /// of it.
     pub fn only_after(self, later: impl Into<Pattern>, earlier: impl Into<Pattern>) -> Rule {
         let later = later.into();
         let earlier = earlier.into();
@@ -135,7 +144,12 @@ impl RuleBuilder {
             let events = later.select(trace, self.key)?;
             let causes = earlier.group(trace, self.key)?;
             for (key, event) in &events {
-                if !causes.get(key).into_iter().flatten().any(|cause| trace.happened_before(cause, event)) {
+                if !causes
+                    .get(key)
+                    .into_iter()
+                    .flatten()
+                    .any(|cause| trace.happened_before(cause, event))
+                {
                     let description = self.describe(event, &later);
                     let message = match self.key.contains(&"node") {
                         true => format!("{description} before it had recorded {earlier}."),
@@ -155,10 +169,15 @@ impl RuleBuilder {
             let mut seen = BTreeMap::new();
             for (key, event) in pattern.select(trace, self.key)? {
                 if let Some(first) = seen.insert(key, event) {
-                    let subject =
-                        if first.node == event.node { "it".to_owned() } else { first.node.to_string() };
-                    let message =
-                        format!("{}, although {subject} had done so before.", self.describe(event, &pattern));
+                    let subject = if first.node == event.node {
+                        "it".to_owned()
+                    } else {
+                        first.node.to_string()
+                    };
+                    let message = format!(
+                        "{}, although {subject} had done so before.",
+                        self.describe(event, &pattern)
+                    );
                     return Err(Violation::new(message)
                         .shown_by(first, "the first time")
                         .shown_by(event, "again"));
@@ -177,16 +196,24 @@ impl RuleBuilder {
             let others = second.group(trace, self.key)?;
             for (key, event) in &events {
                 if let Some(conflict) = others.get(key).and_then(|others| others.first()) {
-                    let message =
-                        format!("{}, but {} recorded {second}.", self.describe(event, &first), conflict.node);
+                    let message = format!(
+                        "{}, but {} recorded {second}.",
+                        self.describe(event, &first),
+                        conflict.node
+                    );
                     return Err(Violation::new(message)
                         .shown_by(event, "one outcome")
                         .shown_by(conflict, "the other"));
                 }
             }
-            // A misspelled name must not look like a rule that holds. Without a key, only one of the two can occur.
+            // A misspelled name must not look like a rule that holds. Without a key, only one of
+            // the two can occur.
             let counts = [events.len(), others.len()];
-            Ok(if self.key.is_empty() { counts[0].max(counts[1]) } else { counts[0].min(counts[1]) })
+            Ok(if self.key.is_empty() {
+                counts[0].max(counts[1])
+            } else {
+                counts[0].min(counts[1])
+            })
         })
     }
 
@@ -196,7 +223,11 @@ impl RuleBuilder {
     }
 
     /// Like [`eventually`](Self::eventually), but every server must record `result`.
-    pub fn eventually_everywhere(self, trigger: impl Into<Pattern>, result: impl Into<Pattern>) -> Rule {
+    pub fn eventually_everywhere(
+        self,
+        trigger: impl Into<Pattern>,
+        result: impl Into<Pattern>,
+    ) -> Rule {
         self.liveness(trigger.into(), result.into(), true)
     }
 
@@ -207,17 +238,21 @@ impl RuleBuilder {
             for (key, event) in events.iter().filter(|_| trace.is_complete) {
                 let nodes: Vec<Node> =
                     results.get(key).into_iter().flatten().map(|result| result.node).collect();
-                let subject = match trace.servers.iter().find(|server| !nodes.contains(&(**server).into())) {
-                    Some(server) if is_everywhere => format!("{server} never"),
-                    _ if !nodes.is_empty() => continue,
-                    _ if self.key.contains(&"node") => "never".to_owned(),
-                    _ => "no node".to_owned(),
-                };
+                let subject =
+                    match trace.servers.iter().find(|server| !nodes.contains(&(**server).into())) {
+                        Some(server) if is_everywhere => format!("{server} never"),
+                        _ if !nodes.is_empty() => continue,
+                        _ if self.key.contains(&"node") => "never".to_owned(),
+                        _ => "no node".to_owned(),
+                    };
                 let description = self.describe(event, &trigger);
                 let message = format!(
-                    "{description}, but {subject} recorded {result}, even after the faults had ended."
+                    "{description}, but {subject} recorded {result}, even after the faults had \
+                     ended."
                 );
-                return Err(Violation::new(message).shown_by(event, format!("{result} should follow")));
+                return Err(
+                    Violation::new(message).shown_by(event, format!("{result} should follow"))
+                );
             }
             Ok(if trace.is_complete { events.len() } else { 0 })
         })
@@ -246,7 +281,8 @@ impl RuleBuilder {
         let mut key = event.fields.clone();
         let fields = without_node(self.key);
         key.retain(|field, _| fields.contains(&field.as_str()));
-        let key = if key.is_empty() { String::new() } else { format!(" for {}", format_fields(&key)) };
+        let key =
+            if key.is_empty() { String::new() } else { format!(" for {}", format_fields(&key)) };
         format!("{} recorded {pattern}{key}", event.node)
     }
 }

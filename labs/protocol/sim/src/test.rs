@@ -31,7 +31,8 @@ pub struct Test {
 }
 
 impl Test {
-    /// Creates a test with three servers. Its name is the part, a number and a topic, such as `broadcast_01_faults`.
+    /// Creates a test with three servers. Its name is the part, a number and a topic, such as
+    /// `broadcast_01_faults`.
     pub fn new<F>(name: &'static str, description: &'static str, body: fn(Cluster) -> F) -> Test
     where
         F: Future<Output = ()> + 'static,
@@ -52,17 +53,20 @@ impl Test {
         Test { points, ..self }
     }
 
-    /// Names the rules that may have nothing to check in this test. Any other rule that checks nothing fails it.
+    /// Names the rules that may have nothing to check in this test. Any other rule that checks
+    /// nothing fails it.
     #[must_use]
     pub fn not_exercising(self, optional: &'static [&'static str]) -> Test {
         Test { optional, ..self }
     }
 
     fn scenario(&self, rules: &[Rule]) -> Scenario {
-        let is_number =
-            |index: &usize| self.name[index + 1..].starts_with(|character: char| character.is_ascii_digit());
+        let is_number = |index: &usize| {
+            self.name[index + 1..].starts_with(|character: char| character.is_ascii_digit())
+        };
         let end = self.name.match_indices('_').map(|(index, _)| index).find(is_number);
-        let required = rules.iter().map(|rule| rule.info.id).filter(|id| !self.optional.contains(id));
+        let required =
+            rules.iter().map(|rule| rule.info.id).filter(|id| !self.optional.contains(id));
         Scenario {
             name: self.name,
             part: &self.name[..end.unwrap_or(self.name.len())],
@@ -84,14 +88,16 @@ struct Suite {
 
 static SUITE: OnceLock<Suite> = OnceLock::new();
 
-/// The `main` of a test target with `harness = false`. `start` starts a server, at first and after each crash.
+/// The `main` of a test target with `harness = false`. `start` starts a server, at first and after
+/// each crash.
 pub fn main(start: fn(Node), rules: Vec<Rule>, tests: Vec<Test>) -> ExitCode {
     let mut names: Vec<&str> =
         tracecheck::rules().iter().chain([&LINEARIZABILITY]).map(|rule| rule.id).collect();
     for name in rules.iter().map(|rule| rule.info.id).chain(tests.iter().map(|test| test.name)) {
         if names.contains(&name) {
             eprintln!(
-                "error: the name `{name}` is already in use. Give each rule and each test a name of its own"
+                "error: the name `{name}` is already in use. Give each rule and each test a name \
+                 of its own"
             );
             return ExitCode::from(2);
         }
@@ -118,13 +124,15 @@ fn run(seed: u64) -> Run {
         (test.story)(cluster.clone()).await;
         cluster.settle().await
     };
-    let setting = Setting { header, link: Link::reliable(), options: Options::default(), without: &[] };
+    let setting =
+        Setting { header, link: Link::reliable(), options: Options::default(), without: &[] };
     let recorder = move || world.borrow().as_ref().map(current_recorder);
     let mut run = protocol::record_with(recorder, || scenario::judged(setting, |_| {}, body));
     // The only expectation is that clients return, and by then the servers have had their time.
     let is_complete = matches!(run.ending, Ending::Completed | Ending::Expectation(_));
     let trace = Trace::new(&run.records, &run.header.servers, is_complete);
-    let mut results: Vec<_> = suite.rules.iter().map(|rule| (&rule.info, rule.judge(&trace))).collect();
+    let mut results: Vec<_> =
+        suite.rules.iter().map(|rule| (&rule.info, rule.judge(&trace))).collect();
     results.extend(histories.borrow().iter().map(|judge| {
         let no_result_error =
             || Violation::undecided("no operation in the history returned a result.".to_owned());
@@ -149,9 +157,12 @@ fn verdict(run: &Run, rule: &'static RuleInfo, result: Result<usize, Violation>)
             Verdict::Unknown(tracecheck::escape_control(&message))
         }
         Err(Violation { message, mut witnesses, .. }) => {
+            witnesses.sort_by_cached_key(|witness| {
+                run.records.iter().position(|record| record.at == witness.at)
+            });
             witnesses
-                .sort_by_cached_key(|witness| run.records.iter().position(|record| record.at == witness.at));
-            witnesses.iter_mut().for_each(|witness| witness.note = tracecheck::escape_control(&witness.note));
+                .iter_mut()
+                .for_each(|witness| witness.note = tracecheck::escape_control(&witness.note));
             let sentence = tracecheck::escape_control(&message);
             Verdict::Fail(tracecheck::Violation {
                 rule,
@@ -172,15 +183,20 @@ fn stop_at_first_violation(run: &mut Run) {
             .witnesses
             .last()
             .and_then(|last| run.records.iter().position(|record| record.at == last.at));
-        let rule = SUITE.get().and_then(|suite| suite.rules.iter().find(|rule| rule.info == *violation.rule));
+        let rule = SUITE
+            .get()
+            .and_then(|suite| suite.rules.iter().find(|rule| rule.info == *violation.rule));
         let is_shown = |last: &usize| {
             let trace = Trace::new(&run.records[..=*last], &run.header.servers, false);
             rule.is_none_or(|rule| rule.judge(&trace).is_err())
         };
         last.filter(is_shown).map_or(run.records.len(), |last| last + 1)
     };
-    let first =
-        run.verdicts.failed().map(|violation| (end(violation), violation)).min_by_key(|(end, _)| *end);
+    let first = run
+        .verdicts
+        .failed()
+        .map(|violation| (end(violation), violation))
+        .min_by_key(|(end, _)| *end);
     let Some((end, violation)) = first else { return };
     run.ending = Ending::Violation(violation.clone());
     run.records.truncate(end);

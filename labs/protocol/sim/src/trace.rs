@@ -49,29 +49,37 @@ pub struct Trace<'a> {
     pub servers: &'a [Server],
     /// The `tracing` events, in the order in which they were recorded.
     pub events: Vec<Event>,
-    /// Whether the run got to its end: the faults have ended, and the nodes have had time to finish their work.
+    /// Whether the run got to its end: the faults have ended, and the nodes have had time to finish
+    /// their work.
     pub is_complete: bool,
     order: Order,
 }
 
 impl<'a> Trace<'a> {
-    pub(crate) fn new(records: &'a [Record], servers: &'a [Server], is_complete: bool) -> Trace<'a> {
+    pub(crate) fn new(
+        records: &'a [Record],
+        servers: &'a [Server],
+        is_complete: bool,
+    ) -> Trace<'a> {
         let mut order = Order::new();
         let mut events = Vec::new();
         let mut spans: BTreeMap<Stamp, Fields> = BTreeMap::new();
         for Record { at, cause, event, .. } in records {
             order.admit(*at, *cause);
-            let fields_of =
-                |span: &Option<Stamp>| span.and_then(|span| spans.get(&span)).cloned().unwrap_or_default();
+            let fields_of = |span: &Option<Stamp>| {
+                span.and_then(|span| spans.get(&span)).cloned().unwrap_or_default()
+            };
             match event {
                 schema::Event::SpanStart { fields, parent, .. } => {
                     let fields = fields_of(parent).into_iter().chain(fields.clone()).collect();
                     spans.insert(*at, fields);
                 }
                 schema::Event::Logged { name, fields, span } => {
-                    // `#[instrument]` would otherwise let an argument called `node` hide the recording node.
+                    // `#[instrument]` would otherwise let an argument called `node` hide the
+                    // recording node.
                     let node = [("node".to_owned(), at.node.to_string().into())];
-                    let fields = fields_of(span).into_iter().chain(node).chain(fields.clone()).collect();
+                    let fields =
+                        fields_of(span).into_iter().chain(node).chain(fields.clone()).collect();
                     events.push(Event { name: name.clone(), node: at.node, fields, at: *at });
                 }
                 _ => {}
@@ -85,7 +93,8 @@ impl<'a> Trace<'a> {
         self.events.iter().filter(move |event| event.name == name)
     }
 
-    /// Whether `earlier` came first on the same node, or a chain of messages leads from it to `later`.
+    /// Whether `earlier` came first on the same node, or a chain of messages leads from it to
+    /// `later`.
     pub fn happened_before(&self, earlier: &Event, later: &Event) -> bool {
         self.order.happens_before(earlier.at, later.at)
     }

@@ -1,6 +1,8 @@
-//! Splits the outcome of a step into facts that a question can ask for, such as the value of a field.
+//! Splits the outcome of a step into facts that a question can ask for, such as the value of a
+//! field.
 //!
-//! A fact has exactly one value, so choices that give different values for the same facts exclude each other.
+//! A fact has exactly one value, so choices that give different values for the same facts exclude
+//! each other.
 
 use super::value::Value;
 use std::collections::BTreeMap;
@@ -9,7 +11,8 @@ use std::collections::BTreeMap;
 const MAX_VALUE_LENGTH: usize = 48;
 /// The servers that a step can send messages to.
 const SERVERS: [&str; 4] = ["s1", "s2", "s3", "s4"];
-/// The fields whose values follow from Figure 2, and are therefore the same in all correct programs.
+/// The fields whose values follow from Figure 2, and are therefore the same in all correct
+/// programs.
 const RAFT_FIELDS: [&str; 9] =
     ["term", "vote", "role", "leader", "commit", "applied", "log", "membership", "snap"];
 
@@ -59,11 +62,16 @@ fn add_field(facts: &mut Facts, path: &str, value: &Value, depends_on_design: bo
         if let Some(base) = value.field("base") {
             add(facts, format!("base of `{path}`"), base.to_string(), path, depends_on_design);
         }
-    } else if value.name() != "Membership" && value.items().first().is_some_and(|(key, _)| key.is_some()) {
+    } else if value.name() != "Membership"
+        && value.items().first().is_some_and(|(key, _)| key.is_some())
+    {
         for (key, inner) in value.items() {
             let key = key.as_deref().unwrap_or_default();
-            let path =
-                if value.name().is_empty() { format!("{path}[{key}]") } else { format!("{path}.{key}") };
+            let path = if value.name().is_empty() {
+                format!("{path}[{key}]")
+            } else {
+                format!("{path}.{key}")
+            };
             add_field(facts, &path, inner, depends_on_design);
         }
     } else {
@@ -80,14 +88,26 @@ fn add_messages(facts: &mut Facts, effects: &[&Value]) {
         add(facts, format!("requests sent to {server}"), names, server, true);
         let Some(last) = requests.last() else { continue };
         let qualifier = if requests.len() > 1 { "last " } else { "" };
-        add_message(facts, last, &format!("the {qualifier}{} to {server}", last.name()), server, true);
+        add_message(
+            facts,
+            last,
+            &format!("the {qualifier}{} to {server}", last.name()),
+            server,
+            true,
+        );
     }
     if let Some(reply) = effects_named(effects, "Reply").find_map(|reply| reply.field("rep")) {
         add_message(facts, reply, "the reply", "reply", false);
     }
 }
 
-fn add_message(facts: &mut Facts, message: &Value, name: &str, group: &str, depends_on_design: bool) {
+fn add_message(
+    facts: &mut Facts,
+    message: &Value,
+    name: &str,
+    group: &str,
+    depends_on_design: bool,
+) {
     for (field, value) in message.first().map_or(&[][..], Value::items) {
         let label = format!("`{}` in {name}", field.as_deref().unwrap_or_default());
         add(facts, label, value.to_string(), group, depends_on_design);
@@ -103,10 +123,12 @@ fn add_other_effects(facts: &mut Facts, effects: &[&Value]) {
         timers.dedup();
         add(facts, label.to_owned(), format_list(timers), label, true);
     }
-    let applied = format_list(effects_named(effects, "Apply").filter_map(|apply| apply.field("index")));
+    let applied =
+        format_list(effects_named(effects, "Apply").filter_map(|apply| apply.field("index")));
     add(facts, "indexes of the commands applied".to_owned(), applied, "applied", false);
-    let restored =
-        format_list(effects_named(effects, "Restore").filter_map(|restore| restore.first()?.field("index")));
+    let restored = format_list(
+        effects_named(effects, "Restore").filter_map(|restore| restore.first()?.field("index")),
+    );
     add(facts, "index of the snapshot delivered".to_owned(), restored, "applied", false);
     let answers = effects_named(effects, "Answer").chain(effects_named(effects, "Settled"));
     let results = format_list(answers.filter_map(|answer| answer.field("result")));

@@ -1,10 +1,12 @@
 //! Questions about a single step of a student's Raft core.
 //!
-//! A core is a pure state machine, so its state and its input determine what it does. A question shows both in full, and
-//! asks for [facts] about the outcome. Wrong values come from other versions of the code.
+//! A core is a pure state machine, so its state and its input determine what it does. A question
+//! shows both in full, and asks for [facts] about the outcome. Wrong values come from other
+//! versions of the code.
 //!
-//! Decision: the choices are all four combinations of two values for each of two facts. Rejected: one choice for each
-//! version, because the correct choice is then the one that has the most in common with the others.
+//! Decision: the choices are all four combinations of two values for each of two facts. Rejected:
+//! one choice for each version, because the correct choice is then the one that has the most in
+//! common with the others.
 
 pub mod facts;
 mod program;
@@ -13,7 +15,9 @@ pub mod value;
 
 pub use program::{Origin, Version};
 
-use crate::question::{Choice, Question, change_location, describe_change, line_choices, lines_around};
+use crate::question::{
+    Choice, Question, change_location, describe_change, line_choices, lines_around,
+};
 use facts::Facts;
 use fastrand::Rng;
 use labs::error::CliError;
@@ -25,7 +29,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use table::Table;
 
-/// The number of questions in a row that may turn out differently in a replay before the quiz gives up.
+/// The number of questions in a row that may turn out differently in a replay before the quiz gives
+/// up.
 const MAX_FAILED_REPLAYS: usize = 3;
 /// The number of lines to choose from.
 const LINE_CHOICES: usize = 5;
@@ -33,7 +38,8 @@ const LINE_CHOICES: usize = 5;
 /// A kind of question.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
-    /// The outcome of a step, where the code differs from the reference solution or correct programs can differ.
+    /// The outcome of a step, where the code differs from the reference solution or correct
+    /// programs can differ.
     OwnCode,
     /// The statement that a fact depends on.
     Line,
@@ -79,8 +85,8 @@ pub struct StepQuiz {
 }
 
 impl StepQuiz {
-    /// Builds and runs the code for this part. `reference` is the root of a workspace with the reference solution;
-    /// questions prefer steps in which it would behave differently.
+    /// Builds and runs the code for this part. `reference` is the root of a workspace with the
+    /// reference solution; questions prefer steps in which it would behave differently.
     ///
     /// # Errors
     /// Returns an error if the code does not compile, or panics.
@@ -119,21 +125,25 @@ impl StepQuiz {
     /// Creates question `number`, counting from 1. Returns `None` if there are no more questions.
     ///
     /// # Errors
-    /// Returns an error if the program cannot be started, or the code behaves differently each time it runs.
+    /// Returns an error if the program cannot be started, or the code behaves differently each time
+    /// it runs.
     pub fn question(&mut self, number: usize) -> Result<Option<Question>, CliError> {
         let mut failed_replays = 0;
-        let kinds = KINDS.iter().cycle().skip(number.saturating_sub(1) % KINDS.len()).take(KINDS.len());
+        let kinds =
+            KINDS.iter().cycle().skip(number.saturating_sub(1) % KINDS.len()).take(KINDS.len());
         for kind in kinds {
             let shape = self.rng.usize(..4 * LINE_CHOICES);
             for (step, version) in self.candidates(*kind) {
-                let Some(Draft { question, versions, label }) = self.draft(*kind, step, version, shape)
+                let Some(Draft { question, versions, label }) =
+                    self.draft(*kind, step, version, shape)
                 else {
                     continue;
                 };
                 self.used_steps.insert(step);
                 if self.is_repeatable(step, &versions)? {
                     let function = self.versions[version - 1].change.function.clone();
-                    for topic in [function, self.table.steps[step].kind(), without_numbers(&label)] {
+                    for topic in [function, self.table.steps[step].kind(), without_numbers(&label)]
+                    {
                         *self.use_counts.entry(topic).or_default() += 1;
                     }
                     return Ok(Some(question));
@@ -141,8 +151,8 @@ impl StepQuiz {
                 failed_replays += 1;
                 if failed_replays == MAX_FAILED_REPLAYS {
                     return Err(CliError::usage(
-                        "the code behaves differently when the same step is repeated, so questions about it have \
-                         no single answer. Add --runs for questions about whole runs",
+                        "the code behaves differently when the same step is repeated, so questions \
+                         about it have no single answer. Add --runs for questions about whole runs",
                     ));
                 }
             }
@@ -150,12 +160,15 @@ impl StepQuiz {
         Ok(None)
     }
 
-    /// Returns the pairs of a step and a version that changes its outcome, best first: functions and kinds of input that
-    /// have not been asked about, and among those, places where the code differs from the reference solution.
+    /// Returns the pairs of a step and a version that changes its outcome, best first: functions
+    /// and kinds of input that have not been asked about, and among those, places where the code
+    /// differs from the reference solution.
     fn candidates(&mut self, kind: Kind) -> Vec<(usize, usize)> {
         let steps = (0..self.table.steps.len()).filter(|step| !self.used_steps.contains(step));
-        let pairs = steps.flat_map(|step| (1..=self.versions.len()).map(move |version| (step, version)));
-        let mut pairs: Vec<_> = pairs.filter(|(step, version)| self.table.differs(*step, *version)).collect();
+        let pairs =
+            steps.flat_map(|step| (1..=self.versions.len()).map(move |version| (step, version)));
+        let mut pairs: Vec<_> =
+            pairs.filter(|(step, version)| self.table.differs(*step, *version)).collect();
         let unusual_pairs: BTreeSet<(usize, &str)> = pairs
             .iter()
             .map(|(step, version)| (*step, &self.versions[version - 1]))
@@ -187,8 +200,9 @@ impl StepQuiz {
         self.use_counts.get(topic).copied().unwrap_or(0)
     }
 
-    /// Creates a question about a fact that `version` changes. `shape` is a random number that must stay the same until a
-    /// question is found, so that the correct answer does not have the shape that is easiest to find.
+    /// Creates a question about a fact that `version` changes. `shape` is a random number that must
+    /// stay the same until a question is found, so that the correct answer does not have the shape
+    /// that is easiest to find.
     fn draft(&mut self, kind: Kind, step: usize, version: usize, shape: usize) -> Option<Draft> {
         let facts = self.table.facts(step, 0)?.clone();
         let is_reference = self.versions[version - 1].origin == Origin::Reference;
@@ -203,8 +217,9 @@ impl StepQuiz {
         if kind == Kind::Line {
             return self.line_question(step, &facts, first, shape % LINE_CHOICES);
         }
-        let is_usable =
-            |version: &usize| kind != Kind::WhatIf || self.versions[version - 1].origin == Origin::Deletion;
+        let is_usable = |version: &usize| {
+            kind != Kind::WhatIf || self.versions[version - 1].origin == Origin::Deletion
+        };
         let others = (1..=self.versions.len())
             .filter(|version| self.table.differs(step, *version) && is_usable(version));
         let mut alternatives = self.alternatives(step, &facts, Vec::from_iter(others));
@@ -227,9 +242,11 @@ impl StepQuiz {
                 .or_else(|| find_pair(&differences, &alternatives))?;
             return Some(self.outcome_question(step, 0, &facts, question_pair, kind != Kind::Raft));
         }
-        // The deletion changes neither fact, one of them, or both. Otherwise the abnormal value would always be correct.
+        // The deletion changes neither fact, one of them, or both. Otherwise the abnormal value
+        // would always be correct.
         let after = self.table.facts(step, version)?.clone();
-        alternatives.retain(|alternative| after.get(&alternative.label) == facts.get(&alternative.label));
+        alternatives
+            .retain(|alternative| after.get(&alternative.label) == facts.get(&alternative.label));
         for alternative in &mut differences {
             alternative.value = facts[&alternative.label].value.clone();
             alternative.version = 0;
@@ -264,11 +281,15 @@ impl StepQuiz {
         let is_off_by_one = |version: usize| {
             let version = version.checked_sub(1).map(|index| &self.versions[index]);
             version.is_some_and(|version| {
-                version.origin == Origin::Edit && version.change.mutant.kind == mutants::Kind::OffByOne
+                version.origin == Origin::Edit
+                    && version.change.mutant.kind == mutants::Kind::OffByOne
             })
         };
         alternatives.sort_by_cached_key(|alternative| {
-            (is_off_by_one(alternative.version), self.times_used(&without_numbers(&alternative.label)))
+            (
+                is_off_by_one(alternative.version),
+                self.times_used(&without_numbers(&alternative.label)),
+            )
         });
         alternatives
     }
@@ -289,13 +310,16 @@ impl StepQuiz {
             let mut values =
                 [(&facts[&alternative.label].value, None), (&alternative.value, Some(alternative))];
             self.rng.shuffle(&mut values);
-            values.map(|(value, distractor)| (format!("{}: {value}", alternative.label), distractor))
+            values
+                .map(|(value, distractor)| (format!("{}: {value}", alternative.label), distractor))
         });
         let pairs = first.iter().flat_map(|first| second.iter().map(move |second| [first, second]));
         let choices: Vec<Choice> = pairs
             .map(|[first, second]| {
-                let reasons =
-                    [first.1, second.1].into_iter().flatten().map(|alternative| self.explain(alternative));
+                let reasons = [first.1, second.1]
+                    .into_iter()
+                    .flatten()
+                    .map(|alternative| self.explain(alternative));
                 let explanation = reasons.collect::<Vec<_>>().join(" It ");
                 Choice { text: format!("{}; {}", first.0, second.0), why: explanation }
             })
@@ -308,8 +332,10 @@ impl StepQuiz {
             let index = change_location(&self.versions[index].change);
             format!("Suppose that the whole statement that starts at {index} is deleted. ")
         });
-        question.text = format!("{premise}Which of these is true at the end of this step of {server}?");
-        question.right = choices.iter().position(|choice| choice.why.is_empty()).unwrap_or_default();
+        question.text =
+            format!("{premise}Which of these is true at the end of this step of {server}?");
+        question.right =
+            choices.iter().position(|choice| choice.why.is_empty()).unwrap_or_default();
         Draft { question: Question { choices, is_about_own_code, ..question }, versions, label }
     }
 
@@ -328,7 +354,8 @@ impl StepQuiz {
         format!("is wrong about {article}{label}; that value results from {origin}.")
     }
 
-    /// Asks which of several statements a fact depends on. The correct one is at `position` among them.
+    /// Asks which of several statements a fact depends on. The correct one is at `position` among
+    /// them.
     fn line_question(
         &mut self,
         step: usize,
@@ -339,22 +366,31 @@ impl StepQuiz {
         let Alternative { label, value, version: correct } = deciding_fact;
         let is_harmless = |number: &usize| {
             self.versions[number - 1].origin == Origin::Deletion
-                && self.table.facts(step, *number).is_some_and(|other| other.get(&label) == facts.get(&label))
+                && self
+                    .table
+                    .facts(step, *number)
+                    .is_some_and(|other| other.get(&label) == facts.get(&label))
         };
         let mut versions: Vec<usize> = (1..=self.versions.len()).filter(is_harmless).collect();
         self.rng.shuffle(&mut versions);
         // The best wrong choices also matter in this step, or are at least in the same function.
         let function = &self.versions[correct - 1].change.function;
-        let is_in_other_function = |number: usize| self.versions[number - 1].change.function != *function;
-        versions.sort_by_key(|number| (!self.table.differs(step, *number), is_in_other_function(*number)));
+        let is_in_other_function =
+            |number: usize| self.versions[number - 1].change.function != *function;
+        versions.sort_by_key(|number| {
+            (!self.table.differs(step, *number), is_in_other_function(*number))
+        });
         let change_of = |number: &usize| &self.versions[number - 1].change;
         let mut versions = lines_around(correct, position, LINE_CHOICES, &versions, change_of)?;
-        let (choices, index) =
-            line_choices(change_of(&correct), versions.iter().map(change_of), "leaves the result unchanged");
+        let (choices, index) = line_choices(
+            change_of(&correct),
+            versions.iter().map(change_of),
+            "leaves the result unchanged",
+        );
         let mut question = self.blank_question(step, 0, &[correct]);
         question.text = format!(
-            "One result of this step of {} is \"{label}: {}\". Each of these lines starts a statement. Which \
-             statement, if deleted as a whole, would change that result?",
+            "One result of this step of {} is \"{label}: {}\". Each of these lines starts a \
+             statement. Which statement, if deleted as a whole, would change that result?",
             self.table.steps[step].server, facts[&label].value
         );
         question.after = format!("  Without it, the result is \"{label}: {value}\".\n");
@@ -362,10 +398,13 @@ impl StepQuiz {
         Some(Draft { question: Question { choices, right: index, ..question }, versions, label })
     }
 
-    /// Returns a question without text and choices that shows this step, and refers to the code of these versions.
+    /// Returns a question without text and choices that shows this step, and refers to the code of
+    /// these versions.
     fn blank_question(&self, step: usize, correct: usize, versions: &[usize]) -> Question {
-        let changes: Vec<_> = versions.iter().map(|number| &self.versions[number - 1].change).collect();
-        let lines: BTreeSet<String> = changes.iter().map(|change| change_location(change)).collect();
+        let changes: Vec<_> =
+            versions.iter().map(|number| &self.versions[number - 1].change).collect();
+        let lines: BTreeSet<String> =
+            changes.iter().map(|change| change_location(change)).collect();
         // A region's marker ends with the sections to read, in parentheses.
         let source = changes.first().and_then(|change| {
             let regions = regions::find(self.sources.text(&change.path)).ok()?;
@@ -386,17 +425,20 @@ impl StepQuiz {
         }
     }
 
-    /// Whether the step has the same outcomes when it is the only one that a new process repeats. If not, they depend on
-    /// something that the question does not show.
+    /// Whether the step has the same outcomes when it is the only one that a new process repeats.
+    /// If not, they depend on something that the question does not show.
     fn is_repeatable(&self, step: usize, versions: &[usize]) -> Result<bool, CliError> {
         let shown_step = &self.table.steps[step];
         let replayed = (self.replay)(versions, shown_step.number)?;
-        let is_same = |version: &usize| replayed.facts(0, *version) == self.table.facts(step, *version);
-        Ok(replayed.steps == std::slice::from_ref(shown_step) && [0].iter().chain(versions).all(is_same))
+        let is_same =
+            |version: &usize| replayed.facts(0, *version) == self.table.facts(step, *version);
+        Ok(replayed.steps == std::slice::from_ref(shown_step)
+            && [0].iter().chain(versions).all(is_same))
     }
 }
 
-/// Returns a label without its numbers, so that the same fact about another server counts as the same topic.
+/// Returns a label without its numbers, so that the same fact about another server counts as the
+/// same topic.
 fn without_numbers(label: &str) -> String {
     label.replace(|character: char| character.is_ascii_digit(), "")
 }

@@ -56,8 +56,8 @@ pub(super) struct StepProgram {
 }
 
 impl StepProgram {
-    /// Builds the program, and returns it with its versions, which are numbered from 1. `reference` is the root of a
-    /// workspace that contains the reference solution.
+    /// Builds the program, and returns it with its versions, which are numbered from 1. `reference`
+    /// is the root of a workspace that contains the reference solution.
     pub(super) fn build(
         workspace: &Workspace,
         part: &str,
@@ -67,44 +67,50 @@ impl StepProgram {
         let files = labs::kit_files::read(&workspace.root)?;
         let sources = Sources::read(&workspace.root, &files)?;
         let student_files = StudentFiles::load(&workspace.root).map_err(CliError::usage)?;
-        let paths = &student_files.parts[student_files.position(part).map_err(CliError::usage)?].files;
-        let candidates = sources.generate_in(|path| paths.iter().any(|part_path| part_path == path))?;
+        let paths =
+            &student_files.parts[student_files.position(part).map_err(CliError::usage)?].files;
+        let candidates =
+            sources.generate_in(|path| paths.iter().any(|part_path| part_path == path))?;
         let mut versions = select_versions(&candidates, &sources, seed);
-        versions
-            .extend(reference.into_iter().flat_map(|root| reference_versions(&candidates, &sources, root)));
+        versions.extend(
+            reference.into_iter().flat_map(|root| reference_versions(&candidates, &sources, root)),
+        );
         let mut tree = Tree::open(&workspace.root, &files)?;
         tree.build_quickly();
         let mut binary = None;
         let versions = compile::keep_valid(versions, |versions| {
             let programs = combine(versions, &sources)?;
-            let errors = match tree.build_program(&compile::texts(&programs), "raft", "quiz-steps")? {
-                Ok(built) => {
-                    binary = Some(built);
-                    Vec::new()
-                }
-                Err(errors) => errors,
-            };
+            let errors =
+                match tree.build_program(&compile::texts(&programs), "raft", "quiz-steps")? {
+                    Ok(built) => {
+                        binary = Some(built);
+                        Vec::new()
+                    }
+                    Err(errors) => errors,
+                };
             Ok((programs, errors))
         })?;
         let binary = binary.expect("the last attempt had no errors");
         Ok((StepProgram { binary, part: part.to_owned(), seed }, sources, versions))
     }
 
-    /// Runs the unchanged code and these versions on all steps, or only on the one with this number.
+    /// Runs the unchanged code and these versions on all steps, or only on the one with this
+    /// number.
     pub(super) fn run(&self, versions: &[usize], step: Option<usize>) -> Result<Table, CliError> {
         let mut table = Table::default();
         let mut remaining: Vec<usize> = [0].iter().chain(versions).copied().collect();
         while !remaining.is_empty() {
             table.read(&self.output(&remaining, step)?);
             // If a version has crashed the program, continue with the next one.
-            let last_index = remaining.iter().position(|version| Some(*version) == table.last_started);
+            let last_index =
+                remaining.iter().position(|version| Some(*version) == table.last_started);
             let Some(last_index) = last_index.filter(|_| table.outcome(0, 0).is_some()) else {
                 let problem = table
                     .panic
                     .map_or("crashes or hangs".to_owned(), |message| format!("panics ({message})"));
                 return Err(CliError::usage(format!(
-                    "the {} code {problem}, but the quiz needs working code. Run `cargo labs progress` to see what \
-                     to do next",
+                    "the {} code {problem}, but the quiz needs working code. Run `cargo labs \
+                     progress` to see what to do next",
                     self.part
                 )));
             };
@@ -118,7 +124,10 @@ impl StepProgram {
         let versions: Vec<String> = versions.iter().map(usize::to_string).collect();
         let mut command = binary.command("steps");
         command.args([&self.part, &self.seed.to_string(), &versions.join(",")]);
-        command.args(step.map(|number| number.to_string())).stdout(Stdio::piped()).stderr(Stdio::null());
+        command
+            .args(step.map(|number| number.to_string()))
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null());
         let mut child =
             command.spawn().with_context(|| format!("cannot start {}", binary.path().display()))?;
         let (sender, receiver) = mpsc::channel();
@@ -138,7 +147,8 @@ impl StepProgram {
 
 /// Selects all deletions, and equally many other changes from each function.
 fn select_versions(candidates: &[GeneratedMutant], sources: &Sources, seed: u64) -> Vec<Version> {
-    let to_version = |origin| move |change: &GeneratedMutant| Version { change: change.clone(), origin };
+    let to_version =
+        |origin| move |change: &GeneratedMutant| Version { change: change.clone(), origin };
     let mut others: Vec<&GeneratedMutant> =
         candidates.iter().filter(|change| OTHER_KINDS.contains(&change.mutant.kind)).collect();
     Rng::with_seed(seed).shuffle(&mut others);
@@ -154,8 +164,13 @@ fn select_versions(candidates: &[GeneratedMutant], sources: &Sources, seed: u64)
     deletion_versions.chain(others.into_iter().map(to_version(Origin::Edit))).collect()
 }
 
-/// Returns the reference solution's version of each function that the student has written differently.
-fn reference_versions(candidates: &[GeneratedMutant], sources: &Sources, root: &Path) -> Vec<Version> {
+/// Returns the reference solution's version of each function that the student has written
+/// differently.
+fn reference_versions(
+    candidates: &[GeneratedMutant],
+    sources: &Sources,
+    root: &Path,
+) -> Vec<Version> {
     let mut functions = BTreeSet::new();
     let mut files = BTreeMap::new();
     let replace = |candidate: &GeneratedMutant| {
@@ -166,8 +181,9 @@ fn reference_versions(candidates: &[GeneratedMutant], sources: &Sources, root: &
         });
         let body = &text[bodies.iter().find(|body| body.name == candidate.function)?.bytes.clone()];
         let body_range = sources.bodies(&candidate.path)[candidate.mutant.body].bytes.clone();
-        let is_same =
-            body.split_whitespace().eq(sources.text(&candidate.path)[body_range.clone()].split_whitespace());
+        let is_same = body
+            .split_whitespace()
+            .eq(sources.text(&candidate.path)[body_range.clone()].split_whitespace());
         let mut change = candidate.clone();
         change.mutant.at = body_range;
         change.mutant.new = body.to_owned();
@@ -181,7 +197,11 @@ fn reference_versions(candidates: &[GeneratedMutant], sources: &Sources, root: &
 }
 
 fn combine(versions: &[Version], sources: &Sources) -> Result<BTreeMap<String, Program>, CliError> {
-    compile::combine(sources, versions.iter().map(|version| &version.change), |text, versions, _| {
-        program::with_switchable_versions(text, versions, "crate::SELECTED_VERSION")
-    })
+    compile::combine(
+        sources,
+        versions.iter().map(|version| &version.change),
+        |text, versions, _| {
+            program::with_switchable_versions(text, versions, "crate::SELECTED_VERSION")
+        },
+    )
 }

@@ -1,4 +1,5 @@
-//! The output of the program in `raft/quiz`: steps of a core, and the outcome of each step with each version.
+//! The output of the program in `raft/quiz`: steps of a core, and the outcome of each step with
+//! each version.
 
 use super::facts::{self, Facts};
 use super::value::Value;
@@ -58,8 +59,11 @@ impl Table {
                     input: input.to_owned(),
                 }),
                 ["outcome", id, core, effects] => {
-                    let outcome =
-                        Outcome { core: core.into(), effects: effects.into(), facts: OnceCell::new() };
+                    let outcome = Outcome {
+                        core: core.into(),
+                        effects: effects.into(),
+                        facts: OnceCell::new(),
+                    };
                     self.outcomes.insert(id.to_owned(), outcome);
                 }
                 ["begin", version] => self.last_started = version.parse().ok(),
@@ -73,18 +77,21 @@ impl Table {
         }
     }
 
-    /// Returns the outcome of the step at this position. `None` if the version panics, or did not run.
+    /// Returns the outcome of the step at this position. `None` if the version panics, or did not
+    /// run.
     pub fn outcome(&self, step: usize, version: usize) -> Option<&Outcome> {
         self.outcomes.get(self.versions.get(&version)?.get(step)?)
     }
 
-    /// Returns the facts after the step at this position. `None` if the version panics, or did not run.
+    /// Returns the facts after the step at this position. `None` if the version panics, or did not
+    /// run.
     pub fn facts(&self, step: usize, version: usize) -> Option<&Facts> {
         let Outcome { core, effects, facts } = self.outcome(step, version)?;
         Some(facts.get_or_init(|| facts::from_outcome(&Value::parse(core), &Value::parse(effects))))
     }
 
-    /// Whether this version completes the step, but with a different outcome from the unchanged code.
+    /// Whether this version completes the step, but with a different outcome from the unchanged
+    /// code.
     pub fn differs(&self, step: usize, version: usize) -> bool {
         matches!((self.outcome(step, 0), self.outcome(step, version)), (Some(original), Some(other)) if !std::ptr::eq(original, other))
     }
@@ -121,12 +128,15 @@ impl Step {
         let before = Value::parse(&self.core);
         let after = Value::parse(&outcome.core);
         let changed_fields = after.items().iter().filter(|item| !before.items().contains(item));
-        let changed_fields =
-            changed_fields.map(|(name, value)| format!("{}: {value}", name.as_deref().unwrap_or_default()));
+        let changed_fields = changed_fields
+            .map(|(name, value)| format!("{}: {value}", name.as_deref().unwrap_or_default()));
         let effects = Value::parse(&outcome.effects);
         let effects = effects.items().iter().map(|(_, effect)| effect.to_string());
         let lines: String = changed_fields.chain(effects).map(|text| wrap_line(&text)).collect();
-        format!("  Changed fields and effects:\n{}", if lines.is_empty() { wrap_line("none") } else { lines })
+        format!(
+            "  Changed fields and effects:\n{}",
+            if lines.is_empty() { wrap_line("none") } else { lines }
+        )
     }
 }
 
@@ -139,7 +149,9 @@ fn format_fields(value: &Value) -> String {
         let name = name.as_deref().unwrap_or_default();
         match value {
             Value::Group { .. } if value.is_empty() => empty_fields.push(name),
-            Value::Group { name: kind, .. } if kind != "Some" || value.to_string().contains(' ') => {
+            Value::Group { name: kind, .. }
+                if kind != "Some" || value.to_string().contains(' ') =>
+            {
                 let is_map_of_structs =
                     kind.is_empty() && value.first().is_some_and(|first| first.items().len() > 2);
                 match value.items() {
@@ -165,7 +177,9 @@ fn format_fields(value: &Value) -> String {
 fn wrap_line(text: &str) -> String {
     let options = textwrap::Options::new(WIDTH).initial_indent("    ").subsequent_indent("      ");
     // A name stays on the same line as its value.
-    let text =
-        text.replace(": ", ":\u{a0}").replace(" no-op", "\u{a0}no\u{2011}op").replace(" \"", "\u{a0}\"");
+    let text = text
+        .replace(": ", ":\u{a0}")
+        .replace(" no-op", "\u{a0}no\u{2011}op")
+        .replace(" \"", "\u{a0}\"");
     textwrap::fill(&text, options).replace('\u{a0}', " ").replace('\u{2011}', "-") + "\n"
 }

@@ -1,4 +1,5 @@
-//! Parses and prints `Debug` output, which is the only view of a core's fields that works for every design.
+//! Parses and prints `Debug` output, which is the only view of a core's fields that works for every
+//! design.
 
 use std::fmt;
 
@@ -25,7 +26,9 @@ impl Value {
     /// Parses a value. Text in any other notation becomes a single atom.
     pub fn parse(text: &str) -> Value {
         let mut rest = text;
-        parse_value(&mut rest, 0).filter(|_| rest.is_empty()).unwrap_or_else(|| Value::Atom(text.to_owned()))
+        parse_value(&mut rest, 0)
+            .filter(|_| rest.is_empty())
+            .unwrap_or_else(|| Value::Atom(text.to_owned()))
     }
 
     /// Returns the name of the struct or variant, or the text of an atom.
@@ -52,31 +55,39 @@ impl Value {
         self.items().first().map(|(_, value)| value)
     }
 
-    /// Whether this is `None`, zero, `false`, an empty collection, or a struct or tuple of such values.
+    /// Whether this is `None`, zero, `false`, an empty collection, or a struct or tuple of such
+    /// values.
     pub fn is_empty(&self) -> bool {
         match self {
             Value::Atom(text) => matches!(text.as_str(), "None" | "0" | "false" | "\"\""),
             Value::Group { name, bracket, items } => {
                 let has_fields =
                     (*bracket == '{' && !name.is_empty()) || (*bracket == '(' && name.is_empty());
-                if has_fields { items.iter().all(|(_, value)| value.is_empty()) } else { items.is_empty() }
+                if has_fields {
+                    items.iter().all(|(_, value)| value.is_empty())
+                } else {
+                    items.is_empty()
+                }
             }
         }
     }
 
-    /// Formats a log as `[1: t1 no-op, 2: t1 "a"]`. Its list of configurations only repeats its entries.
+    /// Formats a log as `[1: t1 no-op, 2: t1 "a"]`. Its list of configurations only repeats its
+    /// entries.
     fn format_log(&self) -> Option<String> {
         let [(_, index), (_, term)] = self.field("base")?.items() else { return None };
         let base: u64 = index.name().parse().ok()?;
         let entries = (base.saturating_add(1)..).zip(self.field("entries")?.items());
-        let entries: Vec<String> = entries.map(|(index, (_, entry))| format!("{index}: {entry}")).collect();
+        let entries: Vec<String> =
+            entries.map(|(index, (_, entry))| format!("{index}: {entry}")).collect();
         let start = if base == 0 { String::new() } else { format!("base ({base}, {term}), then ") };
         Some(format!("{start}[{}]", entries.join(", ")))
     }
 
     /// Formats an entry as `t1 "a"`.
     fn format_entry(&self) -> Option<String> {
-        let command = self.field("command")?.first().map_or_else(|| "no-op".to_owned(), Value::to_string);
+        let command =
+            self.field("command")?.first().map_or_else(|| "no-op".to_owned(), Value::to_string);
         Some(format!("t{} {command}", self.field("term")?))
     }
 }
@@ -84,7 +95,9 @@ impl Value {
 /// Prints the value without the names of structs and without `Some`.
 impl fmt::Display for Value {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Value::Group { name, bracket, items } = self else { return formatter.write_str(self.name()) };
+        let Value::Group { name, bracket, items } = self else {
+            return formatter.write_str(self.name());
+        };
         let custom_format = match name.as_str() {
             "Some" => self.first().map(Value::to_string),
             "Log" => self.format_log(),
@@ -94,15 +107,18 @@ impl fmt::Display for Value {
         if let Some(custom_format) = custom_format {
             return formatter.write_str(&custom_format);
         }
-        let is_shown = |(_, value): &&(Option<String>, Value)| name != "Membership" || !value.is_empty();
+        let is_shown =
+            |(_, value): &&(Option<String>, Value)| name != "Membership" || !value.is_empty();
         let items = items.iter().filter(is_shown).map(|(key, value)| match key {
             Some(key) => format!("{key}: {value}"),
             None => value.to_string(),
         });
         let items = items.collect::<Vec<_>>().join(", ");
-        // The kit's structs are identified by the field or variant that contains them. Other names may be variants.
-        let is_obvious = ["Args", "Reply"].iter().any(|end| name.len() > end.len() && name.ends_with(end))
-            || OBVIOUS_NAMES.contains(&name.as_str());
+        // The kit's structs are identified by the field or variant that contains them. Other names
+        // may be variants.
+        let is_obvious =
+            ["Args", "Reply"].iter().any(|end| name.len() > end.len() && name.ends_with(end))
+                || OBVIOUS_NAMES.contains(&name.as_str());
         match bracket {
             '{' if is_obvious || name.is_empty() => write!(formatter, "{{{items}}}"),
             '{' => write!(formatter, "{name} {{{items}}}"),
@@ -111,8 +127,17 @@ impl fmt::Display for Value {
     }
 }
 
-const OBVIOUS_NAMES: [&str; 9] =
-    ["Config", "Conflict", "Durable", "Hard", "Incoming", "Membership", "Progress", "Saved", "Snap"];
+const OBVIOUS_NAMES: [&str; 9] = [
+    "Config",
+    "Conflict",
+    "Durable",
+    "Hard",
+    "Incoming",
+    "Membership",
+    "Progress",
+    "Saved",
+    "Snap",
+];
 
 fn closing_bracket(bracket: char) -> char {
     match bracket {

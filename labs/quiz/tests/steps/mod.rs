@@ -1,4 +1,5 @@
-//! Tests questions about single steps, using the output of an invented core with the fields `a` to `d`.
+//! Tests questions about single steps, using the output of an invented core with the fields `a` to
+//! `d`.
 
 use super::generated_mutant;
 use fastrand::Rng;
@@ -14,8 +15,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 const STEPS: usize = 12;
-/// Versions 1 to 23 each delete a statement on the line with that number, and set two fields to zero. Version 24 is the
-/// reference solution.
+/// Versions 1 to 23 each delete a statement on the line with that number, and set two fields to
+/// zero. Version 24 is the reference solution.
 const REFERENCE: usize = 24;
 /// The only step in which the reference solution behaves differently.
 const UNUSUAL_STEP: usize = 7;
@@ -31,7 +32,8 @@ fn fields(step: usize, version: usize) -> [usize; 4] {
     fields
 }
 
-/// Returns the program's output for these steps. `hidden_state` is added to one field, like state outside the core.
+/// Returns the program's output for these steps. `hidden_state` is added to one field, like state
+/// outside the core.
 fn table(steps: &[usize], hidden_state: usize) -> Table {
     let mut lines = Vec::new();
     for step in steps {
@@ -49,7 +51,10 @@ fn table(steps: &[usize], hidden_state: usize) -> Table {
     }
     let mut table = Table::default();
     table.read(
-        &lines.iter().map(|line| format!("the core's own output\nquiz-steps\t{line}\n")).collect::<String>(),
+        &lines
+            .iter()
+            .map(|line| format!("the core's own output\nquiz-steps\t{line}\n"))
+            .collect::<String>(),
     );
     table
 }
@@ -61,7 +66,10 @@ fn quiz(seed: u64, hidden_state: usize) -> StepQuiz {
             function: format!("f{}", line % 3),
             ..generated_mutant("core.rs", "lab2b", mutant)
         };
-        Version { change, origin: if line == REFERENCE { Origin::Reference } else { Origin::Deletion } }
+        Version {
+            change,
+            origin: if line == REFERENCE { Origin::Reference } else { Origin::Deletion },
+        }
     };
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let sources = Sources::read(&root, &Files::new()).expect("the workspace lists students' files");
@@ -76,14 +84,21 @@ fn ask(quiz: &mut StepQuiz, number: usize) -> Question {
 
 /// Returns the number that follows this text.
 fn number_after(text: &str, prefix: &str) -> Option<usize> {
-    text.split_once(prefix)?.1.split(|character: char| !character.is_ascii_digit()).next()?.parse().ok()
+    text.split_once(prefix)?
+        .1
+        .split(|character: char| !character.is_ascii_digit())
+        .next()?
+        .parse()
+        .ok()
 }
 
 /// Whether every statement about a field in this text is true after the step.
 fn is_true(text: &str, step: usize, version: usize) -> bool {
-    let mut labeled_fields = ["`a`: ", "`b`: ", "`c`: ", "`d`: "].into_iter().zip(fields(step, version));
-    labeled_fields
-        .all(|(label, value)| number_after(text, label).is_none_or(|labeled_fields| labeled_fields == value))
+    let mut labeled_fields =
+        ["`a`: ", "`b`: ", "`c`: ", "`d`: "].into_iter().zip(fields(step, version));
+    labeled_fields.all(|(label, value)| {
+        number_after(text, label).is_none_or(|labeled_fields| labeled_fields == value)
+    })
 }
 
 #[test]
@@ -96,11 +111,13 @@ fn exactly_one_choice_is_correct() {
             let step = number_after(&question.before, "seen: ").expect("the state is shown");
             let deleted_line = number_after(&question.text, "core.rs:").unwrap_or(0);
             let is_correct = |text: &str| match number_after(text, "core.rs:") {
-                Some(deleted) => is_true(&question.text, step, 0) && !is_true(&question.text, step, deleted),
+                Some(deleted) => {
+                    is_true(&question.text, step, 0) && !is_true(&question.text, step, deleted)
+                }
                 None => is_true(text, step, deleted_line),
             };
-            let correct_indexes =
-                (0..question.choices.len()).filter(|index| is_correct(&question.choices[*index].text));
+            let correct_indexes = (0..question.choices.len())
+                .filter(|index| is_correct(&question.choices[*index].text));
             assert_eq!(Vec::from_iter(correct_indexes), [question.right], "{question:#?}");
             positions.insert(question.right);
         }
@@ -122,8 +139,12 @@ fn first_question_targets_reference_difference_and_others_vary() {
                 .any(|choice| choice.why.contains("the reference solution's version of f0"))
         );
         assert_eq!(BTreeSet::from(steps).len(), 3);
-        let lines = [&questions[1].lines[0], &questions[2].text].map(|text| number_after(text, "core.rs:"));
-        assert_eq!(BTreeSet::from(lines.map(|line| line.map(|line| line % 3))), [Some(1), Some(2)].into());
+        let lines =
+            [&questions[1].lines[0], &questions[2].text].map(|text| number_after(text, "core.rs:"));
+        assert_eq!(
+            BTreeSet::from(lines.map(|line| line.map(|line| line % 3))),
+            [Some(1), Some(2)].into()
+        );
     }
 }
 
@@ -135,10 +156,11 @@ fn no_question_is_asked_if_the_outcome_depends_on_hidden_state() {
 
 #[test]
 fn an_outcome_is_split_into_facts() {
-    let core = "Core { term: 2, peers: {s2: Peer { next: 4, sent: Some(0) }}, log: Log { base: (1, 1), entries: \
-                [Entry { term: 2, command: None }], changes: [], members: [] } }";
-    let effects = "[SetTimer(Quorum, 1..=2), SetTimer(Election, 1..=2), Write(Hard(Hard { term: 2, vote: None })), \
-                   Send { to: s2, req: Vote(VoteArgs { term: 2 }), now: false }]";
+    let core = "Core { term: 2, peers: {s2: Peer { next: 4, sent: Some(0) }}, log: Log { base: (1, \
+                1), entries: [Entry { term: 2, command: None }], changes: [], members: [] } }";
+    let effects = "[SetTimer(Quorum, 1..=2), SetTimer(Election, 1..=2), Write(Hard(Hard \
+                   { term: 2, vote: None })), Send { to: s2, req: Vote(VoteArgs { term: 2 }), now: \
+                   false }]";
     let facts = facts::from_outcome(&Value::parse(core), &Value::parse(effects));
     for (label, value, depends_on_design) in [
         ("`term`", "2", false),
@@ -149,7 +171,10 @@ fn an_outcome_is_split_into_facts() {
         ("timers set", "Election, Quorum", true),
         ("order of effects", "Write, Send", true),
     ] {
-        assert_eq!((facts[label].value.as_str(), facts[label].depends_on_design), (value, depends_on_design));
+        assert_eq!(
+            (facts[label].value.as_str(), facts[label].depends_on_design),
+            (value, depends_on_design)
+        );
     }
     let log = Value::parse(core).field("log").map(Value::to_string);
     assert_eq!(log.as_deref(), Some("base (1, 1), then [2: t2 no-op]"));
@@ -166,7 +191,9 @@ enum Shape {
 }
 
 fn random_text(rng: &mut Rng) -> String {
-    (0..rng.usize(..12)).filter_map(|_| rng.choice("a1 é,:\"\\()[]{}".chars().collect::<Vec<_>>())).collect()
+    (0..rng.usize(..12))
+        .filter_map(|_| rng.choice("a1 é,:\"\\()[]{}".chars().collect::<Vec<_>>()))
+        .collect()
 }
 
 fn random_shape(rng: &mut Rng, depth: u8) -> Shape {

@@ -1,5 +1,5 @@
-//! The client side, used by the simulated world and the judge. It sends requests to a server's process. If the code
-//! under test terminates that process, the local run ends in the same way.
+//! The client side, used by the simulated world and the judge. It sends requests to a server's
+//! process. If the code under test terminates that process, the local run ends in the same way.
 
 use super::frame::{self, Misuse, Reader, Stuck, Termination};
 use super::{RequestHandler, cpu};
@@ -38,15 +38,15 @@ thread_local! {
     static ENDING: RefCell<Option<Ending>> = const { RefCell::new(None) };
 }
 
-/// Runs the code under test in processes started by the program listening on `socket`. Waits until that program is
-/// ready.
+/// Runs the code under test in processes started by the program listening on `socket`. Waits until
+/// that program is ready.
 pub(crate) fn use_cores(socket: &str) -> anyhow::Result<()> {
     let started = Instant::now();
     while let Err(error) = UnixStream::connect(socket) {
         if started.elapsed() > CONNECT_TIMEOUT {
             bail!(
-                "cannot connect to {socket}: {error}. Start the program first: PROGRAM --raftlab cores \
-                 {socket}"
+                "cannot connect to {socket}: {error}. Start the program first: PROGRAM --raftlab \
+                 cores {socket}"
             );
         }
         std::thread::sleep(Duration::from_millis(5));
@@ -60,8 +60,8 @@ pub(crate) fn take_ending() -> Option<Ending> {
     ENDING.take()
 }
 
-/// Starts a server in a separate process, which ends when the returned function is dropped. Returns `None` if servers
-/// run in this process.
+/// Starts a server in a separate process, which ends when the returned function is dropped. Returns
+/// `None` if servers run in this process.
 pub fn connect(seed: u64) -> Option<RequestHandler> {
     let socket = SOCKET.get()?;
     let process_number = PROCESS_COUNT.get() + 1;
@@ -87,7 +87,9 @@ impl Connection {
         let timeout = Some(watchdog::response_timeout());
         self.stream.set_read_timeout(timeout)?;
         self.stream.set_write_timeout(timeout)?;
-        let cpu = CPU.with(|cpu| *cpu.get_or_init(cpu::pin_to_current)).map_or(u64::MAX, |cpu| cpu as u64);
+        let cpu = CPU
+            .with(|cpu| *cpu.get_or_init(cpu::pin_to_current))
+            .map_or(u64::MAX, |cpu| cpu as u64);
         frame::send(&self.stream, frame::BEGIN, &[&seed.to_le_bytes(), &cpu.to_le_bytes()])
     }
 
@@ -124,10 +126,12 @@ impl Connection {
 
     fn fail(&self, error: &std::io::Error) -> ! {
         match error.kind() {
-            ErrorKind::WouldBlock | ErrorKind::TimedOut if !guard::has_full_limits() => give_up(format!(
-                "A server's process did not respond for {} s",
-                watchdog::response_timeout().as_secs()
-            )),
+            ErrorKind::WouldBlock | ErrorKind::TimedOut if !guard::has_full_limits() => {
+                give_up(format!(
+                    "A server's process did not respond for {} s",
+                    watchdog::response_timeout().as_secs()
+                ))
+            }
             ErrorKind::WouldBlock | ErrorKind::TimedOut => end_as_lost("stopped responding"),
             ErrorKind::InvalidData => end_as_lost("sent more data than any server should need to"),
             _ => end_as_lost("exited without reporting a reason"),

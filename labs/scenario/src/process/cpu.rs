@@ -1,18 +1,19 @@
 //! Pins a run and its server processes to one CPU.
 //!
-//! The processes take turns, so a second CPU would not help, and waking one for each step costs more than the step
-//! itself. Runs on other threads use the other CPUs.
+//! The processes take turns, so a second CPU would not help, and waking one for each step costs
+//! more than the step itself. Runs on other threads use the other CPUs.
 
 use nix::sched::{CpuSet, sched_getcpu, sched_setaffinity};
 use nix::unistd::Pid;
 
-/// Pins this thread to its current CPU and returns the number of that CPU, or `None` if that is not possible.
+/// Pins this thread to its current CPU and returns the number of that CPU, or `None` if that is not
+/// possible.
 pub(super) fn pin_to_current() -> Option<usize> {
     sched_getcpu().ok().filter(|cpu| pin_to(*cpu))
 }
 
-/// Pins this thread to `cpu`. Returns false if that is not permitted; the thread can then run on any CPU, which is
-/// merely slower.
+/// Pins this thread to `cpu`. Returns false if that is not permitted; the thread can then run on
+/// any CPU, which is merely slower.
 pub(super) fn pin_to(cpu: usize) -> bool {
     let mut set = CpuSet::new();
     set.set(cpu).is_ok() && sched_setaffinity(Pid::from_raw(0), &set).is_ok()

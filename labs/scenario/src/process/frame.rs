@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::net::UnixStream;
 
-/// Maximum length of a frame in bytes. The largest frame in a correct run, a log or a snapshot, is a few hundred
-/// kilobytes.
+/// Maximum length of a frame in bytes. The largest frame in a correct run, a log or a snapshot, is
+/// a few hundred kilobytes.
 const MAX_CONTENT_BYTES: usize = 4 << 20;
 /// Size of the length and kind fields, in bytes.
 const HEADER_BYTES: usize = 5;
@@ -23,7 +23,8 @@ pub(super) const PRINTED: u8 = 3;
 /// The last frame from the process: how the code under test terminated it.
 pub(super) const ENDED: u8 = 4;
 
-/// Sends the concatenation of `pieces` as one frame. Returns an error if it is too long for the receiver.
+/// Sends the concatenation of `pieces` as one frame. Returns an error if it is too long for the
+/// receiver.
 pub(super) fn send(mut stream: &UnixStream, kind: u8, pieces: &[&[u8]]) -> io::Result<()> {
     let length: usize = pieces.iter().map(|piece| piece.len()).sum();
     if length > MAX_CONTENT_BYTES {
@@ -37,7 +38,10 @@ pub(super) fn send(mut stream: &UnixStream, kind: u8, pieces: &[&[u8]]) -> io::R
 }
 
 fn too_long_error() -> io::Error {
-    io::Error::new(ErrorKind::InvalidData, format!("the frame is longer than {MAX_CONTENT_BYTES} bytes"))
+    io::Error::new(
+        ErrorKind::InvalidData,
+        format!("the frame is longer than {MAX_CONTENT_BYTES} bytes"),
+    )
 }
 
 /// Reads frames from a socket.
@@ -58,7 +62,8 @@ impl Reader {
     pub(super) fn next(&mut self, mut stream: &UnixStream) -> io::Result<(u8, Vec<u8>)> {
         loop {
             if let Some((header, rest)) = self.received.split_first_chunk::<HEADER_BYTES>() {
-                let length = u32::from_le_bytes([header[0], header[1], header[2], header[3]]) as usize;
+                let length =
+                    u32::from_le_bytes([header[0], header[1], header[2], header[3]]) as usize;
                 if length > MAX_CONTENT_BYTES {
                     return Err(too_long_error());
                 }

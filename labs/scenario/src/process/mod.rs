@@ -1,21 +1,23 @@
-//! Runs the code under test in separate processes, one for each server incarnation. Graded runs need this, because the
-//! simulated world and the judge must not share memory with students' code.
+//! Runs the code under test in separate processes, one for each server incarnation. Graded runs
+//! need this, because the simulated world and the judge must not share memory with students' code.
 //!
-//! `PROGRAM --raftlab cores SOCKET` listens on a socket. For each connection, the program forks a process for one
-//! server incarnation ([`serve`]). No student code runs before the fork, and the child exits when the connection
-//! closes. Code in the child has the same protection as in any run ([`server_process`]). `PROGRAM --raftlab run --cores
-//! SOCKET` performs the runs and sends its requests to that socket ([`connection`]).
+//! `PROGRAM --raftlab cores SOCKET` listens on a socket. For each connection, the program forks a
+//! process for one server incarnation ([`serve`]). No student code runs before the fork, and the
+//! child exits when the connection closes. Code in the child has the same protection as in any run
+//! ([`server_process`]). `PROGRAM --raftlab run --cores SOCKET` performs the runs and sends its
+//! requests to that socket ([`connection`]).
 //!
 //! Invariants
-//! - Printed text and the process's exit reason are sent along with the responses, so reports are the same as for
-//!   in-process code.
-//! - Invalid, missing or late data from a server process always results in an error message. Data size, wait time and
-//!   memory use are all bounded.
+//! - Printed text and the process's exit reason are sent along with the responses, so reports are
+//!   the same as for in-process code.
+//! - Invalid, missing or late data from a server process always results in an error message. Data
+//!   size, wait time and memory use are all bounded.
 //!
 //! This module does not interpret requests and responses.
 //!
-//! Decision: processes are created with `fork`, which takes 0.1 ms. Rejected: restarting the program for each
-//! incarnation, which takes 3 ms; reusing a process, because the code could have left arbitrary state behind.
+//! Decision: processes are created with `fork`, which takes 0.1 ms. Rejected: restarting the
+//! program for each incarnation, which takes 3 ms; reusing a process, because the code could have
+//! left arbitrary state behind.
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod connection;

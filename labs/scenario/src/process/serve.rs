@@ -16,10 +16,12 @@ pub(crate) fn serve(socket: &str, new_handler: fn() -> RequestHandler) -> anyhow
         anyhow!("cannot listen on {socket}: {error}. Choose a path that does not exist yet")
     })?;
     let parent = parent_id();
-    // This thread only sleeps and polls, so it holds no lock when the other thread forks. The other thread has the same
-    // stack size as the threads that execute runs, and has not generated any hash map keys.
+    // This thread only sleeps and polls, so it holds no lock when the other thread forks. The other
+    // thread has the same stack size as the threads that execute runs, and has not generated any
+    // hash map keys.
     let name = format!("{}cores", crate::panics::RUN_THREAD_PREFIX);
-    let acceptor = std::thread::Builder::new().name(name).spawn(move || accept(&listener, new_handler));
+    let acceptor =
+        std::thread::Builder::new().name(name).spawn(move || accept(&listener, new_handler));
     let acceptor = acceptor.context("cannot start a thread")?;
     while parent_id() == parent && !acceptor.is_finished() {
         std::thread::sleep(PARENT_CHECK_INTERVAL);
@@ -48,7 +50,9 @@ fn accept(listener: &UnixListener, new_handler: fn() -> RequestHandler) -> anyho
 
 /// Reaps child processes that have exited.
 fn reap_children() {
-    while waitpid(None, Some(WaitPidFlag::WNOHANG)).is_ok_and(|status| status != WaitStatus::StillAlive) {}
+    while waitpid(None, Some(WaitPidFlag::WNOHANG))
+        .is_ok_and(|status| status != WaitStatus::StillAlive)
+    {}
 }
 
 fn fork_server(stream: UnixStream, new_handler: fn() -> RequestHandler) -> std::io::Result<()> {

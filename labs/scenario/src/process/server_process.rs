@@ -1,5 +1,5 @@
-//! A server in its own process. It handles requests until the connection closes or the code under test terminates the
-//! process.
+//! A server in its own process. It handles requests until the connection closes or the code under
+//! test terminates the process.
 
 use super::frame::{self, Misuse, Reader, Stuck, Termination};
 use super::{RequestHandler, cpu};
@@ -17,15 +17,16 @@ use std::os::unix::net::UnixStream;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-/// CPU time limit per process, in seconds. Correct code needs well under 1% of it, and infinite loops are detected
-/// sooner.
+/// CPU time limit per process, in seconds. Correct code needs well under 1% of it, and infinite
+/// loops are detected sooner.
 const MAX_CPU_SECONDS: u64 = 30;
 /// Printed text is flushed once it reaches this many bytes, or else along with the response.
 const PRINT_BUFFER_BYTES: usize = 32 << 10;
-/// Maximum number of printed bytes per process; the rest is dropped. A run's trace has a lower limit.
+/// Maximum number of printed bytes per process; the rest is dropped. A run's trace has a lower
+/// limit.
 const MAX_PRINTED_BYTES: usize = 10 << 20;
-/// Interval for resending the signal that stops a runaway turn, because the first signal may arrive during a memory
-/// allocation.
+/// Interval for resending the signal that stops a runaway turn, because the first signal may arrive
+/// during a memory allocation.
 const SIGNAL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The connection to the program that sends the requests.
@@ -51,7 +52,8 @@ pub(super) fn run(stream: UnixStream, new_handler: fn() -> RequestHandler) -> ! 
     exit_now()
 }
 
-/// Exits this process immediately: no destructors in the code under test run, and no lock can delay the exit.
+/// Exits this process immediately: no destructors in the code under test run, and no lock can delay
+/// the exit.
 fn exit_now() -> ! {
     let _ = raise(Signal::SIGKILL);
     labrpc_interpose::end_program(0)
@@ -61,7 +63,8 @@ fn serve_requests(stream: &UnixStream, new_handler: fn() -> RequestHandler) -> s
     setrlimit(Resource::RLIMIT_CPU, MAX_CPU_SECONDS, MAX_CPU_SECONDS)?;
     setrlimit(Resource::RLIMIT_CORE, 0, 0)?;
     let notify = SigevNotify::SigevSignal { signal: Signal::SIGURG, si_value: 0 };
-    let mut timer = Timer::new(nix::time::ClockId::CLOCK_PROCESS_CPUTIME_ID, SigEvent::new(notify))?;
+    let mut timer =
+        Timer::new(nix::time::ClockId::CLOCK_PROCESS_CPUTIME_ID, SigEvent::new(notify))?;
     let mut reader = Reader::default();
     let (_, begin_frame) = reader.next(stream)?;
     cpu::pin_to(usize::try_from(read_u64(&begin_frame, 8)).unwrap_or(usize::MAX));
@@ -84,12 +87,17 @@ fn serve_requests(stream: &UnixStream, new_handler: fn() -> RequestHandler) -> s
 }
 
 fn read_u64(bytes: &[u8], offset: usize) -> u64 {
-    bytes.get(offset..).and_then(|bytes| bytes.first_chunk()).map_or(0, |bytes| u64::from_le_bytes(*bytes))
+    bytes
+        .get(offset..)
+        .and_then(|bytes| bytes.first_chunk())
+        .map_or(0, |bytes| u64::from_le_bytes(*bytes))
 }
 
 fn termination_for(abort: Abort) -> Termination {
     match abort {
-        Abort::NotImplemented(stub) => Termination::NotImplemented { what: stub.what, place: stub.place },
+        Abort::NotImplemented(stub) => {
+            Termination::NotImplemented { what: stub.what, place: stub.place }
+        }
         Abort::Panic { message, place, .. } => Termination::Panicked { message, place },
         Abort::Misused { what: labrpc_sim::Misuse::Thread(misuse), place, .. } => {
             let misuse = match misuse {
@@ -145,8 +153,8 @@ fn capture_print(text: Arguments<'_>) -> bool {
 
 fn send_prints() {
     // The buffer may be borrowed if the code got stuck while it was printing.
-    let printed =
-        PRINTED.with(|printed| printed.try_borrow_mut().map(|mut buffer| std::mem::take(&mut *buffer)));
+    let printed = PRINTED
+        .with(|printed| printed.try_borrow_mut().map(|mut buffer| std::mem::take(&mut *buffer)));
     if let (Ok(printed), Some(client)) = (printed, CLIENT.get())
         && !printed.is_empty()
     {

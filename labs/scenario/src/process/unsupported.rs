@@ -1,11 +1,12 @@
-//! Fallback for platforms that cannot run servers in separate processes, where requesting them is an error.
+//! Fallback for platforms that cannot run servers in separate processes, where requesting them is
+//! an error.
 
 use super::RequestHandler;
 use crate::scenario::Ending;
 use anyhow::bail;
 
-const UNSUPPORTED_MESSAGE: &str = "running servers in separate processes requires Linux with glibc; omit --cores to run them \
-    in one process";
+const UNSUPPORTED_MESSAGE: &str = "running servers in separate processes requires Linux with \
+                                   glibc; omit --cores to run them in one process";
 
 /// Returns `None`, because servers always run in this process.
 pub fn connect(_seed: u64) -> Option<RequestHandler> {

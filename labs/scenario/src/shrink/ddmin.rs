@@ -1,8 +1,9 @@
-//! Delta debugging: finds a small subset of a list that has the same effect as the whole list (Zeller and Hildebrandt,
-//! 2002).
+//! Delta debugging: finds a small subset of a list that has the same effect as the whole list
+//! (Zeller and Hildebrandt, 2002).
 
-/// Returns a subset of `items` for which `still_fails` is still true, in the original order. `still_fails` must be true
-/// for the full list. If `still_fails` is deterministic, the result is 1-minimal: no single item can be removed.
+/// Returns a subset of `items` for which `still_fails` is still true, in the original order.
+/// `still_fails` must be true for the full list. If `still_fails` is deterministic, the result is
+/// 1-minimal: no single item can be removed.
 pub fn ddmin<T: Clone>(items: &[T], mut still_fails: impl FnMut(&[T]) -> bool) -> Vec<T> {
     let mut current = items.to_vec();
     if current.is_empty() || still_fails(&[]) {
@@ -18,8 +19,9 @@ pub fn ddmin<T: Clone>(items: &[T], mut still_fails: impl FnMut(&[T]) -> bool) -
         if let Some(piece) = pieces.iter().find(|piece| still_fails(piece)) {
             current = piece.to_vec();
             granularity = 2;
-        } else if let Some(others) =
-            (0..pieces.len()).map(complement_of).find(|others| granularity > 2 && still_fails(others))
+        } else if let Some(others) = (0..pieces.len())
+            .map(complement_of)
+            .find(|others| granularity > 2 && still_fails(others))
         {
             current = others;
             granularity = (granularity - 1).max(2);

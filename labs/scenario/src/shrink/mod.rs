@@ -1,13 +1,15 @@
 //! Shrinking: finds the smallest run that still fails for the same reason.
 //!
-//! The search tries [`Plan`]s with the same seed. A plan is accepted if its run fails with the same key and has no
-//! additional events. A rule violation is a failure in any run, but a scenario's expectation may depend on a fault
-//! having occurred. So if the failure is an unmet expectation, seeds that pass without the plan must also pass with it;
-//! if there are no such seeds, nothing is removed. Rejected: relying on the key alone, because a test that waits for a
-//! new leader fails immediately if the old one is not cut off.
+//! The search tries [`Plan`]s with the same seed. A plan is accepted if its run fails with the same
+//! key and has no additional events. A rule violation is a failure in any run, but a scenario's
+//! expectation may depend on a fault having occurred. So if the failure is an unmet expectation,
+//! seeds that pass without the plan must also pass with it; if there are no such seeds, nothing is
+//! removed. Rejected: relying on the key alone, because a test that waits for a new leader fails
+//! immediately if the old one is not cut off.
 //!
-//! The search runs inside the test program, where one attempt takes a few milliseconds. Its budget is measured in runs,
-//! so the result is the same on every machine. Rejected: one process per attempt; a time limit.
+//! The search runs inside the test program, where one attempt takes a few milliseconds. Its budget
+//! is measured in runs, so the result is the same on every machine. Rejected: one process per
+//! attempt; a time limit.
 
 mod ddmin;
 
@@ -24,8 +26,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The values to try for [`Plan::wait_ms`].
 const WAITS_MS: [u64; 9] = [10, 20, 50, 100, 200, 300, 500, 1_000, 2_000];
-/// Number of control seeds, used when the failure is an unmet expectation. They pass without a plan and must also pass
-/// with it.
+/// Number of control seeds, used when the failure is an unmet expectation. They pass without a plan
+/// and must also pass with it.
 const MAX_CONTROLS: usize = 3;
 /// Number of seeds after the failing one to search for control seeds.
 const CONTROL_SEEDS: u64 = 20;
@@ -58,8 +60,8 @@ fn clients(fault_log: &FaultLog) -> Vec<u32> {
     fault_log.clients.iter().copied().filter(|client| *client > 0).collect()
 }
 
-/// Shrinks the scenario's run for `seed`, using at most `budget` runs. After each run, `progress` receives the number
-/// of runs so far and the size of the smallest failing run.
+/// Shrinks the scenario's run for `seed`, using at most `budget` runs. After each run, `progress`
+/// receives the number of runs so far and the size of the smallest failing run.
 ///
 /// # Errors
 /// Returns an error if the run cannot be shrunk.
@@ -73,8 +75,10 @@ pub(crate) fn shrink(
     let Some(original) = try_plan(scenario, seed, &Plan::default()) else {
         bail!("cannot run {} with seed {seed}. This is a bug in the kit", scenario.name);
     };
-    let is_plan_independent =
-        matches!(kind, CauseKind::Rule | CauseKind::Panic | CauseKind::Misused | CauseKind::Livelock);
+    let is_plan_independent = matches!(
+        kind,
+        CauseKind::Rule | CauseKind::Panic | CauseKind::Misused | CauseKind::Livelock
+    );
     let mut search = Search {
         scenario,
         seed,
@@ -92,8 +96,9 @@ pub(crate) fn shrink(
         search.search();
     } else {
         note = Some(format!(
-            "The run failed a scenario-specific expectation that might not apply to a smaller run. Checking whether \
-             it applies requires a passing seed, but none of the {CONTROL_SEEDS} seeds after {seed} passes."
+            "The run failed a scenario-specific expectation that might not apply to a smaller run. \
+             Checking whether it applies requires a passing seed, but none of the {CONTROL_SEEDS} \
+             seeds after {seed} passes."
         ));
     }
     let Search { plan, best, runs, .. } = search;
@@ -124,8 +129,8 @@ fn failure_kind(scenario: &Scenario, seed: u64) -> anyhow::Result<CauseKind> {
     let cause = match (judged_run.verdict, judged_run.cause) {
         (RunVerdict::NotReproducible, _) => {
             bail!(
-                "cannot shrink {name}: every run with seed {seed} is different. Run `cargo labs replay \
-                 {name} {seed}` to find out why"
+                "cannot shrink {name}: every run with seed {seed} is different. Run `cargo labs \
+                 replay {name} {seed}` to find out why"
             );
         }
         (RunVerdict::Fail | RunVerdict::NotJudged, Some(cause)) => cause,
@@ -139,11 +144,15 @@ fn failure_kind(scenario: &Scenario, seed: u64) -> anyhow::Result<CauseKind> {
             bail!("cannot shrink {name}: the kit itself failed: {}", cause.sentence)
         }
         CauseKind::Stuck => bail!(
-            "cannot shrink {name}: the code gets stuck, so every attempt would leave another thread blocked. {}",
+            "cannot shrink {name}: the code gets stuck, so every attempt would leave another \
+             thread blocked. {}",
             cause.sentence
         ),
         CauseKind::NotJudged => {
-            bail!("cannot shrink {name}: the run with seed {seed} could not be judged: {}", cause.sentence)
+            bail!(
+                "cannot shrink {name}: the run with seed {seed} could not be judged: {}",
+                cause.sentence
+            )
         }
         kind => Ok(kind),
     }
@@ -187,7 +196,9 @@ impl Search<'_> {
         }
         for seed in (self.seed.saturating_add(1)..).take(CONTROL_SEEDS as usize) {
             self.runs += 1;
-            if try_plan(self.scenario, seed, &Plan::default()).is_some_and(|attempt| attempt.key.is_none()) {
+            if try_plan(self.scenario, seed, &Plan::default())
+                .is_some_and(|attempt| attempt.key.is_none())
+            {
                 self.controls.push(seed);
             }
             if self.controls.len() == MAX_CONTROLS {
@@ -225,7 +236,8 @@ impl Search<'_> {
     }
 
     fn reduce_faults(&mut self) {
-        let numbers: Vec<u64> = self.best.fault_log.faults.iter().map(|fault| fault.number).collect();
+        let numbers: Vec<u64> =
+            self.best.fault_log.faults.iter().map(|fault| fault.number).collect();
         let plan = self.plan.clone();
         self.minimize(&numbers, |faults| Plan { faults: Some(faults), ..plan.clone() });
     }
@@ -239,8 +251,8 @@ impl Search<'_> {
     /// Keeps only the faults or losses needed to reproduce the failure.
     fn minimize(&mut self, numbers: &[u64], plan_with: impl Fn(BTreeSet<u64>) -> Plan) {
         let plan_with = |subset: &[u64]| plan_with(subset.iter().copied().collect());
-        // Faults that have no effect are numbered too, but are not listed, so the plan with all listed faults must be
-        // tried first.
+        // Faults that have no effect are numbered too, but are not listed, so the plan with all
+        // listed faults must be tried first.
         if numbers.is_empty() || self.evaluate(&plan_with(numbers)).is_none() {
             return;
         }
@@ -254,9 +266,9 @@ impl Search<'_> {
             let plan = Plan { wait_ms: Some(wait_ms), ..self.plan.clone() };
             let attempt = self.evaluate(&plan);
             let best = &self.best;
-            if attempt
-                .is_some_and(|attempt| attempt.virtual_ns < best.virtual_ns && attempt.events < best.events)
-            {
+            if attempt.is_some_and(|attempt| {
+                attempt.virtual_ns < best.virtual_ns && attempt.events < best.events
+            }) {
                 self.adopt(plan);
                 return;
             }
@@ -280,13 +292,12 @@ impl Search<'_> {
             return cached.clone();
         }
         let attempt = self.run(self.seed, plan)?;
-        let is_same_failure = attempt.key == self.best.key && attempt.events <= self.original_events;
+        let is_same_failure =
+            attempt.key == self.best.key && attempt.events <= self.original_events;
         let accepted = is_same_failure
-            && self
-                .controls
-                .clone()
-                .into_iter()
-                .all(|control| self.run(control, plan).is_some_and(|attempt| attempt.key.is_none()));
+            && self.controls.clone().into_iter().all(|control| {
+                self.run(control, plan).is_some_and(|attempt| attempt.key.is_none())
+            });
         let result = Some(attempt).filter(|_| accepted);
         self.cache.insert(plan.clone(), result.clone());
         result

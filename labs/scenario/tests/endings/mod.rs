@@ -1,4 +1,5 @@
-//! Code under test that affects the whole test program, by terminating it or printing to its standard output.
+//! Code under test that affects the whole test program, by terminating it or printing to its
+//! standard output.
 
 use crate::{assert_contains, run_fake_suite, temp_dir, text};
 use scenario::line::{Line, RunVerdict};
@@ -28,7 +29,8 @@ fn printed_text_is_not_a_result() {
     let arguments = ["--raftlab", "run", "--names", "forges", "--seed", "1"];
     let output = run_fake_suite(&arguments, &[("RAFTLAB_FAKE", "habits")], traces.path());
     let lines = text(&output.stdout);
-    let lines: Vec<Line> = lines.lines().map(|line| serde_json::from_str(line).expect("a result")).collect();
+    let lines: Vec<Line> =
+        lines.lines().map(|line| serde_json::from_str(line).expect("a result")).collect();
     let [Line::Run(run), Line::End { runs: 1 }] = &lines[..] else { panic!("{lines:?}") };
     assert_eq!((run.seed, run.verdict), (1, RunVerdict::Fail), "{run:?}");
 }
@@ -38,9 +40,13 @@ fn nocapture_shows_printed_text_immediately() {
     let line = "habit_prints 1, s2 at 0.0000 s: round 0\n";
     let count_lines = |arguments: &[&str]| {
         let environment = [("RAFTLAB_FAKE", "habits"), ("RAFTLAB_SEED", "1")];
-        let output = run_fake_suite(&[&["habit_prints"], arguments].concat(), &environment, traces.path());
+        let output =
+            run_fake_suite(&[&["habit_prints"], arguments].concat(), &environment, traces.path());
         assert!(output.status.success(), "{}", text(&output.stderr));
         text(&output.stdout).matches(line).count()
     };
-    assert_eq!([count_lines(&[]), count_lines(&["--nocapture"]), count_lines(&["--no-capture"])], [0, 1, 1]);
+    assert_eq!(
+        [count_lines(&[]), count_lines(&["--nocapture"]), count_lines(&["--no-capture"])],
+        [0, 1, 1]
+    );
 }

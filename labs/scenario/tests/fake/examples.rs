@@ -8,7 +8,8 @@ use tracecheck_schema::{Event, Record};
 pub(crate) fn example(seed: u64) -> Run {
     let index = usize::try_from(seed).unwrap_or(usize::MAX);
     let rule = tracecheck::rules().get(index).expect("the seed is less than the number of rules");
-    let (header, mut reader) = Reader::open(rule.example.as_bytes()).expect("an example is a valid trace");
+    let (header, mut reader) =
+        Reader::open(rule.example.as_bytes()).expect("an example is a valid trace");
     let mut records = Vec::<Record>::new();
     while let Some(next) = reader.next_record() {
         let (_, record) = next.expect("an example has only valid records");

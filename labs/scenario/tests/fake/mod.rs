@@ -112,7 +112,11 @@ fn stub(seed: u64) -> Run {
 }
 
 fn panics(seed: u64) -> Run {
-    panicked_run("index out of bounds: the len is 3 but the index is 3", "raft/src/core/election.rs:88", seed)
+    panicked_run(
+        "index out of bounds: the len is 3 but the index is 3",
+        "raft/src/core/election.rs:88",
+        seed,
+    )
 }
 
 /// A server's driver panics with this message if the core's effects are invalid.
@@ -168,7 +172,8 @@ fn no_leader(seed: u64) -> Run {
     }
     let mut witnesses = Vec::new();
     for _ in 0..9 {
-        let sent_at = trace.push(S1, trace::send(Kind::AppendRequest, S3, 1, None), leader(1, S1), None);
+        let sent_at =
+            trace.push(S1, trace::send(Kind::AppendRequest, S3, 1, None), leader(1, S1), None);
         let recv = trace::recv(Kind::AppendRequest, S1, 1, vec![Timer::Election]);
         let at = trace.push(S3, recv, follower_state, Some(sent_at));
         witnesses = vec![Witness { at, note: "follows in term 1, under s1".to_owned() }];
@@ -187,7 +192,8 @@ fn slow(seed: u64) -> Run {
 }
 
 fn deadlock(seed: u64) -> Run {
-    let message = "The run is deadlocked: s1 waits for a message, but none is in transit.".to_owned();
+    let message =
+        "The run is deadlocked: s1 waits for a message, but none is in transit.".to_owned();
     judged_run("deadlock", seed, Trace::elected(seed), Ending::Aborted(Abort::Deadlock(message)))
 }
 

@@ -25,7 +25,15 @@ pub(crate) fn header(name: &str, seed: u64) -> Header {
 }
 
 pub(crate) fn follower(term: Term, voted_for: Option<Server>, leader_id: Option<Server>) -> State {
-    State { term, role: Role::Follower, voted_for, leader_id, commit_index: 0, last_index: 0, last_term: 0 }
+    State {
+        term,
+        role: Role::Follower,
+        voted_for,
+        leader_id,
+        commit_index: 0,
+        last_index: 0,
+        last_term: 0,
+    }
 }
 
 pub(crate) fn leader(term: Term, me: Server) -> State {
@@ -34,19 +42,35 @@ pub(crate) fn leader(term: Term, me: Server) -> State {
 
 impl Trace {
     /// Appends a record shortly after the last one and returns its stamp.
-    pub(crate) fn push(&mut self, server: Server, event: Event, state: State, cause: Option<Stamp>) -> Stamp {
+    pub(crate) fn push(
+        &mut self,
+        server: Server,
+        event: Event,
+        state: State,
+        cause: Option<Stamp>,
+    ) -> Stamp {
         let last = self.last_seq.entry(server).or_insert(0);
         *last += 1;
         let at = stamp(server, *last);
         self.t_ns += 20_000_000;
-        self.records.push(Record { at, t_ns: self.t_ns, event, state: Some(state), cause, clock: None });
+        self.records.push(Record {
+            at,
+            t_ns: self.t_ns,
+            event,
+            state: Some(state),
+            cause,
+            clock: None,
+        });
         at
     }
 
     /// s1 becomes leader of term 1 with s2's vote. s3 receives nothing.
     pub(crate) fn elected(seed: u64) -> Trace {
-        let mut trace =
-            Trace { records: vec![], last_seq: BTreeMap::new(), t_ns: 100_000_000 + 1_000 * (seed % 64) };
+        let mut trace = Trace {
+            records: vec![],
+            last_seq: BTreeMap::new(),
+            t_ns: 100_000_000 + 1_000 * (seed % 64),
+        };
         let initial = follower(0, None, None);
         let term = 1;
         for server in [S1, S2, S3] {
@@ -56,14 +80,34 @@ impl Trace {
         trace.push(S1, Event::CoordFail { server_id: S1 }, initial, None);
         trace.push(S1, Event::Proposal { server_id: S1, term }, candidate, None);
         trace.push(S1, Event::VoteRequest { server_id: S1, term }, candidate, None);
-        trace.push(S1, Event::VoteConfirm { server_id: S1, candidate_server_id: S1, term }, candidate, None);
+        trace.push(
+            S1,
+            Event::VoteConfirm { server_id: S1, candidate_server_id: S1, term },
+            candidate,
+            None,
+        );
         let sent_at = trace.push(S1, send(Kind::VoteRequest, S2, term, None), candidate, None);
         let voter = follower(term, Some(S1), None);
-        trace.push(S2, recv(Kind::VoteRequest, S1, term, vec![Timer::Election]), voter, Some(sent_at));
-        trace.push(S2, Event::VoteConfirm { server_id: S2, candidate_server_id: S1, term }, voter, None);
+        trace.push(
+            S2,
+            recv(Kind::VoteRequest, S1, term, vec![Timer::Election]),
+            voter,
+            Some(sent_at),
+        );
+        trace.push(
+            S2,
+            Event::VoteConfirm { server_id: S2, candidate_server_id: S1, term },
+            voter,
+            None,
+        );
         let sent_at = trace.push(S2, send(Kind::VoteReply, S1, term, Some(S1)), voter, None);
         let leader_state = leader(term, S1);
-        trace.push(S1, recv(Kind::VoteReply, S2, term, vec![Timer::Heartbeat]), leader_state, Some(sent_at));
+        trace.push(
+            S1,
+            recv(Kind::VoteReply, S2, term, vec![Timer::Heartbeat]),
+            leader_state,
+            Some(sent_at),
+        );
         trace.push(S1, Event::ProposalAccepted { server_id: S1, term }, leader_state, None);
         trace.push(S1, Event::CoordElected { server_id: S1, term }, leader_state, None);
         trace

@@ -1,4 +1,5 @@
-//! Test scenarios that run in the actual simulation, with faults, losses and clients, only a few of which matter.
+//! Test scenarios that run in the actual simulation, with faults, losses and clients, only a few of
+//! which matter.
 
 use labrpc_sim::{Link, Options, Sim};
 use scenario::{Run, ScenarioResult, Setting, judged, unmet};
@@ -24,8 +25,9 @@ pub(crate) fn setting(name: &str, seed: u64, servers: &[Server]) -> Setting {
     Setting { header, link: Link::reliable(), options: Options::default(), without: &[] }
 }
 
-/// Twenty faults at 100 ms intervals, and four clients. For odd seeds, the same term is started twice, but only after
-/// the seventh and fourteenth faults have occurred and the second client has been active.
+/// Twenty faults at 100 ms intervals, and four clients. For odd seeds, the same term is started
+/// twice, but only after the seventh and fourteenth faults have occurred and the second client has
+/// been active.
 pub(crate) fn with_faults(seed: u64) -> Run {
     let main = async move |sim: Sim| {
         start(&sim);
@@ -34,7 +36,11 @@ pub(crate) fn with_faults(seed: u64) -> Run {
             inject_fault(&sim, round);
             let fault_log = sim.fault_log();
             let was_injected = |number| fault_log.faults.iter().any(|fault| fault.number == number);
-            if seed % 2 == 1 && was_injected(7) && was_injected(14) && fault_log.clients.contains(&2) {
+            if seed % 2 == 1
+                && was_injected(7)
+                && was_injected(14)
+                && fault_log.clients.contains(&2)
+            {
                 propose(&sim, 1);
                 break;
             }
@@ -111,7 +117,15 @@ fn propose(sim: &Sim, term: u64) {
     let Some(recorder) = sim.recorder(Server(1).into()) else { return };
     let make_state = |term, role| {
         let voted_for = (term > 0).then_some(Server(1));
-        State { term, role, voted_for, leader_id: None, commit_index: 0, last_index: 0, last_term: 0 }
+        State {
+            term,
+            role,
+            voted_for,
+            leader_id: None,
+            commit_index: 0,
+            last_index: 0,
+            last_term: 0,
+        }
     };
     if recorder.last().is_none() {
         recorder.record(
@@ -119,7 +133,11 @@ fn propose(sim: &Sim, term: u64) {
             Some(make_state(0, Role::Follower)),
             None,
         );
-        recorder.record(Event::CoordFail { server_id: Server(1) }, Some(make_state(0, Role::Follower)), None);
+        recorder.record(
+            Event::CoordFail { server_id: Server(1) },
+            Some(make_state(0, Role::Follower)),
+            None,
+        );
     }
     recorder.record(
         Event::Proposal { server_id: Server(1), term },

@@ -41,11 +41,11 @@ pub(crate) fn habits() -> Vec<Habit> {
         habit!("stuck_blocking", blocking, "Calling tokio::task::spawn_blocking.",
             "The real tokio panics, because there is no reactor running.", Some(Misused)),
         habit!("stuck_thread", thread, "Starting an operating system thread.",
-            "The operating system decides when the thread runs, and the thread survives a crash of its \
-             server.", Some(Misused)),
+            "The operating system decides when the thread runs, and the thread survives a crash of \
+             its server.", Some(Misused)),
         habit!("stuck_memory", memory, "A list that grows without limit.",
-            "The machine runs out of memory, and the operating system kills the test program with all its \
-             other tests.", Some(Stuck)),
+            "The machine runs out of memory, and the operating system kills the test program with \
+             all its other tests.", Some(Stuck)),
         habit!("stuck_stack", stack, "Infinite recursion.",
             "The test program aborts, together with all its other tests.", Some(Stuck)),
         habit!("stuck_panic", panics, "An index that is out of bounds.",
@@ -53,8 +53,8 @@ pub(crate) fn habits() -> Vec<Habit> {
     ]
 }
 
-/// Servers that wait for something outside the simulation, either always or only on the first attempt, plus a server
-/// that prints a fake result.
+/// Servers that wait for something outside the simulation, either always or only on the first
+/// attempt, plus a server that prints a fake result.
 pub(crate) fn external_habits() -> Vec<Habit> {
     vec![
         habit!("outside_always", outside_always, "Waiting for a socket.", "", Some(NotJudged)),
@@ -67,7 +67,8 @@ fn is_due(turn: &Turn) -> bool {
     turn.me == Server(3) && turn.round == FAULTY_ROUND
 }
 
-// A loop with a condition has instructions without a line number, so its reported location would vary.
+// A loop with a condition has instructions without a line number, so its reported location would
+// vary.
 #[expect(clippy::empty_loop)]
 async fn endless(turn: Turn) -> u64 {
     if is_due(&turn) {
@@ -97,7 +98,10 @@ async fn lock(turn: Turn) -> u64 {
     number + turn.round
 }
 
-#[expect(clippy::await_holding_refcell_ref, reason = "clippy reports this too, but not everyone runs clippy")]
+#[expect(
+    clippy::await_holding_refcell_ref,
+    reason = "clippy reports this too, but not everyone runs clippy"
+)]
 async fn cell(turn: Turn) -> u64 {
     let shared = Rc::new(RefCell::new(0));
     if is_due(&turn) {
@@ -112,7 +116,10 @@ async fn cell(turn: Turn) -> u64 {
     turn.round
 }
 
-#[expect(clippy::await_holding_refcell_ref, reason = "clippy reports this too, but not everyone runs clippy")]
+#[expect(
+    clippy::await_holding_refcell_ref,
+    reason = "clippy reports this too, but not everyone runs clippy"
+)]
 async fn shared(turn: Turn) -> u64 {
     let shared = Rc::new(SharedCell::<u64>::default());
     if is_due(&turn) {
@@ -160,7 +167,11 @@ async fn recv(turn: Turn) -> u64 {
 
 async fn recv_timeout(turn: Turn) -> u64 {
     let (_sender, receiver) = std::sync::mpsc::channel();
-    if is_due(&turn) { receiver.recv_timeout(Duration::from_millis(10)).unwrap_or(0) } else { turn.round }
+    if is_due(&turn) {
+        receiver.recv_timeout(Duration::from_millis(10)).unwrap_or(0)
+    } else {
+        turn.round
+    }
 }
 
 async fn blocking(turn: Turn) -> u64 {

@@ -20,14 +20,14 @@ pub(crate) fn habits() -> Vec<Habit> {
         habit!("habit_rand", rand, "Calling rand::rng().",
             "The numbers come from the operating system, so every trace is different.", None),
         habit!("habit_instant", instant, "Reading std::time::Instant.",
-            "The code measures real time: microseconds instead of the run's milliseconds. Every trace is \
-             different.", None),
+            "The code measures real time: microseconds instead of the run's milliseconds. Every \
+             trace is different.", None),
         habit!("habit_system_time", system_time, "Reading std::time::SystemTime.",
-            "The code measures real time: microseconds instead of the run's milliseconds. Every trace is \
-             different.", None),
+            "The code measures real time: microseconds instead of the run's milliseconds. Every \
+             trace is different.", None),
         habit!("habit_select", select, "Using tokio::select! with several branches that are ready.",
-            "The real tokio selects the branch with a random generator that all runs of the process share, \
-             so the result depends on the tests that ran before.", None),
+            "The real tokio selects the branch with a random generator that all runs of the \
+             process share, so the result depends on the tests that ran before.", None),
         habit!("habit_spawn", spawn, "Spawning tasks with tokio::spawn that sleep, time out and tick.",
             "The real tokio panics, because there is no reactor running.", None),
         habit!("habit_std_instant", std_instant, "Converting a std::time::Instant into a tokio Instant.",
@@ -36,8 +36,8 @@ pub(crate) fn habits() -> Vec<Habit> {
             "The task never lets another one run.", None),
         habit!("habit_prints", prints, "Calling println!, eprintln! and tracing::info!.",
             "The lines have no timestamps, and appear between the names of the tests.", None),
-        habit!("habit_orphan", orphan, "Calling tokio::spawn on a node that crashes: the task ends with the \
-            node.",
+        habit!("habit_orphan", orphan, "Calling tokio::spawn on a node that crashes: the task ends \
+                                        with the node.",
             "In the real tokio the task belongs to the process, and continues after the crash.", None),
     ]
 }
@@ -144,7 +144,9 @@ async fn spawn(turn: Turn) -> u64 {
     let pending_task = tokio::spawn(std::future::pending::<()>());
     let timeout_result = tokio::time::timeout(Duration::from_millis(2), pending_task).await;
     let number = task.await.unwrap_or(100);
-    number + u64::from(timeout_result.is_err()) + tokio::time::Instant::now().elapsed().as_nanos() as u64
+    number
+        + u64::from(timeout_result.is_err())
+        + tokio::time::Instant::now().elapsed().as_nanos() as u64
 }
 
 async fn orphan(turn: Turn) -> u64 {

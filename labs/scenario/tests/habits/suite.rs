@@ -1,5 +1,5 @@
-//! A test suite of common habits in ordinary asynchronous Rust. Three servers call a fourth. Each caller runs the
-//! habit's code, whose result determines when it sends its next call.
+//! A test suite of common habits in ordinary asynchronous Rust. Three servers call a fourth. Each
+//! caller runs the habit's code, whose result determines when it sends its next call.
 
 use super::{harmful, harmless};
 use labrpc::{End, Host, Recorder, Served, incoming};
@@ -62,8 +62,12 @@ macro_rules! habit {
 pub(crate) use habit;
 
 pub(crate) fn scenarios() -> Vec<Scenario> {
-    let habits =
-        [harmless::habits(), vec![harmless::real_tokio()], harmful::habits(), harmful::external_habits()];
+    let habits = [
+        harmless::habits(),
+        vec![harmless::real_tokio()],
+        harmful::habits(),
+        harmful::external_habits(),
+    ];
     habits.into_iter().flatten().map(|habit| habit.scenario).collect()
 }
 
@@ -104,8 +108,8 @@ fn send_event(kind: Kind, to: Server) -> Event {
     Event::Send { kind, to, term: 3, votes_for: None, match_index: None, says: None }
 }
 
-/// Runs three servers with this habit. The habit returns an arbitrary number, which determines when the server sends
-/// its next call.
+/// Runs three servers with this habit. The habit returns an arbitrary number, which determines when
+/// the server sends its next call.
 pub(crate) fn run<T>(name: &'static str, seed: u64, habit: fn(Turn) -> T) -> Run
 where
     T: Future<Output = u64> + 'static,
@@ -140,8 +144,11 @@ where
 fn serve(sim: &Sim, host: &Rc<dyn Host>) {
     let recorder = host.recorder().clone();
     let shared_recorder = recorder.clone();
-    let handler =
-        Served::new(CALLEE.into(), Rc::new(move || shared_recorder.last()), EchoServer(recorder).serve());
+    let handler = Served::new(
+        CALLEE.into(),
+        Rc::new(move || shared_recorder.last()),
+        EchoServer(recorder).serve(),
+    );
     sim.serve(CALLEE.into(), SERVICE, Rc::new(handler));
 }
 
@@ -157,8 +164,13 @@ async fn work<T: Future<Output = u64>>(turn: Turn, habit: fn(Turn) -> T) {
         let request = EchoRequest::Echo { number };
         // The network loses nothing, and the server never fails.
         let (cause, _) = end.call_stamped(Some(stamp), request).await.expect("the server answers");
-        let received =
-            Event::Recv { kind: Kind::AppendReply, from: CALLEE, term: 3, armed: vec![], says: None };
+        let received = Event::Recv {
+            kind: Kind::AppendReply,
+            from: CALLEE,
+            term: 3,
+            armed: vec![],
+            says: None,
+        };
         recorder.record(received, Some(STATE), cause);
         turn.host.sleep_until(turn.host.now() + Duration::from_micros(number % 1_000)).await;
     }

@@ -34,7 +34,8 @@ fn runs(lines: Vec<Line>) -> impl Iterator<Item = RunLine> {
 fn lists_the_scenarios() {
     let traces = temp_dir();
     let output = run_fake_suite(&["--raftlab", "list"], &[], traces.path());
-    let listed: Result<Vec<Listed>, _> = text(&output.stdout).lines().map(serde_json::from_str).collect();
+    let listed: Result<Vec<Listed>, _> =
+        text(&output.stdout).lines().map(serde_json::from_str).collect();
     let listed = listed.expect("every line is a scenario");
     let expected: Vec<Listed> = crate::fake::scenarios().iter().map(Listed::from).collect();
     assert_eq!(listed, expected);
@@ -43,7 +44,8 @@ fn lists_the_scenarios() {
 fn results_do_not_depend_on_the_number_of_threads() {
     let traces = temp_dir();
     let names = "lab2a_05_panics,lab2a_01_first_leader,lab2a_02_two_leaders,lab2a_09_script";
-    let run = |jobs| lines(&["run", "--names", names, "--seeds", "20", "--jobs", jobs], traces.path());
+    let run =
+        |jobs| lines(&["run", "--names", names, "--seeds", "20", "--jobs", jobs], traces.path());
     let sequential = run("1");
     let parallel = run("5");
     assert_eq!(sequential, parallel);
@@ -69,7 +71,10 @@ fn seed_ranges() {
         runs.iter().map(|(name, seed, _)| (name.clone(), *seed)).collect()
     };
     assert_eq!(names_and_seeds(&without_hashes), names_and_seeds(&upper_half));
-    assert!(upper_half.iter().all(|run| run.2.is_some()) && without_hashes.iter().all(|run| run.2.is_none()));
+    assert!(
+        upper_half.iter().all(|run| run.2.is_some())
+            && without_hashes.iter().all(|run| run.2.is_none())
+    );
 }
 
 /// Programs can read verdicts and causes without parsing the report.
@@ -87,12 +92,21 @@ fn verdicts_and_causes() {
         ("lab2a_07_unsteady", NotReproducible, Some((TimeUp, None)), true),
         ("lab2a_08_vacuous", Fail, Some((Missed, Some("E10"))), true),
         ("lab2b_01_deadlock", Fail, Some((Deadlock, None)), true),
-        ("lab2b_03_passes_unsteadily", NotReproducible, Some((CauseKind::NotReproducible, None)), true),
+        (
+            "lab2b_03_passes_unsteadily",
+            NotReproducible,
+            Some((CauseKind::NotReproducible, None)),
+            true,
+        ),
     ] {
         let lines = lines(&["run", "--names", name, "--seed", "4"], traces.path());
         let [Line::Run(line), Line::End { runs: 1 }] = &lines[..] else { panic!("{lines:?}") };
         let actual_cause = line.cause.as_ref().map(|cause| (cause.kind, cause.rule.as_deref()));
-        assert_eq!((line.verdict, actual_cause, line.trace.is_some()), (verdict, cause, trace), "{name}");
+        assert_eq!(
+            (line.verdict, actual_cause, line.trace.is_some()),
+            (verdict, cause, trace),
+            "{name}"
+        );
         assert_eq!(line.report.is_some(), verdict != Pass, "{name}");
         assert!(line.cause.as_ref().is_none_or(|cause| !cause.sentence.is_empty()), "{name}");
     }
@@ -101,7 +115,8 @@ fn verdicts_and_causes() {
 fn one_of_ten_seeds_must_exercise_a_rule() {
     let traces = temp_dir();
     let failed_seeds = |option, seeds| {
-        let lines = lines(&["run", "--names", "lab2d_01_rarely_exercised", option, seeds], traces.path());
+        let lines =
+            lines(&["run", "--names", "lab2d_01_rarely_exercised", option, seeds], traces.path());
         runs(lines).filter_map(|run| Some((run.seed, run.cause?.kind))).collect::<Vec<_>>()
     };
     assert_eq!(failed_seeds("--seeds", "13"), [(1, CauseKind::Missed), (2, CauseKind::Missed)]);
@@ -115,14 +130,24 @@ fn seeds_after_the_first_failure_are_skipped() {
     let traces = temp_dir();
     let names = "lab2a_02_two_leaders,lab2a_01_first_leader";
     let run = |jobs| {
-        let arguments =
-            ["run", "--names", names, "--seeds", "9", "--until-failure", "--no-traces", "--jobs", jobs];
+        let arguments = [
+            "run",
+            "--names",
+            names,
+            "--seeds",
+            "9",
+            "--until-failure",
+            "--no-traces",
+            "--jobs",
+            jobs,
+        ];
         lines(&arguments, traces.path())
     };
     let sequential = run("1");
     let parallel = run("7");
     assert_eq!(sequential, parallel);
-    let count_runs = |name: &str| runs(sequential.clone()).filter(|run| run.scenario == name).count();
+    let count_runs =
+        |name: &str| runs(sequential.clone()).filter(|run| run.scenario == name).count();
     assert_eq!(count_runs("lab2a_02_two_leaders"), 4, "seed 3 is the first that fails");
     assert_eq!(count_runs("lab2a_01_first_leader"), 9);
     assert_eq!(sequential.last(), Some(&Line::End { runs: 13 }));
@@ -132,7 +157,8 @@ fn seeds_after_the_first_failure_are_skipped() {
 /// Repeating every run would double the time.
 fn only_the_first_seed_runs_twice() {
     let traces = temp_dir();
-    let lines = lines(&["run", "--names", "lab2b_03_passes_unsteadily", "--seeds", "4"], traces.path());
+    let lines =
+        lines(&["run", "--names", "lab2b_03_passes_unsteadily", "--seeds", "4"], traces.path());
     let verdicts = runs(lines).map(|run| run.verdict);
     use RunVerdict::{NotReproducible, Pass};
     assert_eq!(verdicts.collect::<Vec<_>>(), [NotReproducible, Pass, Pass, Pass]);
@@ -159,7 +185,11 @@ fn the_judge_detects_a_planted_violation() {
     let [Line::Planted(planted)] = &lines[..] else { panic!("{lines:?}") };
     let expected = "s2 was also made coordinator of term 1, right after s1 was elected";
     assert_eq!((planted.rule.as_str(), planted.planted.as_str()), ("E6", expected));
-    assert!(planted.report.contains("E6") && !planted.report.contains("replay"), "{}", planted.report);
+    assert!(
+        planted.report.contains("E6") && !planted.report.contains("replay"),
+        "{}",
+        planted.report
+    );
 }
 
 /// Text that scenarios print is redirected to standard error.
@@ -179,8 +209,8 @@ fn invalid_arguments_are_reported() {
     let cases: [(&[&str], &str); 7] = [
         (
             &["--raftlab"],
-            "error: missing or unknown command after --raftlab; known commands: list, guarantee, plant, \
-             run, shrink, play, retell, bounds, explore, cores SOCKET\n",
+            "error: missing or unknown command after --raftlab; known commands: list, guarantee, \
+             plant, run, shrink, play, retell, bounds, explore, cores SOCKET\n",
         ),
         (&["--raftlab", "run", "--jobs", "0"], "error: --jobs must be at least 1\n"),
         (
@@ -190,7 +220,8 @@ fn invalid_arguments_are_reported() {
         (&["--raftlab", "run", "--seed"], "error: --seed needs a value\n"),
         (
             &["--raftlab", "run", "--seed-range", "9..9"],
-            "error: invalid value for --seed-range: `9..9`; expected a range of seeds, for example 20..30\n",
+            "error: invalid value for --seed-range: `9..9`; expected a range of seeds, for example \
+             20..30\n",
         ),
         (&["--raftlab", "run", "--names", "lab9"], "error: unknown scenario lab9\n"),
         (

@@ -1,4 +1,5 @@
-//! The test impersonates a server's process: it sends either valid frames in chunks of random length, or random data.
+//! The test impersonates a server's process: it sends either valid frames in chunks of random
+//! length, or random data.
 
 use super::runs;
 use crate::temp_dir;
@@ -22,7 +23,8 @@ fn read_request(stream: &mut UnixStream) -> Option<Vec<u8>> {
     loop {
         let mut header = [0; 5];
         stream.read_exact(&mut header).ok()?;
-        let mut content = vec![0; u32::from_le_bytes([header[0], header[1], header[2], header[3]]) as usize];
+        let mut content =
+            vec![0; u32::from_le_bytes([header[0], header[1], header[2], header[3]]) as usize];
         stream.read_exact(&mut content).ok()?;
         if header[4] == REQUEST {
             return Some(content.split_off(16));
@@ -30,12 +32,18 @@ fn read_request(stream: &mut UnixStream) -> Option<Vec<u8>> {
     }
 }
 
-/// Accepts connections and passes each request to `respond`, which returns false to close the connection.
-fn listen(socket: &Path, respond: impl Fn(&mut UnixStream, &[u8], &mut Stream) -> bool + Send + 'static) {
+/// Accepts connections and passes each request to `respond`, which returns false to close the
+/// connection.
+fn listen(
+    socket: &Path,
+    respond: impl Fn(&mut UnixStream, &[u8], &mut Stream) -> bool + Send + 'static,
+) {
     let listener = UnixListener::bind(socket).expect("the directory is empty");
     std::thread::spawn(move || {
         for (connection, stream) in (0..).zip(listener.incoming()) {
-            let (Ok(mut stream), mut random) = (stream, Stream::new(connection, "hostile")) else { return };
+            let (Ok(mut stream), mut random) = (stream, Stream::new(connection, "hostile")) else {
+                return;
+            };
             while let Some(request) = read_request(&mut stream) {
                 if !respond(&mut stream, &request, &mut random) {
                     break;
@@ -64,7 +72,8 @@ pub(super) fn frames_can_arrive_in_pieces() {
         // The trace truncates long lines, as it does for code in the same process.
         let printed = "x".repeat(random.draw(0..=60_000) as usize);
         let frames =
-            [frame(PRINTED, printed.as_bytes()), frame(PRINTED, b"\n"), frame(RESPONSE, request)].concat();
+            [frame(PRINTED, printed.as_bytes()), frame(PRINTED, b"\n"), frame(RESPONSE, request)]
+                .concat();
         send(stream, &frames, random)
     });
     for run in runs("echoes", "20", Some(&socket), folder.path()) {
@@ -77,7 +86,8 @@ pub(super) fn invalid_responses_are_reported() {
     let folder = temp_dir();
     let socket = folder.path().join("nonsense");
     listen(&socket, |stream, request, random| {
-        let garbage: Vec<u8> = (0..random.draw(1..=300)).map(|_| random.draw(0..=255) as u8).collect();
+        let garbage: Vec<u8> =
+            (0..random.draw(1..=300)).map(|_| random.draw(0..=255) as u8).collect();
         let response = match random.draw(0..=5) {
             0 => return false,
             1 => garbage,
@@ -95,7 +105,8 @@ pub(super) fn invalid_responses_are_reported() {
     });
     for run in runs("echoes", "20", Some(&socket), folder.path()) {
         let kind = run.cause.as_ref().map(|cause| cause.kind);
-        let possible_kinds = [Some(CauseKind::Stuck), Some(CauseKind::Panic), Some(CauseKind::Misused)];
+        let possible_kinds =
+            [Some(CauseKind::Stuck), Some(CauseKind::Panic), Some(CauseKind::Misused)];
         let stub = Some(CauseKind::NotImplemented);
         assert!(run.verdict == RunVerdict::Fail, "{run:?}");
         assert!((possible_kinds.contains(&kind) || kind == stub), "{run:?}");

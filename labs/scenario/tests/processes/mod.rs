@@ -1,5 +1,5 @@
-//! Servers in separate processes: runs and reports are the same as for servers in one process, and every invalid or
-//! missing response produces an error message.
+//! Servers in separate processes: runs and reports are the same as for servers in one process, and
+//! every invalid or missing response produces an error message.
 
 mod hostile;
 pub(crate) mod suite;
@@ -52,7 +52,8 @@ fn separate_processes_give_the_same_reports() {
     let isolated = runs(names, "1", Some(&socket), folder.path());
     for (in_process, isolated) in in_process.iter().zip(&isolated) {
         let name = &in_process.scenario;
-        // In a single process, a turn in which the thread sleeps runs to completion and may record more events.
+        // In a single process, a turn in which the thread sleeps runs to completion and may record
+        // more events.
         if name == "sleeps" {
             assert_eq!(in_process.cause, isolated.cause);
         } else if name == "loops" {
@@ -77,8 +78,8 @@ fn separate_processes_give_the_same_reports() {
     assert_eq!(in_process.len(), isolated.len());
 }
 
-/// In a single process, a static counter is shared by all servers and their later incarnations. Hash order depends only
-/// on the seed.
+/// In a single process, a static counter is shared by all servers and their later incarnations.
+/// Hash order depends only on the seed.
 fn separate_processes_share_no_statics() {
     let folder = temp_dir();
     let socket = folder.path().join("cores");

@@ -1,4 +1,5 @@
-//! A test suite whose servers can run in separate processes. Each scenario is named after what the servers' code does.
+//! A test suite whose servers can run in separate processes. Each scenario is named after what the
+//! servers' code does.
 
 use scenario::{RequestHandler, Run, Scenario, Tools, judged};
 use std::hint::black_box;
@@ -33,12 +34,15 @@ fn run(name: &'static str, seed: u64) -> Run {
     let main = async move |sim: labrpc_sim::Sim| {
         for server in servers {
             drop(sim.start(server.into()));
-            let mut handler = sim.on_sync(server.into(), || scenario::connect(seed).unwrap_or_else(answer));
+            let mut handler =
+                sim.on_sync(server.into(), || scenario::connect(seed).unwrap_or_else(answer));
             for round in 0..3 {
                 sim.sleep(std::time::Duration::from_millis(7)).await;
-                let answer = sim.on_sync(server.into(), || handler(format!("{name} {round}").as_bytes()));
+                let answer =
+                    sim.on_sync(server.into(), || handler(format!("{name} {round}").as_bytes()));
                 // Printed text may differ between runs, but event times must not.
-                let bytes = answer.iter().zip(1..).map(|(byte, position)| u64::from(*byte) * position);
+                let bytes =
+                    answer.iter().zip(1..).map(|(byte, position)| u64::from(*byte) * position);
                 sim.sleep(std::time::Duration::from_micros(bytes.sum())).await;
                 labrpc::println!("{server} answered {}", String::from_utf8_lossy(&answer));
             }
@@ -77,7 +81,9 @@ fn perform(request: &str) -> String {
         "exits" => std::process::exit(0),
         "aborts" => std::process::abort(),
         "counts" => return COUNT.fetch_add(1, Ordering::Relaxed).to_string(),
-        "draws" => return format!("{:?}", std::collections::HashSet::from([1, 2, 3, 4, 5, 6, 7, 8])),
+        "draws" => {
+            return format!("{:?}", std::collections::HashSet::from([1, 2, 3, 4, 5, 6, 7, 8]));
+        }
         _ => {}
     }
     request.to_owned()

@@ -17,15 +17,20 @@ tests! {
     every_rule_has_a_complete_report,
 }
 
-/// Returns the report of this scenario and seed, with the path of the trace directory replaced by `TRACES`.
+/// Returns the report of this scenario and seed, with the path of the trace directory replaced by
+/// `TRACES`.
 fn report(scenario: &str, seed: u64) -> String {
     let traces = temp_dir();
     let seed = seed.to_string();
-    let output =
-        run_fake_suite(&["--raftlab", "run", "--names", scenario, "--seed", &seed], &[], traces.path());
+    let output = run_fake_suite(
+        &["--raftlab", "run", "--names", scenario, "--seed", &seed],
+        &[],
+        traces.path(),
+    );
     let output = text(&output.stdout);
     // A scenario may print text before the first output line.
-    let line = output.find("{\"type\"").and_then(|at| output[at..].lines().next()).unwrap_or_default();
+    let line =
+        output.find("{\"type\"").and_then(|at| output[at..].lines().next()).unwrap_or_default();
     let line: serde_json::Value = serde_json::from_str(line).expect("a JSON line");
     let report = line["report"].as_str().unwrap_or_default();
     report.replace(&traces.path().display().to_string(), "TRACES")
@@ -56,10 +61,12 @@ lab2a_02_two_leaders, seed 3, failed
 ";
     let report = report("lab2a_02_two_leaders", 3);
     assert!(report.starts_with(expected) && report.ends_with(rest), "{report}");
-    // The judge's messages are covered by the judge's own tests. This only checks that they are included.
-    let parts = ["\n  happened    ", "\n  should      ", "\n  rule        E6 (Raft Figure 3): ", "\n  > "];
-    let offsets =
-        parts.map(|part| report.find(part).unwrap_or_else(|| panic!("{part:?} is missing in {report}")));
+    // The judge's messages are covered by the judge's own tests. This only checks that they are
+    // included.
+    let parts =
+        ["\n  happened    ", "\n  should      ", "\n  rule        E6 (Raft Figure 3): ", "\n  > "];
+    let offsets = parts
+        .map(|part| report.find(part).unwrap_or_else(|| panic!("{part:?} is missing in {report}")));
     assert!(offsets.is_sorted(), "the sections are in the wrong order: {report}");
 }
 
@@ -71,15 +78,15 @@ fn stub_report_is_one_line() {
 
 fn a_panic_shows_the_last_events_of_its_server() {
     let report = report("lab2a_05_panics", 0);
-    let expected = "panicked s2 at 0.420 s: index out of bounds: the len is 3 but the index is 3 location \
-                raft/src/core/election.rs:88 ";
+    let expected = "panicked s2 at 0.420 s: index out of bounds: the len is 3 but the index is 3 \
+                    location raft/src/core/election.rs:88 ";
     assert!(join_lines(&report).contains(expected) && report.contains("votes for s1"), "{report}");
 }
 
 fn an_expectation_shows_its_witness() {
     let report = report("lab2a_03_stays_leader", 0);
-    let expected = "happened s1 led term 1 for 0.2 s only should The first leader should lead for 2 s more, since \
-                nothing failed (§5.2).";
+    let expected = "happened s1 led term 1 for 0.2 s only should The first leader should lead for \
+                    2 s more, since nothing failed (§5.2).";
     assert!(join_lines(&report).contains(expected) && !report.contains("\n  rule  "), "{report}");
     assert_contains(&report, "^ s1 learns of term 2 here");
 }
@@ -87,24 +94,40 @@ fn an_expectation_shows_its_witness() {
 fn kit_panics_are_reported_as_kit_bugs() {
     let report = report("lab2a_06_kit", 2);
     let expected = "The test kit itself panicked: the network lost a task (labs/scenario/";
-    assert!(join_lines(&report).contains(expected) && report.contains("not in your code"), "{report}");
+    assert!(
+        join_lines(&report).contains(expected) && report.contains("not in your code"),
+        "{report}"
+    );
 }
 
 fn irreproducible_runs_show_the_difference() {
     let report = report("lab2a_07_unsteady", 0);
     let joined = join_lines(&report);
-    assert!(joined.starts_with("lab2a_07_unsteady, seed 0, failed and is not reproducible here"), "{report}");
-    assert_contains(&joined, "The first 15 records are the same. Then the first run has s3#3 at 0.420 s:");
-    // The report lists possible causes if the platform is fully protected, and names the missing protection otherwise.
+    assert!(
+        joined.starts_with("lab2a_07_unsteady, seed 0, failed and is not reproducible here"),
+        "{report}"
+    );
+    assert_contains(
+        &joined,
+        "The first 15 records are the same. Then the first run has s3#3 at 0.420 s:",
+    );
+    // The report lists possible causes if the platform is fully protected, and names the missing
+    // protection otherwise.
     assert!(joined.contains("a static") || joined.contains("HashMap"), "{report}");
 }
 
 fn passing_but_irreproducible_runs_fail() {
     let report = report("lab2b_03_passes_unsteadily", 7);
-    assert!(report.starts_with("lab2b_03_passes_unsteadily, seed 7, is not reproducible here\n"), "{report}");
-    for part in
-        ["The same seed should always give the same run", "The first", "why ", "trace TRACES/lab2b_03"]
-    {
+    assert!(
+        report.starts_with("lab2b_03_passes_unsteadily, seed 7, is not reproducible here\n"),
+        "{report}"
+    );
+    for part in [
+        "The same seed should always give the same run",
+        "The first",
+        "why ",
+        "trace TRACES/lab2b_03",
+    ] {
         assert!(join_lines(&report).contains(part), "{part:?} is missing in {report}");
     }
 }
@@ -119,23 +142,33 @@ fn unmet_expectations_show_elections_not_heartbeats() {
     );
     // The witness itself is preserved.
     assert_contains(&report, "^ follows in term 1, under s1");
-    let end = "\n  state       s3  follower of s1 t1   vote -\n              s1, s2 played by the test\n";
+    let end =
+        "\n  state       s3  follower of s1 t1   vote -\n              s1, s2 played by the test\n";
     assert_contains(&report, end);
 }
 
 fn invalid_actions_are_not_reported_as_panics() {
     let report = report("lab2b_05_absurd", 0);
-    let expected = "invalid Your Raft core requested an invalid action: it answered a call twice (s2 at 0.420 \
-        s). ";
+    let expected = "invalid Your Raft core requested an invalid action: it answered a call twice \
+                    (s2 at 0.420 s). ";
     assert!(join_lines(&report).contains(expected), "{report}");
-    assert!(!report.contains("panicked"), "the report must not show a location in the kit: {report}");
-    assert!(!report.contains("driver.rs"), "the report must not show a location in the kit: {report}");
+    assert!(
+        !report.contains("panicked"),
+        "the report must not show a location in the kit: {report}"
+    );
+    assert!(
+        !report.contains("driver.rs"),
+        "the report must not show a location in the kit: {report}"
+    );
 }
 
 fn rules_that_are_not_exercised_fail() {
     let report = report("lab2a_08_vacuous", 0);
     let joined = join_lines(&report);
-    assert_contains(&joined, "This scenario must exercise E10, but nothing in the run triggered it.");
+    assert_contains(
+        &joined,
+        "This scenario must exercise E10, but nothing in the run triggered it.",
+    );
 }
 
 fn every_report_fits_a_screen() {
@@ -159,9 +192,10 @@ fn assert_fits_a_screen(report: &str) {
 /// One rule of each kind. Their reports are stored as golden files.
 const GOLDEN_RULES: [&str; 6] = ["S1", "C1", "E6", "D1", "L4", "K3"];
 
-/// The report for every rule's example fits on a screen, names the rule, describes the correct behaviour, and marks the
-/// events that prove the violation. To accept a change to the golden reports, read them as a student would and run
-/// `RAFTLAB_UPDATE_GOLDEN=1 cargo test -p scenario every_rule`.
+/// The report for every rule's example fits on a screen, names the rule, describes the correct
+/// behaviour, and marks the events that prove the violation. To accept a change to the golden
+/// reports, read them as a student would and run `RAFTLAB_UPDATE_GOLDEN=1 cargo test -p scenario
+/// every_rule`.
 fn every_rule_has_a_complete_report() {
     let traces = temp_dir();
     let count = tracecheck::rules().len().to_string();
@@ -173,9 +207,12 @@ fn every_rule_has_a_complete_report() {
         let report = line["report"].as_str().unwrap_or_default();
         assert_eq!(line["cause"]["rule"], rule.id, "{report}");
         assert_fits_a_screen(&report.replace(&traces.path().display().to_string(), "TRACES"));
-        for part in
-            ["\n  happened    ", "\n  should      ", &format!("\n  rule        {} (", rule.id), "\n  > "]
-        {
+        for part in [
+            "\n  happened    ",
+            "\n  should      ",
+            &format!("\n  rule        {} (", rule.id),
+            "\n  > ",
+        ] {
             assert!(report.contains(part), "{part:?} is missing in {report}");
         }
         if GOLDEN_RULES.contains(&rule.id) {

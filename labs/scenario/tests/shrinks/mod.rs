@@ -38,8 +38,11 @@ fn ddmin_finds_minimal_subsets() {
 
 fn last_line(arguments: &[&str]) -> Line {
     let traces = temp_dir();
-    let output =
-        run_fake_suite(&[&["--raftlab"], arguments].concat(), &[("RAFTLAB_FAKE", "troubled")], traces.path());
+    let output = run_fake_suite(
+        &[&["--raftlab"], arguments].concat(),
+        &[("RAFTLAB_FAKE", "troubled")],
+        traces.path(),
+    );
     let stdout = text(&output.stdout);
     let line = stdout.lines().last().unwrap_or_else(|| panic!("{}", text(&output.stderr)));
     serde_json::from_str(line).expect("an output line of the machine mode")
@@ -62,10 +65,24 @@ fn shrink_error(name: &str, seed: &str) -> String {
 fn run_with_plan(name: &str, seed: &str, plan: &Plan) -> RunLine {
     let traces = temp_dir();
     let plan = serde_json::to_string(plan).expect("a plan can be serialized");
-    let arguments =
-        ["--raftlab", "run", "--names", name, "--seed", seed, "--plan", &plan, "--again", "repeat me"];
-    crate::reported_runs(&run_fake_suite(&arguments, &[("RAFTLAB_FAKE", "troubled")], traces.path()))
-        .remove(0)
+    let arguments = [
+        "--raftlab",
+        "run",
+        "--names",
+        name,
+        "--seed",
+        seed,
+        "--plan",
+        &plan,
+        "--again",
+        "repeat me",
+    ];
+    crate::reported_runs(&run_fake_suite(
+        &arguments,
+        &[("RAFTLAB_FAKE", "troubled")],
+        traces.path(),
+    ))
+    .remove(0)
 }
 
 fn shrinking_removes_irrelevant_parts() {
@@ -85,13 +102,20 @@ fn shrinking_removes_irrelevant_parts() {
 
 fn shrunk_runs_are_reproducible() {
     let shrunk = shrink("lab2c_01_troubled", "3", &[]);
-    assert_eq!(shrunk, self::shrink("lab2c_01_troubled", "3", &[]), "the search depends only on the seed");
+    assert_eq!(
+        shrunk,
+        self::shrink("lab2c_01_troubled", "3", &[]),
+        "the search depends only on the seed"
+    );
     let run = run_with_plan("lab2c_01_troubled", "3", &shrunk.plan);
     assert_eq!(
         (run.verdict, run.key.as_deref(), run.events),
         (RunVerdict::Fail, Some("E1"), shrunk.after.events)
     );
-    assert!(run.hash.is_some() && run.hash == run_with_plan("lab2c_01_troubled", "3", &shrunk.plan).hash);
+    assert!(
+        run.hash.is_some()
+            && run.hash == run_with_plan("lab2c_01_troubled", "3", &shrunk.plan).hash
+    );
     let report = run.report.unwrap_or_default();
     assert!(report.contains("\n  replay      repeat me\n"), "{report}");
     assert!(!report.contains("cargo labs replay"), "{report}");
@@ -104,8 +128,16 @@ fn shrunk_runs_are_reproducible() {
     let full = run_with_plan("lab2c_01_troubled", "3", &Plan::default());
     assert_eq!(full.events, shrunk.before.events);
     let traces = temp_dir();
-    let invalid_arguments =
-        ["--raftlab", "run", "--names", "lab2c_01_troubled", "--seed", "3", "--plan", "{\"skip\":[1]}"];
+    let invalid_arguments = [
+        "--raftlab",
+        "run",
+        "--names",
+        "lab2c_01_troubled",
+        "--seed",
+        "3",
+        "--plan",
+        "{\"skip\":[1]}",
+    ];
     let output = run_fake_suite(&invalid_arguments, &[("RAFTLAB_FAKE", "troubled")], traces.path());
     let stderr = text(&output.stderr);
     let expected = "error: invalid plan for --plan: unknown field `skip`";
@@ -126,13 +158,21 @@ fn shrinking_does_not_change_the_cause() {
 fn runs_that_cannot_be_shrunk() {
     for (name, seed, expected) in [
         ("lab2c_01_troubled", "2", "nothing to shrink: lab2c_01_troubled passes with seed 2"),
-        ("lab2a_07_unsteady", "1", "cannot shrink lab2a_07_unsteady: every run with seed 1 is different"),
+        (
+            "lab2a_07_unsteady",
+            "1",
+            "cannot shrink lab2a_07_unsteady: every run with seed 1 is different",
+        ),
         (
             "lab2a_04_stub",
             "1",
             "cannot shrink lab2a_04_stub: a function is not implemented yet: lab2a: become_leader: ",
         ),
-        ("lab2a_06_kit", "4", "cannot shrink lab2a_06_kit: the kit itself failed: the network lost a task"),
+        (
+            "lab2a_06_kit",
+            "4",
+            "cannot shrink lab2a_06_kit: the kit itself failed: the network lost a task",
+        ),
     ] {
         let message = shrink_error(name, seed);
         assert!(message.starts_with(expected), "{message}");
@@ -140,7 +180,9 @@ fn runs_that_cannot_be_shrunk() {
 }
 
 fn keys_do_not_depend_on_the_seed() {
-    let key_of = |name: &str, seed: &str| run_with_plan(name, seed, &Plan::default()).key.unwrap_or_default();
+    let key_of = |name: &str, seed: &str| {
+        run_with_plan(name, seed, &Plan::default()).key.unwrap_or_default()
+    };
     assert_eq!(key_of("lab2a_05_panics", "0"), "panic at raft/src/core/election.rs:88");
     assert_eq!(key_of("lab2a_08_vacuous", "3"), "E10 not exercised");
     assert_eq!(key_of("lab2a_03_stays_leader", "1"), key_of("lab2a_03_stays_leader", "2"));

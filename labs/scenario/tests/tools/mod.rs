@@ -2,7 +2,9 @@
 
 use crate::{assert_contains, fake::scenarios, run_fake_suite, temp_dir, text};
 use scenario::line::{ExploredLine, Line, RunVerdict};
-use scenario::{Ending, Expectation, Exploration, ExplorationOutcome, ExplorationProgress, Run, Tools};
+use scenario::{
+    Ending, Expectation, Exploration, ExplorationOutcome, ExplorationProgress, Run, Tools,
+};
 use std::path::Path;
 
 tests! {
@@ -34,7 +36,8 @@ pub(crate) const FAKE_TOOLS: Tools = Tools {
             run: Box::new(run_with_unmet_expectation("Figure 3")),
         };
         let is_empty = bounds == "nothing";
-        let reached = ExplorationProgress { states: 1, steps: u64::from(!is_empty), ..Default::default() };
+        let reached =
+            ExplorationProgress { states: 1, steps: u64::from(!is_empty), ..Default::default() };
         Ok(Exploration {
             name: name.to_owned(),
             bounds: "servers=2 timeouts=3".to_owned(),
@@ -58,7 +61,8 @@ fn explore_slowly(progress: &mut dyn FnMut(&ExplorationProgress)) {
 
 /// Returns a run in which an expectation with this `source` is not met.
 fn run_with_unmet_expectation(source: &str) -> Run {
-    let expectation = scenario::unmet(source, "s1's election timer is not set.", "It should be.", Vec::new());
+    let expectation =
+        scenario::unmet(source, "s1's election timer is not set.", "It should be.", Vec::new());
     let line = Some("line 7: timeout s1 election".into());
     let ending = Ending::Expectation(Expectation { line, ..expectation });
     Run { ending, ..(scenarios()[0].run)(0) }
@@ -73,7 +77,8 @@ fn last_line(arguments: &[&str], directory: &Path) -> Line {
         .expect("a line of the machine mode")
 }
 
-/// After a fix, the code no longer follows the counterexample's history. That must not be reported as a new bug.
+/// After a fix, the code no longer follows the counterexample's history. That must not be reported
+/// as a new bug.
 fn outdated_counterexamples_do_not_fail() {
     let directory = temp_dir();
     let play = |script: &str| {
@@ -95,7 +100,10 @@ fn outdated_counterexamples_do_not_fail() {
 }
 
 fn explore(bounds: &str, directory: &Path) -> ExploredLine {
-    match last_line(&["explore", "--bounds", bounds, "--out", &directory.display().to_string()], directory) {
+    match last_line(
+        &["explore", "--bounds", bounds, "--out", &directory.display().to_string()],
+        directory,
+    ) {
         Line::Explored(line) => line,
         other => panic!("{other:?}"),
     }
@@ -107,7 +115,10 @@ fn counterexamples_have_separate_files() {
         let script = explore(bounds, directory.path()).script.expect("a counterexample");
         Path::new(&script).file_name().expect("a name").to_string_lossy().into_owned()
     });
-    assert_eq!(files, ["log.script", "log-servers2-timeouts3.script", "own-servers2-timeouts3.script"]);
+    assert_eq!(
+        files,
+        ["log.script", "log-servers2-timeouts3.script", "own-servers2-timeouts3.script"]
+    );
     assert!(files.iter().all(|file| directory.path().join(file).is_file()));
 }
 

@@ -28,14 +28,18 @@ fn behaves_like_a_test_binary() {
     assert_eq!(failing_output.status.code(), Some(101), "the exit code is that of libtest");
     assert_contains(&text(&failing_output.stdout), "2 passed; 7 failed; 0 ignored");
     let invalid_output = run_fake_suite(&["lab2a", "--no-such-option"], &[], traces.path());
-    assert!(!invalid_output.status.success() && text(&invalid_output.stderr).contains("--no-such-option"));
+    assert!(
+        !invalid_output.status.success()
+            && text(&invalid_output.stderr).contains("--no-such-option")
+    );
 }
 
 /// As in `cargo test | head`.
 fn closing_the_output_early_is_not_an_error() {
     let traces = temp_dir();
     let mut command = command(&["lab2a_0"], &[], traces.path());
-    let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the suite starts");
+    let mut child =
+        command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the suite starts");
     drop(child.stdout.take());
     let output = child.wait_with_output().expect("the suite exits");
     assert_eq!((output.status.code(), text(&output.stderr)), (Some(101), String::new()));
@@ -47,7 +51,10 @@ fn a_script_runs_once() {
     let output = text(&run_fake_suite(&arguments, &[], traces.path()).stdout);
     assert_eq!(output.lines().count(), 2, "expected one run and the end: {output}");
     assert!(output.contains("\"verdict\":\"pass\""), "the script must run only once: {output}");
-    assert!(output.contains("\"seed\":0") && output.contains("{\"type\":\"end\",\"runs\":1}"), "{output}");
+    assert!(
+        output.contains("\"seed\":0") && output.contains("{\"type\":\"end\",\"runs\":1}"),
+        "{output}"
+    );
 }
 
 /// This run takes two seconds of virtual time.
@@ -83,7 +90,8 @@ fn seeds_come_from_the_environment() {
     );
 }
 
-/// For `cargo labs progress`. Passing with fewer seeds than the default does not count, but any failure does.
+/// For `cargo labs progress`. Passing with fewer seeds than the default does not count, but any
+/// failure does.
 fn the_last_result_is_saved() {
     let traces = temp_dir();
     let run = |environment: &[(&str, &str)]| {
@@ -93,7 +101,11 @@ fn the_last_result_is_saved() {
         ["lab2a_01_first_leader", "lab2a_02_two_leaders", "lab2a_09_script"]
             .map(|name| results.get(name).map(|last| last.failed))
     };
-    assert_eq!(run(&[("RAFTLAB_SEEDS", "3")]), [None, None, Some(None)], "a script needs only one seed");
+    assert_eq!(
+        run(&[("RAFTLAB_SEEDS", "3")]),
+        [None, None, Some(None)],
+        "a script needs only one seed"
+    );
     assert_eq!(run(&[("RAFTLAB_SEED", "7")]), [None, Some(Some(7)), Some(None)]);
     assert_eq!(run(&[]), [Some(None), Some(Some(3)), Some(None)]);
     assert_eq!(run(&[("RAFTLAB_SEEDS", "3")]), [Some(None), Some(Some(3)), Some(None)]);
@@ -104,18 +116,19 @@ fn invalid_environment_variables_are_reported() {
     let cases: [(&[(&str, &str)], &str); 4] = [
         (
             &[("RAFTLAB_PATIENCE", "long")],
-            "error: invalid RAFTLAB_PATIENCE `long`; expected a number of seconds, at least 1, for example \
-             RAFTLAB_PATIENCE=20\n",
+            "error: invalid RAFTLAB_PATIENCE `long`; expected a number of seconds, at least 1, for \
+             example RAFTLAB_PATIENCE=20\n",
         ),
         (&[("RAFTLAB_SEEDS", "0")], "error: RAFTLAB_SEEDS must be at least 1\n"),
         (
             &[("RAFTLAB_SEED", "x7")],
-            "error: invalid RAFTLAB_SEED `x7`; expected a whole number, for example RAFTLAB_SEED=7\n",
+            "error: invalid RAFTLAB_SEED `x7`; expected a whole number, for example \
+             RAFTLAB_SEED=7\n",
         ),
         (
             &[("RAFTLAB_SEED", "1"), ("RAFTLAB_SEEDS", "2")],
-            "error: RAFTLAB_SEEDS and RAFTLAB_SEED are both set; unset one of them. RAFTLAB_SEEDS sets the number \
-             of seeds, while RAFTLAB_SEED selects a single seed\n",
+            "error: RAFTLAB_SEEDS and RAFTLAB_SEED are both set; unset one of them. RAFTLAB_SEEDS \
+             sets the number of seeds, while RAFTLAB_SEED selects a single seed\n",
         ),
     ];
     for (environment, message) in cases {
@@ -150,8 +163,8 @@ fn failing_runs_write_their_traces() {
             .unwrap_or_else(|error| panic!("line {}: {error}", number + 1));
     }
     let entries = std::fs::read_dir(traces.path()).expect("the directory exists").flatten();
-    let traces_left =
-        entries.filter(|file| file.path().extension().is_some_and(|extension| extension == "jsonl"));
+    let traces_left = entries
+        .filter(|file| file.path().extension().is_some_and(|extension| extension == "jsonl"));
     assert_eq!(traces_left.count(), 1);
     // If the trace cannot be written, the report is still printed and contains the error.
     let blocked_path = traces.path().join("lab2a_02_two_leaders-3.jsonl");
@@ -164,11 +177,13 @@ fn failing_runs_write_their_traces() {
 #[cfg(target_os = "linux")]
 fn unmatched_filter_is_explained() {
     let root = temp_dir();
-    for (file, test) in
-        [("raft/tests/labs/main.rs", "lab2a_01_first_leader"), ("shop/tests/labs/more/b.rs", "lab7b_01_sale")]
-    {
+    for (file, test) in [
+        ("raft/tests/labs/main.rs", "lab2a_01_first_leader"),
+        ("shop/tests/labs/more/b.rs", "lab7b_01_sale"),
+    ] {
         let file = root.path().join(file);
-        std::fs::create_dir_all(file.parent().expect("a folder")).expect("the directory is writable");
+        std::fs::create_dir_all(file.parent().expect("a folder"))
+            .expect("the directory is writable");
         std::fs::write(file, format!("scenario({test:?})")).expect("the directory is writable");
     }
     let other_package = "lab7b is in the package `shop`.\nRun: cargo test -p shop lab7b_01\n";
@@ -183,12 +198,20 @@ fn unmatched_filter_is_explained() {
         ("-p raft", "labrpc", 0, ""),
     ] {
         let mut cargo = std::process::Command::new("sh");
-        cargo.args(["-c", r#""$PROGRAM" "$FILTER"; exit $?"#, "test"]).args(selection.split_whitespace());
-        cargo.env("PROGRAM", std::env::current_exe().expect("this program has a path")).env("FILTER", filter);
+        cargo
+            .args(["-c", r#""$PROGRAM" "$FILTER"; exit $?"#, "test"])
+            .args(selection.split_whitespace());
+        cargo
+            .env("PROGRAM", std::env::current_exe().expect("this program has a path"))
+            .env("FILTER", filter);
         cargo.env("RAFTLAB_FAKE", "1").env("RAFTLAB_TRACE_DIR", root.path());
-        let output = cargo.env("CARGO_MANIFEST_DIR", root.path().join("raft")).output().expect("sh starts");
+        let output =
+            cargo.env("CARGO_MANIFEST_DIR", root.path().join("raft")).output().expect("sh starts");
         let stderr = text(&output.stderr);
         assert_eq!(output.status.code(), Some(code), "{selection} {filter}: {stderr}");
-        assert!(stderr.contains(message) && stderr.is_empty() == message.is_empty(), "{filter}: {stderr}");
+        assert!(
+            stderr.contains(message) && stderr.is_empty() == message.is_empty(),
+            "{filter}: {stderr}"
+        );
     }
 }

@@ -1,6 +1,8 @@
-//! Reliable broadcast: once a server has accepted a message, every server delivers it, despite crashes and lost messages.
+//! Reliable broadcast: once a server has accepted a message, every server delivers it, despite
+//! crashes and lost messages.
 //!
-//! A server stores each new message, and then passes it on to all others until they have confirmed it.
+//! A server stores each new message, and then passes it on to all others until they have confirmed
+//! it.
 
 #[allow(unused_imports, reason = "anything that you print is recorded in the trace")]
 use labrpc::{dbg, eprintln, println};

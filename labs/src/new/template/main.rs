@@ -1,4 +1,5 @@
-//! Runs one node over TCP: `cargo run -p NAME -- s1 data localhost:7001 localhost:7002 localhost:7003`.
+//! Runs one node over TCP: `cargo run -p NAME -- s1 data localhost:7001 localhost:7002
+//! localhost:7003`.
 
 fn main() -> std::process::ExitCode {
     protocol::main(CRATE::start, async |client| {

@@ -1,8 +1,9 @@
-//! Finds lines from the solution, or from the mutants that measure the tests, in files that students receive.
+//! Finds lines from the solution, or from the mutants that measure the tests, in files that
+//! students receive.
 //!
-//! Stubs replace the solution within its regions. This module searches all other files for its lines: books, hints,
-//! tests and recordings. Mutants also quote the kit, so a mutant's line that occurs in the course's sources is not
-//! secret.
+//! Stubs replace the solution within its regions. This module searches all other files for its
+//! lines: books, hints, tests and recordings. Mutants also quote the kit, so a mutant's line that
+//! occurs in the course's sources is not secret.
 
 use crate::regions_by_file;
 use anyhow::anyhow;
@@ -10,11 +11,14 @@ use labs::files::Files;
 use labs::student_files::{self, StudentFiles};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Minimum length of a secret line. Shorter lines, such as `match self.role {`, occur by coincidence.
+/// Minimum length of a secret line. Shorter lines, such as `match self.role {`, occur by
+/// coincidence.
 const MIN_SECRET_LENGTH: usize = 44;
-/// Kit code that implements the same behaviour as a function that students write, as (file, function) pairs.
+/// Kit code that implements the same behaviour as a function that students write, as (file,
+/// function) pairs.
 const EQUIVALENT_FUNCTIONS: [(&str, &str); 4] = [
-    // A single server rejects forwarded requests, like any other server that is not the coordinator.
+    // A single server rejects forwarded requests, like any other server that is not the
+    // coordinator.
     ("kvserver/src/alone.rs", "on_forward"),
     ("kvserver/tests/labs/lone.rs", "on_forward"),
     // The harness ends a client if the client's own code does not.
@@ -25,14 +29,18 @@ const EQUIVALENT_FUNCTIONS: [(&str, &str); 4] = [
 /// The mutants directory.
 const MUTANTS_DIR: &str = "grading/mutants/";
 
-/// Returns the secret lines in `starter`: where they occur, and where in the `course` they come from.
+/// Returns the secret lines in `starter`: where they occur, and where in the `course` they come
+/// from.
 ///
 /// # Errors
 /// Returns an error if a marker or the student file list is invalid.
 pub fn find(course: &Files, starter: &Files) -> anyhow::Result<Vec<String>> {
-    let text = |path: &str| course.get(path).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default();
+    let text = |path: &str| {
+        course.get(path).map(|bytes| String::from_utf8_lossy(bytes)).unwrap_or_default()
+    };
     let list = StudentFiles::parse(&text(student_files::PATH))?;
-    let regions = regions_by_file(course, &list).map_err(|problems| anyhow!(problems.join("\n")))?;
+    let regions =
+        regions_by_file(course, &list).map_err(|problems| anyhow!(problems.join("\n")))?;
     let sources = course.keys().filter(|path| path.ends_with(".rs"));
     let source_lines: BTreeSet<String> =
         sources.flat_map(|path| long_lines(&text(path)).collect::<Vec<_>>()).collect();
@@ -51,13 +59,20 @@ pub fn find(course: &Files, starter: &Files) -> anyhow::Result<Vec<String>> {
         }
     }
     let is_allowed = |path: &str, origin: &str| {
-        EQUIVALENT_FUNCTIONS.iter().any(|(file, function)| *file == path && origin == solution_of(function))
+        EQUIVALENT_FUNCTIONS
+            .iter()
+            .any(|(file, function)| *file == path && origin == solution_of(function))
     };
     let mut leaks = Vec::new();
     for (path, bytes) in starter {
         for (number, line) in (1..).zip(String::from_utf8_lossy(bytes).lines()) {
-            if let Some(origin) = secrets.get(line.trim()).filter(|origin| !is_allowed(path, origin)) {
-                leaks.push(format!("{path}:{number}: contains a line from {origin}: {}", line.trim()));
+            if let Some(origin) =
+                secrets.get(line.trim()).filter(|origin| !is_allowed(path, origin))
+            {
+                leaks.push(format!(
+                    "{path}:{number}: contains a line from {origin}: {}",
+                    line.trim()
+                ));
             }
         }
     }
@@ -71,5 +86,7 @@ fn solution_of(function: &str) -> String {
 /// Returns the lines of code that are too long to match by coincidence.
 fn long_lines(text: &str) -> impl Iterator<Item = String> + '_ {
     let lines = text.lines().map(str::trim);
-    lines.filter(|line| line.len() >= MIN_SECRET_LENGTH && !line.starts_with("//")).map(str::to_owned)
+    lines
+        .filter(|line| line.len() >= MIN_SECRET_LENGTH && !line.starts_with("//"))
+        .map(str::to_owned)
 }

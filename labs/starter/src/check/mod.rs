@@ -1,9 +1,12 @@
 //! `cargo labs check-starter`: verifies the starter.
 //!
-//! - It contains no solution code, and its files provide the same functions and types as the reference.
-//! - It compiles without compiler or clippy warnings, regardless of which parts are solved or included.
-//! - With the parts solved up to any given point, the last one's scenarios pass, and every scored scenario of the next
-//!   part fails. That part's stubs fail with the line `not implemented: …`; functions that do nothing fail as well.
+//! - It contains no solution code, and its files provide the same functions and types as the
+//!   reference.
+//! - It compiles without compiler or clippy warnings, regardless of which parts are solved or
+//!   included.
+//! - With the parts solved up to any given point, the last one's scenarios pass, and every scored
+//!   scenario of the next part fails. That part's stubs fail with the line `not implemented: …`;
+//!   functions that do nothing fail as well.
 
 pub mod leaks;
 mod open;
@@ -73,7 +76,10 @@ fn check_leaks(course: &Workspace, handout: &Handout<'_>) -> Result<Files, CliEr
     if leaks.is_empty() {
         return Ok(starter);
     }
-    Err(CliError::failed(format!("the starter reveals parts of the solution:\n{}", leaks.join("\n"))))
+    Err(CliError::failed(format!(
+        "the starter reveals parts of the solution:\n{}",
+        leaks.join("\n")
+    )))
 }
 
 /// Checks the files: they contain no secrets, and students' files match the kit.
@@ -98,13 +104,14 @@ fn check_files(course: &Workspace, list: &StudentFiles) -> Result<String, CliErr
         count += reference.len();
     }
     Ok(format!(
-        "starter: no solution or mutant code found in {} files; {count} signatures match the reference",
+        "starter: no solution or mutant code found in {} files; {count} signatures match the \
+         reference",
         starter.len()
     ))
 }
 
-/// Checks that the tree compiles without warnings when these parts are solved and only the next part is added. If no
-/// part is solved, all parts are included. Skips the unaffected packages.
+/// Checks that the tree compiles without warnings when these parts are solved and only the next
+/// part is added. If no part is solved, all parts are included. Skips the unaffected packages.
 fn check_warnings(
     tree: &mut Tree<'_>,
     (solved_parts, unsolved_parts): (&[Part], &[Part]),
@@ -122,24 +129,30 @@ fn check_warnings(
     })
 }
 
-/// Returns the packages that depend on students' files but contain none. They only see signatures, which are the same
-/// in every starter: what compiles with stubs compiles with any solution.
-fn dependents_without_student_files(tree: &Tree<'_>, list: &StudentFiles) -> Result<Vec<String>, CliError> {
+/// Returns the packages that depend on students' files but contain none. They only see signatures,
+/// which are the same in every starter: what compiles with stubs compiles with any solution.
+fn dependents_without_student_files(
+    tree: &Tree<'_>,
+    list: &StudentFiles,
+) -> Result<Vec<String>, CliError> {
     let mut command = tree.workspace().cargo();
     command.args(["metadata", "--no-deps", "--offline", "--format-version", "1"]);
     let output = command.output().map_err(targets::cargo_spawn_error)?;
     let metadata: serde_json::Value =
         serde_json::from_slice(&output.stdout).context("cargo cannot read the starter")?;
     let packages = metadata["packages"].as_array().map_or(&[][..], Vec::as_slice);
-    let name_of = |package: &serde_json::Value| package["name"].as_str().unwrap_or_default().to_owned();
+    let name_of =
+        |package: &serde_json::Value| package["name"].as_str().unwrap_or_default().to_owned();
     let has_student_files = |package: &&serde_json::Value| {
         let manifest = Path::new(package["manifest_path"].as_str().unwrap_or_default());
-        let folder = manifest.parent().and_then(|folder| folder.strip_prefix(&tree.workspace().root).ok());
+        let folder =
+            manifest.parent().and_then(|folder| folder.strip_prefix(&tree.workspace().root).ok());
         folder.is_some_and(|folder| {
             list.files().iter().any(|file| Path::new(file).starts_with(folder.join("src")))
         })
     };
-    let student_packages: BTreeSet<String> = packages.iter().filter(has_student_files).map(name_of).collect();
+    let student_packages: BTreeSet<String> =
+        packages.iter().filter(has_student_files).map(name_of).collect();
     let mut affected_packages = student_packages.clone();
     loop {
         let is_dependent = |package: &&serde_json::Value| {
@@ -155,15 +168,17 @@ fn dependents_without_student_files(tree: &Tree<'_>, list: &StudentFiles) -> Res
     }
 }
 
-/// Checks that the starter in the tree is formatted and compiles without warnings, except for the unaffected
-/// packages.
+/// Checks that the starter in the tree is formatted and compiles without warnings, except for the
+/// unaffected packages.
 fn check_compiles(tree: &Tree<'_>, unaffected_packages: &[String]) -> Result<(), CliError> {
     let mut fmt_command = tree.workspace().cargo();
     fmt_command.args(["fmt", "--all", "--check"]).stdin(Stdio::null());
     let output = fmt_command.output().map_err(targets::cargo_spawn_error)?;
     if !output.status.success() {
         let diff = String::from_utf8_lossy(&output.stdout);
-        return Err(CliError::failed(format!("the starter is not formatted; rustfmt reports:\n{diff}")));
+        return Err(CliError::failed(format!(
+            "the starter is not formatted; rustfmt reports:\n{diff}"
+        )));
     }
     run_without_warnings(tree, tree.clippy_command(unaffected_packages))
 }
@@ -214,15 +229,21 @@ fn check_scenarios(
             counts.push(format!("{count} of {}", part.lab));
         }
         let counts = counts.join(", ");
-        return Ok(format!("stubs: scored scenarios fail with the line `not implemented: …`: {counts}"));
+        return Ok(format!(
+            "stubs: scored scenarios fail with the line `not implemented: …`: {counts}"
+        ));
     };
-    // Earlier parts passed while this one consisted of stubs, so they never call it and need not run again.
+    // Earlier parts passed while this one consisted of stubs, so they never call it and need not
+    // run again.
     let (scenarios, runs) = all_pass(program, std::slice::from_ref(last), unsolved_parts, seeds)?;
     let next = match unsolved_parts.first() {
         Some(part) => {
             let tree = format!("the solution up to {}", last.lab);
             let count = all_fail_in_one_line(program, &tree, unsolved_parts, part)?;
-            format!("; all {count} scenarios in {} fail, even if its functions do nothing", part.lab)
+            format!(
+                "; all {count} scenarios in {} fail, even if its functions do nothing",
+                part.lab
+            )
         }
         None => String::new(),
     };
@@ -230,7 +251,11 @@ fn check_scenarios(
 }
 
 /// Fails if a part's functions earn points without doing anything.
-fn check_no_free_points(program: &Program, unsolved_parts: &[Part], part: &Part) -> Result<(), CliError> {
+fn check_no_free_points(
+    program: &Program,
+    unsolved_parts: &[Part],
+    part: &Part,
+) -> Result<(), CliError> {
     let lab = &part.lab;
     let results = program.run(unsolved_parts, UnsolvedVariant::DoNothing, 1, |scenario| {
         scenario.part == *lab && scenario.points > 0
@@ -241,14 +266,14 @@ fn check_no_free_points(program: &Program, unsolved_parts: &[Part], part: &Part)
         return Ok(());
     }
     Err(CliError::failed(format!(
-        "no-op implementations of the {lab} functions earn points for {}; make those scenarios stricter, or set \
-         their points to 0",
+        "no-op implementations of the {lab} functions earn points for {}; make those scenarios \
+         stricter, or set their points to 0",
         passed_scenarios.join(", ")
     )))
 }
 
-/// Fails unless every scored scenario in the part fails with a one-line message. Returns the number of scored
-/// scenarios.
+/// Fails unless every scored scenario in the part fails with a one-line message. Returns the number
+/// of scored scenarios.
 fn all_fail_in_one_line(
     program: &Program,
     tree: &str,
@@ -281,8 +306,8 @@ fn all_pass(
     seeds: u64,
 ) -> Result<(usize, usize), CliError> {
     let is_solved = |lab: &str| solved_parts.iter().any(|part| part.lab == lab);
-    let lines =
-        program.run(unsolved_parts, UnsolvedVariant::Stubs, seeds, |scenario| is_solved(&scenario.part))?;
+    let lines = program
+        .run(unsolved_parts, UnsolvedVariant::Stubs, seeds, |scenario| is_solved(&scenario.part))?;
     if let Some(line) = lines.iter().find(|line| line.verdict != RunVerdict::Pass) {
         return Err(CliError::failed(format!(
             "with the solution up to {} and stubs for the rest, {} with seed {} fails:\n\n{}",

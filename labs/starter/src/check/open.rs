@@ -1,6 +1,6 @@
-//! Verifies the open starter: with an empty core, it compiles and every lab 2 test fails with a one-line message; with
-//! a complete core, it passes every test in the course. The complete core is the reference solution, merged into one
-//! file.
+//! Verifies the open starter: with an empty core, it compiles and every lab 2 test fails with a
+//! one-line message; with a complete core, it passes every test in the course. The complete core is
+//! the reference solution, merged into one file.
 
 use super::program::Program;
 use super::tree::Tree;
@@ -32,18 +32,24 @@ pub(super) fn check(
     report(|| {
         let program = Program::build(tree)?;
         let lab2_parts = list.parts.iter().filter(|part| part.lab.starts_with("lab2"));
-        let counts = lab2_parts.map(|part| all_fail_in_one_line(&program, "an empty core", &[], part));
+        let counts =
+            lab2_parts.map(|part| all_fail_in_one_line(&program, "an empty core", &[], part));
         let count: usize = counts.sum::<Result<usize, CliError>>()?;
-        Ok(format!("an empty core: all {count} scored lab 2 scenarios fail with a one-line message"))
+        Ok(format!(
+            "an empty core: all {count} scored lab 2 scenarios fail with a one-line message"
+        ))
     })?;
     report(|| {
         let course_files = labs::kit_files::read(&course.root)?;
-        let others = list.files().into_iter().filter(|path| !path.starts_with(CORE_DIR)).map(str::to_owned);
+        let others =
+            list.files().into_iter().filter(|path| !path.starts_with(CORE_DIR)).map(str::to_owned);
         let mut solution = files::read(&course.root, others)?;
         solution.insert(OWN_CORE.to_owned(), merge_into_one_file(&course_files).into_bytes());
         files::write(&solution, &tree.workspace().root)?;
         let (scenarios, runs) = all_pass(&Program::build(tree)?, &list.parts, &[], seeds)?;
-        Ok(format!("a single-file core: {scenarios} scenarios across all parts pass in {runs} runs"))
+        Ok(format!(
+            "a single-file core: {scenarios} scenarios across all parts pass in {runs} runs"
+        ))
     })
 }
 
@@ -59,7 +65,9 @@ fn merge_into_one_file(course: &Files) -> String {
             paths.iter().find_map(|path| read_text(path))
         });
         match (module, contents) {
-            (Some(name), Some(contents)) => file.push_str(&format!("mod {name} {{\n{contents}}}\n")),
+            (Some(name), Some(contents)) => {
+                file.push_str(&format!("mod {name} {{\n{contents}}}\n"))
+            }
             _ => file.push_str(&format!("{line}\n")),
         }
     }

@@ -1,7 +1,7 @@
 //! The test program that `check-starter` uses to run the scenarios.
 //!
-//! - Choice: one program for all parts. Each function that students write contains its solution, its stub, and a body
-//!   that does nothing; the environment selects one of them for each part.
+//! - Choice: one program for all parts. Each function that students write contains its solution,
+//!   its stub, and a body that does nothing; the environment selects one of them for each part.
 //! - Reason: it is built only once.
 //! - Rejected: a build for each part, which takes minutes.
 
@@ -16,11 +16,13 @@ use std::process::Stdio;
 
 /// Environment variable that lists the parts whose functions are stubs.
 const STUBS_VAR: &str = "RAFTLAB_STUBS";
-/// Environment variable that lists the parts whose functions do nothing, as if a student had deleted the stub's line
-/// and returned anything that compiles.
+/// Environment variable that lists the parts whose functions do nothing, as if a student had
+/// deleted the stub's line and returned anything that compiles.
 const DO_NOTHING_VAR: &str = "RAFTLAB_NOTHING";
-/// Creates a value of any type that students' functions return: zero, false, an empty string, the first variant.
-const ZERO_VALUE: &str = "labrpc::decode(&[0; 64]).expect(\"zeros are a value of every type here\")";
+/// Creates a value of any type that students' functions return: zero, false, an empty string, the
+/// first variant.
+const ZERO_VALUE: &str =
+    "labrpc::decode(&[0; 64]).expect(\"zeros are a value of every type here\")";
 
 /// The behaviour of the functions of unsolved parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +46,8 @@ pub(super) fn body(region: &Region, solution: &str) -> String {
     };
     let lab = &region.lab;
     let stub = regions::stub(region);
-    // The environment is only read once, because some of these functions are called a million times per second.
+    // The environment is only read once, because some of these functions are called a million times
+    // per second.
     format!(
         r#"{{
     static CHOICE: std::sync::LazyLock<u8> = std::sync::LazyLock::new(|| {{
@@ -93,8 +96,9 @@ impl Program {
             let jobs = run::default_jobs();
             let request = Request { names, seeds: Seeds::UpTo(seeds), jobs, traces: Traces::Never };
             // Stub backtraces are not needed.
-            let binary =
-                binary.with_variable("RUST_BACKTRACE", "0").with_variable(variable, &parts.join(","));
+            let binary = binary
+                .with_variable("RUST_BACKTRACE", "0")
+                .with_variable(variable, &parts.join(","));
             binary.run(&request, |line| results.push(line))?;
         }
         Ok(results)

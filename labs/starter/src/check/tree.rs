@@ -9,8 +9,8 @@ use labs::targets::{self, Workspace};
 use mutants::sharing::{self, ModifiedPackages};
 use std::process::{Command, Stdio};
 
-/// A distinct debug level, so that cargo keeps separate build artifacts for packages that differ between the starter
-/// and the course.
+/// A distinct debug level, so that cargo keeps separate build artifacts for packages that differ
+/// between the starter and the course.
 const DEBUG_LEVEL: &str = "'line-directives-only'";
 /// Each scenario runs only a few times here, so building takes longer than testing.
 const OPT_LEVEL: &str = "opt-level=0";
@@ -27,18 +27,28 @@ pub(super) struct Tree<'a> {
 
 impl<'a> Tree<'a> {
     /// Returns an empty directory, or the one left by an earlier command.
-    pub(super) fn open(course: &'a Workspace, list: &'a StudentFiles) -> Result<Tree<'a>, CliError> {
+    pub(super) fn open(
+        course: &'a Workspace,
+        list: &'a StudentFiles,
+    ) -> Result<Tree<'a>, CliError> {
         let course_files = labs::kit_files::read(&course.root)?;
         let root = sharing::copy_directory(&course.root, "starter")?;
-        let workspace = Workspace { root, target_directory: Some(targets::directory(&course.root)) };
-        Ok(Tree { course, course_files, list, workspace, modified_packages: ModifiedPackages::default() })
+        let workspace =
+            Workspace { root, target_directory: Some(targets::directory(&course.root)) };
+        Ok(Tree {
+            course,
+            course_files,
+            list,
+            workspace,
+            modified_packages: ModifiedPackages::default(),
+        })
     }
 
     /// Writes the starter to the directory.
     pub(super) fn write(&mut self, handout: &Handout<'_>) -> Result<(), CliError> {
         let mut files = generate(&self.course.root, handout).map_err(CliError::usage)?;
-        // The harness includes the list of students' files as a string. With a different list in each starter, the
-        // harness and everything that depends on it would be rebuilt.
+        // The harness includes the list of students' files as a string. With a different list in
+        // each starter, the harness and everything that depends on it would be rebuilt.
         let list = self.course_files.get_key_value(student_files::PATH);
         files.extend(list.map(|(path, bytes)| (path.clone(), bytes.clone())));
         self.write_files(&files)
@@ -49,8 +59,8 @@ impl<'a> Tree<'a> {
         mirror(files, &self.workspace.root)?;
         let changed_paths = sharing::differing_files(files, &self.course_files);
         let changed_paths = changed_paths.into_iter().chain(self.list.files());
-        self.modified_packages =
-            ModifiedPackages::containing(files, changed_paths, DEBUG_LEVEL)?.with_setting(OPT_LEVEL);
+        self.modified_packages = ModifiedPackages::containing(files, changed_paths, DEBUG_LEVEL)?
+            .with_setting(OPT_LEVEL);
         Ok(self.modified_packages.copy_mtimes(files, &self.course.root, &self.workspace.root)?)
     }
 
@@ -68,11 +78,20 @@ impl<'a> Tree<'a> {
     /// Returns the command that lints all packages except the `excluded` ones.
     pub(super) fn clippy_command(&self, excluded: &[String]) -> Command {
         let mut command = self.workspace.cargo();
-        // With a smaller selection, cargo would resolve other features for dependencies and check them again.
-        command.args(["clippy", "--workspace", "--all-targets", "--message-format=json-diagnostic-short"]);
+        // With a smaller selection, cargo would resolve other features for dependencies and check
+        // them again.
+        command.args([
+            "clippy",
+            "--workspace",
+            "--all-targets",
+            "--message-format=json-diagnostic-short",
+        ]);
         command.args(excluded.iter().flat_map(|package| ["--exclude", package]));
-        command.args(self.modified_packages.clone().for_repeated_checks().arguments()).stdin(Stdio::null());
-        // With the same arguments as in the course's own checks, clippy reuses its results for unchanged packages.
+        command
+            .args(self.modified_packages.clone().for_repeated_checks().arguments())
+            .stdin(Stdio::null());
+        // With the same arguments as in the course's own checks, clippy reuses its results for
+        // unchanged packages.
         command.args(["--", "-D", "warnings"]);
         command
     }

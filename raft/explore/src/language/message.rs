@@ -62,7 +62,8 @@ impl Topic {
 
     /// Returns whether this topic includes `other`.
     pub fn includes(self, other: Topic) -> bool {
-        self == other || (self == Topic::Append && matches!(other, Topic::Heartbeat | Topic::Entries))
+        self == other
+            || (self == Topic::Append && matches!(other, Topic::Heartbeat | Topic::Entries))
     }
 
     /// Returns the topic's name in scripts.

@@ -1,5 +1,5 @@
-//! The script language: its steps and its parser. It does not depend on the simulated world, so explorations can write
-//! scripts in a program without one.
+//! The script language: its steps and its parser. It does not depend on the simulated world, so
+//! explorations can write scripts in a program without one.
 
 pub mod message;
 mod parse;

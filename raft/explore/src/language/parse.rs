@@ -3,8 +3,8 @@
 use super::message::Topic;
 use super::step::{Line, LinkSet, Script, Step};
 use super::words::{
-    entry_at, link_set, members, number, parse_expected, parse_granted, parse_saved, scripted_request,
-    selector, timer,
+    entry_at, link_set, members, number, parse_expected, parse_granted, parse_saved,
+    scripted_request, selector, timer,
 };
 use labrpc::decode;
 use raft::core::{Input, Server};
@@ -66,7 +66,11 @@ impl Script {
         if self.servers != (1..=self.servers.len() as u8).map(Server).collect::<Vec<_>>() {
             return Err(ScriptError::ServerNumbers);
         }
-        if self.voters.as_ref().is_some_and(|voters| !self.servers.starts_with(voters) || voters.is_empty()) {
+        if self
+            .voters
+            .as_ref()
+            .is_some_and(|voters| !self.servers.starts_with(voters) || voters.is_empty())
+        {
             return Err(ScriptError::Voters);
         }
         let is_unknown = |server: &Server| !self.servers.contains(server);
@@ -98,7 +102,8 @@ impl Script {
         Some(())
     }
 
-    /// Parses a line that defines the servers or their configuration. Returns `Some(None)` for any other line.
+    /// Parses a line that defines the servers or their configuration. Returns `Some(None)` for any
+    /// other line.
     fn parse_setting(&mut self, verb: &str, rest: &[&str]) -> Option<Option<()>> {
         let servers = || servers(rest);
         let size = || rest.first()?.parse().ok().filter(|size| *size > 0);
@@ -111,7 +116,9 @@ impl Script {
                 self.skip_impossible = name == "safe";
                 self.mode = if self.skip_impossible { None } else { Some(name.parse().ok()?) };
             }
-            "disk" => drop(self.disks.insert(rest.first()?.parse().ok()?, parse_saved(&rest[1..])?)),
+            "disk" => {
+                drop(self.disks.insert(rest.first()?.parse().ok()?, parse_saved(&rest[1..])?))
+            }
             "replicate" => self.replicate = true,
             "durable" => self.durable = true,
             "invariants" => self.invariants = true,
@@ -188,7 +195,9 @@ fn parse_step(verb: &str, rest: &[&str], reason: &str) -> Option<Step> {
             Step::Exchange { between: (server_at(0)?, server_at(1)?), until, reason }
         }
         "propose" => Step::Propose(server_at(0)?, join_words(rest, 1)?),
-        "snapshot" => Step::Snapshot(server_at(0)?, rest.get(1)?.parse().ok()?, join_words(rest, 2)?),
+        "snapshot" => {
+            Step::Snapshot(server_at(0)?, rest.get(1)?.parse().ok()?, join_words(rest, 2)?)
+        }
         "sync" => Step::Sync(server_at(0)?, number(rest, "writes")?),
         "crash" => Step::Crash(server_at(0)?, number(rest, "keep")?),
         "restart" => Step::Restart(server_at(0)?),
@@ -216,8 +225,10 @@ fn join_words(rest: &[&str], from: usize) -> Option<String> {
 
 /// Decodes a recorded input.
 fn decode_input(hex: &str) -> Option<Input> {
-    let bytes =
-        hex.as_bytes().chunks(2).map(|pair| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok());
+    let bytes = hex
+        .as_bytes()
+        .chunks(2)
+        .map(|pair| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok());
     decode(&bytes.collect::<Option<Vec<u8>>>()?).ok()
 }
 
@@ -225,16 +236,20 @@ fn parse_expectation(words: &[&str], reason: String) -> Option<Step> {
     let first = words.first()?;
     Some(match *first {
         "nothing" => Step::ExpectNothing { link: selector(&words[1..])?, reason },
-        "request" => {
-            Step::ExpectRequest { link: selector(words.get(1..3)?)?, last: entry_at(words, "log")?, reason }
-        }
+        "request" => Step::ExpectRequest {
+            link: selector(words.get(1..3)?)?,
+            last: entry_at(words, "log")?,
+            reason,
+        },
         _ if first.contains("->") => {
             let link = selector(&words[..1])?;
             let granted = parse_granted(words.get(1)?)?;
             Step::ExpectAnswer { link, granted, term: number(words, "term")?, reason }
         }
-        _ => {
-            Step::ExpectServer { server: first.parse().ok()?, expected: parse_expected(&words[1..])?, reason }
-        }
+        _ => Step::ExpectServer {
+            server: first.parse().ok()?,
+            expected: parse_expected(&words[1..])?,
+            reason,
+        },
     })
 }

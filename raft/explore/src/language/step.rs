@@ -1,7 +1,9 @@
 //! A parsed script: its servers and its steps.
 
 use super::message::Topic;
-use raft::core::{Index, Input, Membership, NotLeader, Role, Saved, Server, Term, Timer, UnsafeMode};
+use raft::core::{
+    Index, Input, Membership, NotLeader, Role, Saved, Server, Term, Timer, UnsafeMode,
+};
 use raftlab_types::sorted::SortedMap;
 
 /// Selects messages in flight.
@@ -60,7 +62,8 @@ pub struct ScriptedRequest {
     pub term: Term,
     /// The index and term of a candidate's last entry, or of the last entry that a snapshot covers.
     pub last: (Index, Term),
-    /// For AppendEntries: the entry before the new ones, the terms of the new ones, and the commit index.
+    /// For AppendEntries: the entry before the new ones, the terms of the new ones, and the commit
+    /// index.
     pub prev: (Index, Term),
     pub entries: Vec<Term>,
     pub commit: Index,
@@ -70,8 +73,8 @@ pub struct ScriptedRequest {
     pub done: bool,
 }
 
-/// A line that performs a step or checks an expectation. The script language documentation ([`super`]) describes each
-/// variant.
+/// A line that performs a step or checks an expectation. The script language documentation
+/// ([`super`]) describes each variant.
 #[derive(Clone, Debug)]
 pub enum Step {
     Timeout(Server, Timer),
@@ -102,8 +105,8 @@ pub enum Step {
     Ask(ScriptedRequest),
     Answer {
         link: Selector,
-        /// The reply to a vote or pre-vote request. For other requests, a scripted server derives its reply from its
-        /// log.
+        /// The reply to a vote or pre-vote request. For other requests, a scripted server derives
+        /// its reply from its log.
         granted: Option<bool>,
         term: Option<Term>,
     },

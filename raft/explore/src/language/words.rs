@@ -2,7 +2,9 @@
 
 use super::message::Topic;
 use super::step::{Expected, LinkSet, ScriptedRequest, Selector};
-use raft::core::{Entry, Hard, Index, Log, Membership, NotLeader, Role, Saved, Server, Snap, Term, Timer};
+use raft::core::{
+    Entry, Hard, Index, Log, Membership, NotLeader, Role, Saved, Server, Snap, Term, Timer,
+};
 
 /// Returns the name of a role in scripts.
 pub fn role_word(role: Role) -> &'static str {
@@ -174,7 +176,8 @@ pub fn parse_expected(words: &[&str]) -> Option<Expected> {
     Some(expected)
 }
 
-/// Returns the entry that a script identifies by its term and index. Its command is the same on every server.
+/// Returns the entry that a script identifies by its term and index. Its command is the same on
+/// every server.
 pub fn entry(term: Term, index: Index) -> Entry {
     Entry { term, command: Some(format!("t{term} i{index}").into_bytes()) }
 }

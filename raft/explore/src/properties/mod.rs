@@ -1,11 +1,12 @@
 //! The safety properties of Raft (Figure 3), checked on all servers together.
 //!
-//! An exploration checks them in every state, and a script after each of its steps. The checks need information that no
-//! single server has: the elected leaders and the committed entries ([`History`]).
+//! An exploration checks them in every state, and a script after each of its steps. The checks need
+//! information that no single server has: the elected leaders and the committed entries
+//! ([`History`]).
 //!
-//! Decision: a committed entry must be safe immediately. It must be on the disks of a majority, and it must be
-//! impossible for a server without it to win an election. Rejected: waiting until such a server is actually elected,
-//! because Figure 8 would then take two more elections.
+//! Decision: a committed entry must be safe immediately. It must be on the disks of a majority, and
+//! it must be impossible for a server without it to win an election. Rejected: waiting until such a
+//! server is actually elected, because Figure 8 would then take two more elections.
 
 mod view;
 
@@ -23,17 +24,18 @@ use view::LogView;
 pub struct History {
     /// The leader of each term.
     leaders: Vec<(Term, Server)>,
-    /// Every committed entry, starting at index 1, and the lowest term in which a server considered it committed.
-    /// `None` if the entry was already covered by a snapshot at the start.
+    /// Every committed entry, starting at index 1, and the lowest term in which a server considered
+    /// it committed. `None` if the entry was already covered by a snapshot at the start.
     committed: Vec<Option<(EntryKey, Term)>>,
 }
 
 impl History {
-    /// Returns the history of servers that start with these disks. The entries up to `commit_index` are already committed,
-    /// each in its own term.
+    /// Returns the history of servers that start with these disks. The entries up to `commit_index`
+    /// are already committed, each in its own term.
     pub fn from_disks(disks: &SortedMap<Server, Saved>, commit_index: Index) -> History {
         let entry = |index| disks.values().find_map(|disk| disk.log.entry(index));
-        let entry_at = |index| entry(index).map(|entry| ((entry.term, operation(entry)), entry.term));
+        let entry_at =
+            |index| entry(index).map(|entry| ((entry.term, operation(entry)), entry.term));
         History { leaders: Vec::new(), committed: (1..=commit_index).map(entry_at).collect() }
     }
 
@@ -61,7 +63,8 @@ impl PropertyViolation {
     /// Returns the description, capitalized unless it starts with a server's name.
     pub fn description(&self) -> String {
         let text = &self.message;
-        let is_server_name = text.starts_with('s') && text[1..].starts_with(|c: char| c.is_ascii_digit());
+        let is_server_name =
+            text.starts_with('s') && text[1..].starts_with(|c: char| c.is_ascii_digit());
         match text.chars().next() {
             Some(first) if !is_server_name => {
                 format!("{}{}", first.to_uppercase(), &text[first.len_utf8()..])
@@ -75,12 +78,12 @@ impl PropertyViolation {
         match self.property {
             "Election Safety" => "At most one leader can be elected in a given term.",
             "Leader Completeness" => {
-                "An entry that is committed in a term must be in the logs of the leaders of all later \
-                 terms."
+                "An entry that is committed in a term must be in the logs of the leaders of all \
+                 later terms."
             }
             "Log Matching" => {
-                "If two logs contain an entry with the same index and term, they must be identical up to \
-                 that entry."
+                "If two logs contain an entry with the same index and term, they must be identical \
+                 up to that entry."
             }
             "State Machine Safety" => {
                 "No two servers may apply or commit different entries at the same index."
@@ -89,15 +92,19 @@ impl PropertyViolation {
                 "Committed entries must be durable on a majority of servers and must remain so."
             }
             "honest messages" => {
-                "The state that a message depends on must be on the sender's disk before the message is \
-                 sent."
+                "The state that a message depends on must be on the sender's disk before the \
+                 message is sent."
             }
             _ => "The code should not panic, no matter which messages arrive or in what order.",
         }
     }
 }
 
-fn violation(property: &'static str, source: &'static str, message: String) -> Result<(), PropertyViolation> {
+fn violation(
+    property: &'static str,
+    source: &'static str,
+    message: String,
+) -> Result<(), PropertyViolation> {
     Err(PropertyViolation { property, source, message })
 }
 
@@ -110,7 +117,8 @@ pub struct Change<'a> {
     pub changed: usize,
     /// The previous state of that server.
     pub before: &'a View,
-    /// Whether the membership can change. If so, it is unknown which quorum must have a previously committed entry.
+    /// Whether the membership can change. If so, it is unknown which quorum must have a previously
+    /// committed entry.
     pub membership_can_change: bool,
 }
 
@@ -134,7 +142,8 @@ impl Change<'_> {
     pub fn check(&self, history: &mut History) -> Result<(), PropertyViolation> {
         let before = self.before;
         let now = self.current_view();
-        if let Some(term) = now.leader_term().filter(|_| before.leader_term() != now.leader_term()) {
+        if let Some(term) = now.leader_term().filter(|_| before.leader_term() != now.leader_term())
+        {
             self.check_election(term, history)?;
         }
         if before.log != now.log {
@@ -182,8 +191,8 @@ impl Change<'_> {
                     "Leader Completeness",
                     "Figure 3, §5.4",
                     format!(
-                        "{me} was elected in term {term} without entry {index} of term {}, which was committed \
-                         in term {commit_term}",
+                        "{me} was elected in term {term} without entry {index} of term {}, which \
+                         was committed in term {commit_term}",
                         entry.0
                     ),
                 );
@@ -192,27 +201,30 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Checks Log Matching: if two logs contain an entry with the same index and term, they are identical up to it.
+    /// Checks Log Matching: if two logs contain an entry with the same index and term, they are
+    /// identical up to it.
     fn check_log_matching(&self) -> Result<(), PropertyViolation> {
         let log = &self.current_view().log;
         for (other, view) in self.all() {
             let other_log = &view.log;
-            let Some(last_common_index) =
-                (1..=log.last().min(other_log.last())).rev().find(|index| same_term(log, other_log, *index))
+            let Some(last_common_index) = (1..=log.last().min(other_log.last()))
+                .rev()
+                .find(|index| same_term(log, other_log, *index))
             else {
                 continue;
             };
-            let entries_differ = |index: &Index| match (log.entry_at(*index), other_log.entry_at(*index)) {
-                (Some(first), Some(second)) => first != second,
-                _ => false,
-            };
+            let entries_differ =
+                |index: &Index| match (log.entry_at(*index), other_log.entry_at(*index)) {
+                    (Some(first), Some(second)) => first != second,
+                    _ => false,
+                };
             if let Some(index) = (1..=last_common_index).find(entries_differ) {
                 return violation(
                     "Log Matching",
                     "Figure 3, §5.3",
                     format!(
-                        "the logs of {} and {other} have the same term at entry {last_common_index}, but differ at entry \
-                         {index}",
+                        "the logs of {} and {other} have the same term at entry \
+                         {last_common_index}, but differ at entry {index}",
                         self.me()
                     ),
                 );
@@ -230,7 +242,10 @@ impl Change<'_> {
             return violation(
                 "State Machine Safety",
                 "Figure 3, §5.4.3",
-                format!("{me} has commit index {commit}, but its log ends at index {}", now.log.last()),
+                format!(
+                    "{me} has commit index {commit}, but its log ends at index {}",
+                    now.log.last()
+                ),
             );
         }
         for index in 1..=commit {
@@ -244,13 +259,15 @@ impl Change<'_> {
                         "State Machine Safety",
                         "Figure 3, §5.4.3",
                         format!(
-                            "{me} committed an entry from term {} at index {index}, where an entry from term {} was \
-                             already committed",
+                            "{me} committed an entry from term {} at index {index}, where an entry \
+                             from term {} was already committed",
                             own_entry.0, entry.0
                         ),
                     );
                 }
-                (None, Some(own_entry)) => history.committed[offset] = Some((own_entry, now.state.term)),
+                (None, Some(own_entry)) => {
+                    history.committed[offset] = Some((own_entry, now.state.term))
+                }
                 _ => {}
             }
             if let Some((_, commit_term)) = &mut history.committed[offset] {
@@ -260,24 +277,22 @@ impl Change<'_> {
         self.check_current_leaders(history)
     }
 
-    /// Checks Leader Completeness for leaders that were elected before any server learned that an entry is committed.
+    /// Checks Leader Completeness for leaders that were elected before any server learned that an
+    /// entry is committed.
     fn check_current_leaders(&self, history: &History) -> Result<(), PropertyViolation> {
         for (leader, view) in self.all() {
             let is_missing = |(index, entry, commit_term): (Index, EntryKey, Term)| {
-                (view.leader_term() > Some(commit_term) && !view.log.has_entry(index, entry)).then_some((
-                    index,
-                    entry.0,
-                    commit_term,
-                ))
+                (view.leader_term() > Some(commit_term) && !view.log.has_entry(index, entry))
+                    .then_some((index, entry.0, commit_term))
             };
-            if let Some((index, entry_term, commit_term)) = history.committed().find_map(is_missing) {
+            if let Some((index, entry_term, commit_term)) = history.committed().find_map(is_missing)
+            {
                 return violation(
                     "Leader Completeness",
                     "Figure 3, §5.4",
                     format!(
-                        "entry {index} of term {entry_term} was committed in term {commit_term}, but {leader}, \
-                         the leader \
-                         of term {}, does not have it",
+                        "entry {index} of term {entry_term} was committed in term {commit_term}, \
+                         but {leader}, the leader of term {}, does not have it",
                         view.state.term
                     ),
                 );
@@ -289,18 +304,20 @@ impl Change<'_> {
     /// Checks that committed entries are durable on a quorum.
     fn check_durability(&self, history: &History) -> Result<(), PropertyViolation> {
         for (index, entry, _) in history.committed() {
-            let server_with_entry =
-                |(server, view): (Server, &View)| view.durable.has_entry(index, entry).then_some(server);
+            let server_with_entry = |(server, view): (Server, &View)| {
+                view.durable.has_entry(index, entry).then_some(server)
+            };
             let holders: BTreeSet<Server> = self.all().filter_map(server_with_entry).collect();
             if !self.current_view().electorate.is_quorum(&holders) {
                 let names: Vec<String> = holders.iter().map(Server::to_string).collect();
-                let names = if names.is_empty() { "no server".to_owned() } else { names.join(" and ") };
+                let names =
+                    if names.is_empty() { "no server".to_owned() } else { names.join(" and ") };
                 return violation(
                     "durable majority",
                     "§5.3, §5.4",
                     format!(
-                        "entry {index} of term {} was committed, but only {names} would still have it after \
-                         a crash",
+                        "entry {index} of term {} was committed, but only {names} would still have \
+                         it after a crash",
                         entry.0
                     ),
                 );
@@ -309,13 +326,15 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Checks that a server that is missing a committed entry cannot win an election, because a quorum has more
-    /// up-to-date logs (§5.4.1). A leader that commits an old entry by counting replicas violates this (Figure 8).
+    /// Checks that a server that is missing a committed entry cannot win an election, because a
+    /// quorum has more up-to-date logs (§5.4.1). A leader that commits an old entry by counting
+    /// replicas violates this (Figure 8).
     fn check_electable_servers(&self, history: &History) -> Result<(), PropertyViolation> {
         for (index, entry, commit_term) in history.committed() {
             for (server, view) in self.all().filter(|(_, view)| !view.log.has_entry(index, entry)) {
-                let would_vote =
-                    |(voter, other): (Server, &View)| (view.log.end() >= other.log.end()).then_some(voter);
+                let would_vote = |(voter, other): (Server, &View)| {
+                    (view.log.end() >= other.log.end()).then_some(voter)
+                };
                 let electorate = &view.electorate;
                 if electorate.is_voter(server)
                     && electorate.is_quorum(&self.all().filter_map(would_vote).collect())
@@ -324,9 +343,9 @@ impl Change<'_> {
                         "Leader Completeness",
                         "§5.4.1, Figure 8",
                         format!(
-                            "entry {index} of term {} was committed in term {commit_term}, but {server}, which \
-                             does not \
-                             have it, has a log that is up to date enough to win an election",
+                            "entry {index} of term {} was committed in term {commit_term}, but \
+                             {server}, which does not have it, has a log that is up to date enough \
+                             to win an election",
                             entry.0
                         ),
                     );
@@ -352,8 +371,13 @@ pub struct PropertyMonitor {
 }
 
 impl PropertyMonitor {
-    /// Starts with the contents of these disks. The entries up to `commit_index` are already committed.
-    pub fn new(disks: &SortedMap<Server, Saved>, commit_index: Index, members: bool) -> PropertyMonitor {
+    /// Starts with the contents of these disks. The entries up to `commit_index` are already
+    /// committed.
+    pub fn new(
+        disks: &SortedMap<Server, Saved>,
+        commit_index: Index,
+        members: bool,
+    ) -> PropertyMonitor {
         PropertyMonitor {
             membership_can_change: members,
             views: SortedMap::default(),
@@ -361,8 +385,8 @@ impl PropertyMonitor {
         }
     }
 
-    /// Updates the servers' states and checks the properties. One script line can change several servers, and each is
-    /// compared with the current state of the others.
+    /// Updates the servers' states and checks the properties. One script line can change several
+    /// servers, and each is compared with the current state of the others.
     ///
     /// # Errors
     /// Returns an error with the first server whose change violates a property, and the violation.

@@ -49,7 +49,8 @@ impl LogView {
         self.base.0 + self.entries.len() as Index
     }
 
-    /// Returns the term and index of the last entry, in the order in which vote requests compare them (§5.4.1).
+    /// Returns the term and index of the last entry, in the order in which vote requests compare
+    /// them (§5.4.1).
     pub(super) fn end(&self) -> (Term, Index) {
         (self.entries.last().map_or(self.base.1, |(term, _)| *term), self.last())
     }
@@ -60,7 +61,8 @@ impl LogView {
         self.entries.get(usize::try_from(offset).ok()?).copied()
     }
 
-    /// Returns whether the log contains the entry. Entries that the snapshot covers count as present.
+    /// Returns whether the log contains the entry. Entries that the snapshot covers count as
+    /// present.
     pub(super) fn has_entry(&self, index: Index, entry: EntryKey) -> bool {
         index < self.base.0
             || (index == self.base.0 && self.base.1 == entry.0)

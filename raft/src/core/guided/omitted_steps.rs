@@ -1,4 +1,5 @@
-//! The kit's part of lab 4B: implements the unsafe modes, each of which omits one step of a membership change.
+//! The kit's part of lab 4B: implements the unsafe modes, each of which omits one step of a
+//! membership change.
 
 use super::{ChangeError, Core, Effect, Membership, NotLeader, Role, UnsafeMode, reserved};
 
@@ -7,8 +8,8 @@ impl Core {
         self.config.unsafe_mode == Some(UnsafeMode::EarlyVote)
     }
 
-    /// Runs `action` with the membership that applies to elections. A leader always uses the normal membership, because
-    /// it counts acknowledgements rather than votes.
+    /// Runs `action` with the membership that applies to elections. A leader always uses the normal
+    /// membership, because it counts acknowledgements rather than votes.
     pub(super) fn with_electorate(&mut self, action: impl FnOnce(&mut Core)) {
         let electorate = match self.role {
             Role::Leader => None,
@@ -21,23 +22,27 @@ impl Core {
         self.membership = membership;
     }
 
-    /// Handles a membership change in place of the students' `on_change`, and applies the new configuration
-    /// immediately.
+    /// Handles a membership change in place of the students' `on_change`, and applies the new
+    /// configuration immediately.
     pub(super) fn change_at_once(&mut self, id: u64, target: &Membership, out: &mut Vec<Effect>) {
         let last = self.log.last_index();
-        let has_uncommitted_change = self.log.members_at(last).is_some_and(|(index, _)| *index > self.commit);
+        let has_uncommitted_change =
+            self.log.members_at(last).is_some_and(|(index, _)| *index > self.commit);
         let own_term = self.log.term_at(self.commit) == Some(self.term);
         let result = if self.role != Role::Leader {
             Err(ChangeError::NotLeader(NotLeader { leader: self.leader }))
-        } else if has_uncommitted_change || !own_term && self.config.unsafe_mode == Some(UnsafeMode::NoJoint)
+        } else if has_uncommitted_change
+            || !own_term && self.config.unsafe_mode == Some(UnsafeMode::NoJoint)
         {
             Err(ChangeError::Busy)
         } else {
             self.log.replace_from(last + 1, vec![reserved::entry(self.term, target)]);
             self.adopt_members();
-            // No other server has the new entry, so send it to all of them, including the new ones. In the safe mode,
-            // an advancing commit index triggers this send.
-            self.progress.values_mut().for_each(|progress| progress.next = progress.next.min(last + 1));
+            // No other server has the new entry, so send it to all of them, including the new ones.
+            // In the safe mode, an advancing commit index triggers this send.
+            self.progress
+                .values_mut()
+                .for_each(|progress| progress.next = progress.next.min(last + 1));
             self.replicate_all(out);
             Ok(())
         };

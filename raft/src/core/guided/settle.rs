@@ -10,9 +10,9 @@ impl Core {
         latest.map_or(&self.first, |(_, members)| members) != &self.membership
     }
 
-    /// Lets a server start elections until it knows that its removal is committed (thesis §4.2.2). It may be the only
-    /// one with that entry, and then refuses its vote to all others, who still need it. It wins with a majority of the
-    /// new voters.
+    /// Lets a server start elections until it knows that its removal is committed (thesis §4.2.2).
+    /// It may be the only one with that entry, and then refuses its vote to all others, who still
+    /// need it. It wins with a majority of the new voters.
     pub(super) fn electorate_while_leaving(&self) -> Option<Membership> {
         if !self.config.members || self.membership.is_voter(self.me) {
             return None;
@@ -25,13 +25,15 @@ impl Core {
             .then(|| Membership::of([self.me]).joint(self.membership.voters().iter().copied()))
     }
 
-    /// Updates the log with the configuration in the current snapshot, after the snapshot has changed.
+    /// Updates the log with the configuration in the current snapshot, after the snapshot has
+    /// changed.
     pub(super) fn read_snapshot_members(&mut self) {
         let members = self.snap.as_ref().and_then(|snap| split_snapshot(&snap.data).0);
         self.log.set_snapshot_members(members);
     }
 
-    /// Applies the log's latest configuration and continues a membership change or leadership transfer.
+    /// Applies the log's latest configuration and continues a membership change or leadership
+    /// transfer.
     pub(super) fn settle_members(&mut self, out: &mut Vec<Effect>) {
         if !self.config.members {
             return;
@@ -55,8 +57,8 @@ impl Core {
         }
     }
 
-    /// Filters a step's effects, so that the service does not receive Raft's internal entries and learners are not
-    /// asked for votes.
+    /// Filters a step's effects, so that the service does not receive Raft's internal entries and
+    /// learners are not asked for votes.
     pub(super) fn filter_effects(&self, effects: &mut Vec<Effect>) {
         effects.retain_mut(|effect| match effect {
             Effect::Apply { command, .. } => !is_reserved(command),

@@ -1,4 +1,5 @@
-//! Administrators who ask for any change or transfer, at any time, and who believe what they are told.
+//! Administrators who ask for any change or transfer, at any time, and who believe what they are
+//! told.
 
 use crate::cluster::Cluster;
 use adversary::{Adversary, Dice, Task};
@@ -49,7 +50,8 @@ impl Administrators {
     /// Returns the voters and learners of the last committed configuration.
     pub(super) fn members(&self) -> Vec<Server> {
         let configurations = self.configurations.borrow();
-        let mut members = [&configurations.latest().voters[..], &configurations.latest().learners].concat();
+        let mut members =
+            [&configurations.latest().voters[..], &configurations.latest().learners].concat();
         members.sort_unstable();
         members
     }
@@ -59,18 +61,23 @@ impl Administrators {
         if !self.dice.percent(transfer_rate) {
             self.change(server, self.draw_membership());
         } else {
-            self.transfer(server, self.dice.percent(70).then(|| self.dice.pick(&self.cluster.all())));
+            self.transfer(
+                server,
+                self.dice.percent(70).then(|| self.dice.pick(&self.cluster.all())),
+            );
         }
     }
 
     fn draw_membership(&self) -> Membership {
         let servers = self.cluster.all();
         let voters = self.dice.sample(&servers, self.dice.pick(&[1..=2, 2..=3, 3..=3, 3..=5]));
-        let learners = servers.into_iter().filter(|server| !voters.contains(server) && self.dice.percent(40));
+        let learners =
+            servers.into_iter().filter(|server| !voters.contains(server) && self.dice.percent(40));
         Membership::of(voters.clone()).with_learners(learners)
     }
 
-    /// Starts the servers of a configuration and notes the request for it. Returns the request's number.
+    /// Starts the servers of a configuration and notes the request for it. Returns the request's
+    /// number.
     fn prepare(&self, members: &Membership) -> usize {
         members.all().into_iter().for_each(|server| self.adversary.recall(server));
         let voters = members.voters().iter().copied().collect();
@@ -84,7 +91,8 @@ impl Administrators {
         let Some(raft) = self.cluster.raft(server) else { return };
         let this = self.clone();
         let number = self.prepare(&members);
-        let request = format!("to make {} the voters", list(&self.requests.borrow()[number].voters));
+        let request =
+            format!("to make {} the voters", list(&self.requests.borrow()[number].voters));
         let task = async move {
             match raft.change(members.clone()).await {
                 Ok(()) => return this.complete(server, number, &members),
@@ -97,7 +105,8 @@ impl Administrators {
         self.requests.borrow_mut()[number].task = Some(task);
     }
 
-    /// Checks that a change that is reported as done is committed, and shuts down the servers that it has removed.
+    /// Checks that a change that is reported as done is committed, and shuts down the servers that
+    /// it has removed.
     fn complete(&self, server: Server, number: usize, members: &Membership) -> ScenarioResult {
         let (requests, configurations) = (self.requests.borrow(), self.configurations.borrow());
         let Request { voters, committed_before: since, .. } = &requests[number];
@@ -112,18 +121,22 @@ impl Administrators {
             return Err(unmet(
                 "§6",
                 format!(
-                    "{server} reported that {} are now the voters, but the last committed configuration {description}.",
+                    "{server} reported that {} are now the voters, but the last committed \
+                     configuration {description}.",
                     list(voters)
                 ),
-                "It should report success only when the new configuration is committed. Until then, the old servers are still \
-                 needed.",
+                "It should report success only when the new configuration is committed. Until \
+                 then, the old servers are still needed.",
                 self.cluster.last_records(&[server]),
             ));
         }
-        // Another request may need the old servers, unless it was made earlier and has been answered.
+        // Another request may need the old servers, unless it was made earlier and has been
+        // answered.
         let is_running = |request: &Request| request.task.as_ref().is_some_and(Task::is_running);
-        let is_only_request = number + 1 == requests.len() && !requests[..number].iter().any(is_running);
-        let is_current = committed.last().is_some_and(|last| !last.is_joint && last.voters == *voters);
+        let is_only_request =
+            number + 1 == requests.len() && !requests[..number].iter().any(is_running);
+        let is_current =
+            committed.last().is_some_and(|last| !last.is_joint && last.voters == *voters);
         drop(configurations);
         if is_only_request && is_current && self.dice.percent(70) {
             self.cluster
@@ -135,7 +148,9 @@ impl Administrators {
     }
 
     fn transfer(&self, server: Server, to: Option<Server>) {
-        let (Some(raft), cluster) = (self.cluster.raft(server), self.cluster.clone()) else { return };
+        let (Some(raft), cluster) = (self.cluster.raft(server), self.cluster.clone()) else {
+            return;
+        };
         let successor = to.map_or("any other voter".to_owned(), |to| to.to_string());
         let request = format!("to transfer leadership to {successor}");
         let task = async move {
@@ -151,7 +166,8 @@ impl Administrators {
                 return Err(unmet(
                     "thesis §3.10",
                     format!(
-                        "{server} reported that it had transferred leadership to {successor}, but it is still the leader."
+                        "{server} reported that it had transferred leadership to {successor}, but \
+                         it is still the leader."
                     ),
                     "It should report success only when it is no longer the leader.",
                     cluster.last_records(&[server]),
@@ -162,11 +178,13 @@ impl Administrators {
         self.adversary.spawn(server.into(), &request, Box::pin(task));
     }
 
-    /// Waits until no change is in progress, and checks that each one was requested and not refused.
+    /// Waits until no change is in progress, and checks that each one was requested and not
+    /// refused.
     pub(super) async fn settle(&self) -> ScenarioResult {
         let cluster = &self.cluster;
         let is_quiet = || {
-            let leader = cluster.leader_among(&self.members()).and_then(|leader| cluster.raft(leader));
+            let leader =
+                cluster.leader_among(&self.members()).and_then(|leader| cluster.raft(leader));
             leader.is_some_and(|raft| {
                 !raft.members().is_joint() && raft.state().commit_index == raft.state().last_index
             }) && cluster.agreed_leader(&self.members()).is_some()
@@ -176,26 +194,36 @@ impl Administrators {
             cluster.await_completion().await?;
         }
         let (requests, configurations) = (self.requests.borrow(), self.configurations.borrow());
-        let simple_configurations =
-            configurations.committed.iter().enumerate().filter(|(_, committed)| !committed.is_joint);
-        for ((_, old), (position, new)) in simple_configurations.clone().zip(simple_configurations.skip(1)) {
-            let mut matching = requests
-                .iter()
-                .filter(|request| request.voters == new.voters && request.committed_before <= position);
-            if let Some(Request { refusal: Some((server, error)), .. }) = matching.clone().next_back()
+        let simple_configurations = configurations
+            .committed
+            .iter()
+            .enumerate()
+            .filter(|(_, committed)| !committed.is_joint);
+        for ((_, old), (position, new)) in
+            simple_configurations.clone().zip(simple_configurations.skip(1))
+        {
+            let mut matching = requests.iter().filter(|request| {
+                request.voters == new.voters && request.committed_before <= position
+            });
+            if let Some(Request { refusal: Some((server, error)), .. }) =
+                matching.clone().next_back()
                 && old.voters != new.voters
                 && matching.all(|request| request.refusal.is_some())
             {
                 return Err(unmet(
                     "§6",
                     format!(
-                        "{server} answered `{error:?}` to a request to make {} the voters, but that change took effect.",
+                        "{server} answered `{error:?}` to a request to make {} the voters, but \
+                         that change took effect.",
                         list(&new.voters)
                     ),
-                    "That answer says that the membership is unchanged. If the change may still be completed, it should answer \
-                     `NotLeader`.",
+                    "That answer says that the membership is unchanged. If the change may still be \
+                     completed, it should answer `NotLeader`.",
                     new.at
-                        .map(|at| tracecheck::Witness { at, note: "the change is committed".to_owned() })
+                        .map(|at| tracecheck::Witness {
+                            at,
+                            note: "the change is committed".to_owned(),
+                        })
                         .into_iter()
                         .collect(),
                 ));
@@ -204,7 +232,8 @@ impl Administrators {
         Ok(())
     }
 
-    /// Checks that requests succeed when there are no faults, and fail if they need a server that is down.
+    /// Checks that requests succeed when there are no faults, and fail if they need a server that
+    /// is down.
     pub(super) async fn check_service(&self) -> ScenarioResult {
         let cluster = &self.cluster;
         for _ in 0..2 {
@@ -218,7 +247,8 @@ impl Administrators {
         let (leader, _) = cluster.await_leader(&self.members(), 5_000).await?;
         let mut voters = self.configurations.borrow().latest().voters.clone();
         let victim = self.dice.pick(&cluster.others(&[leader]));
-        // Any answer will do. Without one, the administrator would wait forever, and so would all others.
+        // Any answer will do. Without one, the administrator would wait forever, and so would all
+        // others.
         if voters.contains(&victim) {
             self.adversary.disable(&[victim]);
             cluster.request_transfer(leader, victim).await.map(drop)?;
@@ -259,11 +289,12 @@ impl Administrators {
         Err(unmet(
             "thesis §3.10",
             format!(
-                "Without faults, {leader} was asked to transfer leadership to {to}. It answered `{result:?}`, and {successor} is \
-                 the leader; the voters are {}.",
+                "Without faults, {leader} was asked to transfer leadership to {to}. It answered \
+                 `{result:?}`, and {successor} is the leader; the voters are {}.",
                 list(&Vec::from_iter(members.voters().iter().copied()))
             ),
-            "It should bring a voter up to date and then let it take over, and answer `NoVote` for any other server.",
+            "It should bring a voter up to date and then let it take over, and answer `NoVote` for \
+             any other server.",
             cluster.last_records(&[leader]),
         ))
     }

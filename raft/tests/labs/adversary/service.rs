@@ -60,7 +60,8 @@ impl Game {
         self.adversary.requests(&|node| node == Node::Server(leader))
     }
 
-    /// Checks that the cluster comes to rest. A leader may first have to find out what its followers have.
+    /// Checks that the cluster comes to rest. A leader may first have to find out what its
+    /// followers have.
     async fn check_idle(&self, leader: Server) -> ScenarioResult {
         let followers = self.members().len() as u64 - 1;
         let mut details = String::new();
@@ -78,7 +79,8 @@ impl Game {
         Err(unmet(
             "§5.2",
             format!(
-                "After 5 s with nothing to do, {leader} still sends {details} to its {followers} followers."
+                "After 5 s with nothing to do, {leader} still sends {details} to its {followers} \
+                 followers."
             ),
             "It should send each of them a heartbeat every 50 ms, and little else.",
             self.cluster.last_records(&[leader]),
@@ -97,7 +99,9 @@ impl Game {
         }
         let ms = (cluster.sim.now() - start).as_millis() as u64 / COMMANDS;
         let per_command = (self.request_count(leader) - before) / COMMANDS;
-        if ms <= MAX_COMMAND_MS && per_command <= MAX_REQUESTS_PER_COMMAND * (members.len() as u64 - 1) {
+        if ms <= MAX_COMMAND_MS
+            && per_command <= MAX_REQUESTS_PER_COMMAND * (members.len() as u64 - 1)
+        {
             return Ok(());
         }
         Err(unmet(
@@ -107,8 +111,9 @@ impl Game {
                 list(&members)
             ),
             format!(
-                "It should take at most {MAX_COMMAND_MS} ms and {MAX_REQUESTS_PER_COMMAND} requests per follower. Entries \
-                 and a new commit index should be sent at once, and only once."
+                "It should take at most {MAX_COMMAND_MS} ms and {MAX_REQUESTS_PER_COMMAND} \
+                 requests per follower. Entries and a new commit index should be sent at once, and \
+                 only once."
             ),
             cluster.last_records(&[leader]),
         ))
@@ -129,7 +134,9 @@ impl Game {
         }
         Err(unmet(
             "§5.3",
-            format!("For 420 ms, {leader} received a command every 7 ms, and committed none of them."),
+            format!(
+                "For 420 ms, {leader} received a command every 7 ms, and committed none of them."
+            ),
             "It should commit what a quorum has, even if its log has grown since.",
             cluster.last_records(&[leader]),
         ))
@@ -139,7 +146,8 @@ impl Game {
         self.cluster.state(server).map_or(0, |state| state.commit_index)
     }
 
-    /// Whatever happens to one follower, the others must keep their leader, and the follower must catch up.
+    /// Whatever happens to one follower, the others must keep their leader, and the follower must
+    /// catch up.
     async fn disrupt_follower(&self, (leader, term): (Server, Term)) -> ScenarioResult {
         let cluster = &self.cluster;
         let victim = self.dice.pick(&self.cluster.others(&[leader]));
@@ -159,7 +167,8 @@ impl Game {
         self.check_not_resent(leader, term, victim, common_index)
     }
 
-    /// Checks that a leader has not started over with a follower that had the first `common_index` entries.
+    /// Checks that a leader has not started over with a follower that had the first `common_index`
+    /// entries.
     fn check_not_resent(
         &self,
         leader: Server,
@@ -167,18 +176,21 @@ impl Game {
         follower: Server,
         common_index: Index,
     ) -> ScenarioResult {
-        let Some(first) =
-            self.cluster.first_entry_sent(follower, term).filter(|first| *first == 1 && common_index > 30)
+        let Some(first) = self
+            .cluster
+            .first_entry_sent(follower, term)
+            .filter(|first| *first == 1 && common_index > 30)
         else {
             return Ok(());
         };
         Err(unmet(
             "§5.3",
             format!(
-                "{leader} sent {follower} its log from index {first} on, although {follower} had committed {common_index} entries."
+                "{leader} sent {follower} its log from index {first} on, although {follower} had \
+                 committed {common_index} entries."
             ),
-            "It should send only what the follower may lack: a new leader begins at the end of its log, and after a lost \
-             message it continues at matchIndex.",
+            "It should send only what the follower may lack: a new leader begins at the end of its \
+             log, and after a lost message it continues at matchIndex.",
             self.cluster.last_records(&[leader]),
         ))
     }
@@ -189,7 +201,8 @@ impl Game {
         let (old_leader, _) = self.await_stable_leader().await?;
         let count = (cluster.all().len() as u64 - 3) / 2;
         let victims =
-            [vec![old_leader], self.dice.sample(&cluster.others(&[old_leader]), count..=count)].concat();
+            [vec![old_leader], self.dice.sample(&cluster.others(&[old_leader]), count..=count)]
+                .concat();
         let others = cluster.others(&victims);
         let common_index = self.commit_index(old_leader);
         self.adversary.disable(&victims);

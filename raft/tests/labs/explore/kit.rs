@@ -32,7 +32,9 @@ fn invalid_bounds_are_rejected() -> anyhow::Result<()> {
     for (text, expected_message) in cases {
         match Bounds::parse(text) {
             Ok(bounds) => bail!("`{text}` was parsed as {bounds}"),
-            Err(error) => ensure!(error.to_string().contains(expected_message), "`{text}`: {error}"),
+            Err(error) => {
+                ensure!(error.to_string().contains(expected_message), "`{text}`: {error}")
+            }
         }
     }
     let custom_bounds = Bounds::parse("servers=2 timeouts=3")?;
@@ -49,7 +51,9 @@ fn presets_are_valid() -> anyhow::Result<()> {
 }
 
 fn an_incomplete_search_does_not_pass() -> anyhow::Result<()> {
-    for (limits, expected) in [("log states=500", "stopped at 50"), ("log depth=4", "up to 4 actions")] {
+    for (limits, expected) in
+        [("log states=500", "stopped at 50"), ("log depth=4", "up to 4 actions")]
+    {
         match search(&Bounds::parse(limits)?, false, 0, &mut |_| {}).1 {
             SearchResult::Unfinished(reason) => ensure!(reason.contains(expected), reason),
             SearchResult::NoViolation(_) => bail!("`{limits}` was reported as covered"),
@@ -70,13 +74,14 @@ fn a_search_is_deterministic() -> anyhow::Result<()> {
         "nothing was observable: {first:?}"
     );
     // Without duplicates there are fewer observable states, so the digest differs.
-    let (reduced_result, _) = search(&Bounds::parse("log link=1 duplicates=0")?, true, 0, &mut |_| {});
+    let (reduced_result, _) =
+        search(&Bounds::parse("log link=1 duplicates=0")?, true, 0, &mut |_| {});
     ensure!(reduced_result.observed != second.observed, "different bounds have the same digest");
     Ok(())
 }
 
-/// The last history of an exploration, played as a script, ends in the explored state. The labs' scenarios check that
-/// for the presets; this test covers other bounds.
+/// The last history of an exploration, played as a script, ends in the explored state. The labs'
+/// scenarios check that for the presets; this test covers other bounds.
 fn histories_end_in_the_explored_state() -> anyhow::Result<()> {
     for text in [
         "snapshots crashes=1 timeouts=1",
@@ -89,12 +94,8 @@ fn histories_end_in_the_explored_state() -> anyhow::Result<()> {
             bail!("{text}: the reference solution fails");
         };
         for path in &paths {
-            let script = script_writer::checked_script(&bounds, path).map_err(|_| {
-                anyhow!(
-                    "{text}: the core is not \
-                deterministic"
-                )
-            })?;
+            let script = script_writer::checked_script(&bounds, path)
+                .map_err(|_| anyhow!("{text}: the core is not deterministic"))?;
             let run = super::play(&script)?;
             ensure!(matches!(run.ending, Ending::Completed), "{text}: {:?}\n{script}", run.ending);
         }
@@ -115,7 +116,9 @@ fn invalid_scripts_are_rejected() -> anyhow::Result<()> {
     for (text, expected_message) in cases {
         match super::play(text) {
             Ok(_) => bail!("{text:?} was accepted"),
-            Err(error) => ensure!(error.to_string().contains(expected_message), "{text:?}: {error}"),
+            Err(error) => {
+                ensure!(error.to_string().contains(expected_message), "{text:?}: {error}")
+            }
         }
     }
     Ok(())
@@ -129,17 +132,16 @@ fn unsafe_modes_are_detected() -> anyhow::Result<()> {
             bail!("{name}: no violation was found");
         };
         ensure!(violation.property == "Leader Completeness", "{name}: {}", violation.message);
-        let script = script_writer::script(&Bounds::parse(name)?, &path).map_err(|_| {
-            anyhow!(
-                "{name}: the core is not \
-                deterministic"
-            )
-        })?;
+        let script = script_writer::script(&Bounds::parse(name)?, &path)
+            .map_err(|_| anyhow!("{name}: the core is not deterministic"))?;
         let ending = format!("{:?}", super::play(&script)?.ending);
         ensure!(ending.contains("up to date enough to win"), "{name}: {ending}\n{script}");
     }
     for text in ["unsafe-no-joint mode=0", "unsafe-early-vote mode=0"] {
-        ensure!(matches!(explore(text)?, SearchResult::NoViolation(_)), "{text}: a violation was found");
+        ensure!(
+            matches!(explore(text)?, SearchResult::NoViolation(_)),
+            "{text}: a violation was found"
+        );
     }
     Ok(())
 }

@@ -1,17 +1,20 @@
-//! State-space exploration: runs the students' code with every possible order of events within small bounds.
+//! State-space exploration: runs the students' code with every possible order of events within
+//! small bounds.
 //!
-//! Timeouts, syncs, deliveries, losses, duplicates and crashes happen in every order, without a simulated network and
-//! without randomness. The safety properties are checked in every state. A history that violates one is converted to a
-//! script, which plays in the simulated world under the judge: `cargo labs explore`, `cargo labs play FILE`.
+//! Timeouts, syncs, deliveries, losses, duplicates and crashes happen in every order, without a
+//! simulated network and without randomness. The safety properties are checked in every state. A
+//! history that violates one is converted to a script, which plays in the simulated world under the
+//! judge: `cargo labs explore`, `cargo labs play FILE`.
 //!
-//! The crate `raft-explore` performs the search. This module turns its results into scenarios and into responses to `cargo labs`.
+//! The crate `raft-explore` performs the search. This module turns its results into scenarios and
+//! into responses to `cargo labs`.
 //!
 //! Never: reports an incomplete search as complete.
 //!
-//! Decision: we use our own explorer. It computes the effect of an event on a server only once, so Figure 8 needs just
-//! 100,000 calls to the core for 15 million states. The search is single-threaded, so its order and its counterexample
-//! are the same on every machine. Rejected: Stateright, which clones and hashes whole states in an order that depends
-//! on thread scheduling.
+//! Decision: we use our own explorer. It computes the effect of an event on a server only once, so
+//! Figure 8 needs just 100,000 calls to the core for 15 million states. The search is
+//! single-threaded, so its order and its counterexample are the same on every machine. Rejected:
+//! Stateright, which clones and hashes whole states in an order that depends on thread scheduling.
 
 pub(crate) mod kit;
 
@@ -52,9 +55,14 @@ pub(crate) fn explore(
         search::SearchResult::NoViolation(_) => ExplorationOutcome::NoViolation,
         search::SearchResult::Unfinished(reason) => ExplorationOutcome::Unfinished(reason),
         search::SearchResult::Counterexample(path, broken) => {
-            let script = script_writer::script(&bounds, &path).map_err(|script_writer::NotDeterministic| {
-                anyhow!("{NONDETERMINISM_MESSAGE}, so the property violation cannot be reproduced. {DETERMINISM_HINT}")
-            })?;
+            let script = script_writer::script(&bounds, &path).map_err(
+                |script_writer::NotDeterministic| {
+                    anyhow!(
+                        "{NONDETERMINISM_MESSAGE}, so the property violation cannot be reproduced. \
+                         {DETERMINISM_HINT}"
+                    )
+                },
+            )?;
             ExplorationOutcome::Violation {
                 property: broken.property.to_owned(),
                 source: broken.source.to_owned(),
@@ -64,9 +72,9 @@ pub(crate) fn explore(
             }
         }
     };
-    let numbers = KEYS
-        .iter()
-        .map(|(key, _, _, description)| ((*key).to_owned(), bounds.get(key), (*description).to_owned()));
+    let numbers = KEYS.iter().map(|(key, _, _, description)| {
+        ((*key).to_owned(), bounds.get(key), (*description).to_owned())
+    });
     Ok(Exploration {
         name: bounds.name.clone(),
         bounds: bounds.to_string(),
@@ -76,8 +84,9 @@ pub(crate) fn explore(
     })
 }
 
-/// Runs a scenario that explores within the bounds of a preset. The returned run plays a script: either the
-/// counterexample, or the history of the last state, which must end in that same state when replayed.
+/// Runs a scenario that explores within the bounds of a preset. The returned run plays a script:
+/// either the counterexample, or the history of the last state, which must end in that same state
+/// when replayed.
 pub(crate) fn scenario(name: &'static str, source: &'static str, preset: &str) -> Run {
     let bounds = Bounds::parse(preset).unwrap_or_else(|error| panic!("{name}: {error}"));
     let explored = match explore_in_subprocess(name, preset) {
@@ -88,24 +97,31 @@ pub(crate) fn scenario(name: &'static str, source: &'static str, preset: &str) -
     match explored {
         Ok((scripts, None)) => play_all(name, source, &bounds, &scripts),
         Ok((scripts, Some((property, source, message)))) => {
-            let violation =
-                PropertyViolation { property: leak_string(property), source: leak_string(source), message };
+            let violation = PropertyViolation {
+                property: leak_string(property),
+                source: leak_string(source),
+                message,
+            };
             counterexample(name, scripts.first().map_or("", String::as_str), &violation)
         }
         Err(Some(reason)) => {
-            let message = format!("The core has more states than an exploration can cover: {reason}.");
-            let advice = "It should have fewer states. A value that grows with every input, such as a call counter, \
-                makes every state unique.";
+            let message =
+                format!("The core has more states than an exploration can cover: {reason}.");
+            let advice = "It should have fewer states. A value that grows with every input, such \
+                          as a call counter, makes every state unique.";
             failed_exploration(name, &bounds, message, advice)
         }
-        Err(None) => {
-            failed_exploration(name, &bounds, format!("{NONDETERMINISM_MESSAGE}."), DETERMINISM_HINT)
-        }
+        Err(None) => failed_exploration(
+            name,
+            &bounds,
+            format!("{NONDETERMINISM_MESSAGE}."),
+            DETERMINISM_HINT,
+        ),
     }
 }
 
-/// Plays these histories. Returns the run for the first one that does not end in the explored state, or else the run
-/// for the last one.
+/// Plays these histories. Returns the run for the first one that does not end in the explored
+/// state, or else the run for the last one.
 fn play_all(name: &'static str, source: &'static str, bounds: &Bounds, scripts: &[String]) -> Run {
     let no_result_failure = || {
         failed_exploration(
@@ -130,13 +146,18 @@ fn play_all(name: &'static str, source: &'static str, bounds: &Bounds, scripts: 
     last.unwrap_or_else(no_result_failure)
 }
 
-/// Leaks a string to give it a static lifetime. This happens once for each exploration that finds a violation.
+/// Leaks a string to give it a static lifetime. This happens once for each exploration that finds a
+/// violation.
 fn leak_string(text: String) -> &'static str {
     text.chars().take(100).collect::<String>().leak()
 }
 
-/// Explores in a separate process if the cores run in one. On error, returns the run that the student's code aborted.
-fn explore_in_subprocess(name: &'static str, preset: &str) -> Option<Result<ExplorationResult, Box<Run>>> {
+/// Explores in a separate process if the cores run in one. On error, returns the run that the
+/// student's code aborted.
+fn explore_in_subprocess(
+    name: &'static str,
+    preset: &str,
+) -> Option<Result<ExplorationResult, Box<Run>>> {
     let preset = preset.to_owned();
     let explored = Rc::<RefCell<Option<ExplorationResult>>>::default();
     let result_slot = explored.clone();
@@ -148,12 +169,13 @@ fn explore_in_subprocess(name: &'static str, preset: &str) -> Option<Result<Expl
     Some(explored.take().ok_or_else(|| Box::new(run)))
 }
 
-const NONDETERMINISM_MESSAGE: &str = "The core behaved differently when the same history was repeated";
-const DETERMINISM_HINT: &str = "A core should always behave the same way for the same inputs, so store its state in \
-    its fields rather than in a static variable.";
+const NONDETERMINISM_MESSAGE: &str =
+    "The core behaved differently when the same history was repeated";
+const DETERMINISM_HINT: &str = "A core should always behave the same way for the same inputs, so \
+                                store its state in its fields rather than in a static variable.";
 
-/// Returns the run for a core that cannot be explored. It only starts the servers, and then fails with the given
-/// message.
+/// Returns the run for a core that cannot be explored. It only starts the servers, and then fails
+/// with the given message.
 fn failed_exploration(name: &'static str, bounds: &Bounds, message: String, advice: &str) -> Run {
     let mut run = script::play(name, "the handout", None, &bounds.preamble());
     if let Ending::Completed = run.ending {
@@ -162,8 +184,8 @@ fn failed_exploration(name: &'static str, bounds: &Bounds, message: String, advi
     run
 }
 
-/// Plays a counterexample. The run should fail on a rule or on the violated property. If it passes instead, it is
-/// marked as failed, using the exploration's description.
+/// Plays a counterexample. The run should fail on a rule or on the violated property. If it passes
+/// instead, it is marked as failed, using the exploration's description.
 fn counterexample(name: &'static str, text: &str, violation: &PropertyViolation) -> Run {
     let mut run = script::play(name, violation.source, None, text);
     if let Ending::Completed = run.ending {

@@ -1,4 +1,5 @@
-//! Tests for lab 4B: check the script error messages, and that only scripts that violate safety pass.
+//! Tests for lab 4B: check the script error messages, and that only scripts that violate safety
+//! pass.
 
 use super::super::lab4b::play;
 use super::Test;
@@ -43,12 +44,13 @@ fn a_script_breaks_only_its_own_mode() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The first leader's change reaches only the new server. Either of the two can then become leader with the other's
-/// vote.
+/// The first leader's change reaches only the new server. Either of the two can then become leader
+/// with the other's vote.
 fn a_new_server_can_participate_in_an_attack() -> anyhow::Result<()> {
     for last in ["elect s1 with s5 s6 s7", "elect s7 with s1 s5 s6"] {
         let script = format!(
-            "elect s1 with s2 s3 s4\nchange s1 voters=s1,s2,s3,s4,s5,s6,s7\nsettle s1 s7\nexpect s7 log=1,1\n\
+            "elect s1 with s2 s3 s4\nchange s1 voters=s1,s2,s3,s4,s5,s6,s7\nsettle s1 s7\nexpect \
+             s7 log=1,1\n\
              elect s2 with s3 s4 s5\nchange s2 voters=s2,s3,s4,s5,s6\nsettle s2 s3 s4\n{last}"
         );
         let result = outcome(NoNoopBarrier, &script);
@@ -59,15 +61,14 @@ fn a_new_server_can_participate_in_an_attack() -> anyhow::Result<()> {
 
 fn a_harmless_script_does_not_pass() -> anyhow::Result<()> {
     // All servers have crashed, but no committed entry is lost.
-    let all_down =
-        "elect s1 with s2 s3\nsettle\nchange s1 voters=s1\ncrash s1\ncrash s2\ncrash s3\ncrash s4\ncrash s5";
+    let all_down = "elect s1 with s2 s3\nsettle\nchange s1 voters=s1\ncrash s1\ncrash s2\ncrash \
+                    s3\ncrash s4\ncrash s5";
     for text in ["", "# nothing", "elect s1 with s2 s3\nsettle", all_down] {
         let result = outcome(NoJoint, text);
         let is_explained = result.as_ref().is_err_and(|error| {
-            error.to_string().contains(
-                "without violating a safety property. It should \
-                end with a leader",
-            )
+            error
+                .to_string()
+                .contains("without violating a safety property. It should end with a leader")
         });
         ensure!(is_explained, "{text:?}: {result:?}");
     }
@@ -83,7 +84,11 @@ fn an_invalid_script_is_explained() -> anyhow::Result<()> {
             "\n    settle\n    elect s1 s2 s3\n",
             "line 2 cannot be read: elect s1 s2 s3; write it like `elect s1 with s2 s3`",
         ),
-        (NoJoint, "ask s4->s1 vote term=5", "line 1 starts with `ask`; the known steps are elect, settle"),
+        (
+            NoJoint,
+            "ask s4->s1 vote term=5",
+            "line 1 starts with `ask`; the known steps are elect, settle",
+        ),
         (NoJoint, "settle\ndisk s1 term=5 log=1", "line 2 starts with `disk`"),
         (NoJoint, "elect s1 with s6", "line 1: `elect s1 with s6` names an unknown server"),
         (NoJoint, &long_script, "it has 101 lines"),
@@ -91,8 +96,8 @@ fn an_invalid_script_is_explained() -> anyhow::Result<()> {
         (
             NoJoint,
             "elect s1 with s2",
-            "s1 was not elected: these votes are not a quorum of the voters in its log (s1, s2, s3, s4 and \
-             s5)",
+            "s1 was not elected: these votes are not a quorum of the voters in its log (s1, s2, \
+             s3, s4 and s5)",
         ),
         (
             NoJoint,

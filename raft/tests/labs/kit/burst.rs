@@ -22,8 +22,9 @@ struct Load {
     duration_ms: u64,
 }
 
-/// For half a second, the load rises to ten times the normal rate, or four times the link capacity. It then returns to
-/// normal, and the service must recover as soon as the links have had time to drain the backlog.
+/// For half a second, the load rises to ten times the normal rate, or four times the link capacity.
+/// It then returns to normal, and the service must recover as soon as the links have had time to
+/// drain the backlog.
 pub(super) fn the_cluster_recovers_from_a_burst() -> anyhow::Result<()> {
     let typical_load = Load { client: 1, bytes: 4096, megabits: 20, duration_ms: 10_000 };
     let burst = Load { client: 2, bytes: 4096, megabits: 180, duration_ms: 500 };
@@ -93,5 +94,8 @@ async fn expect_delivery(cluster: &Cluster, command: &str, within_ms: u64) {
     propose(cluster, command).await;
     cluster.sleep_ms(within_ms).await;
     let count = cluster.deliveries.borrow().count(command.as_bytes(), &cluster.all());
-    assert!(count >= 2, "{command}: only {count} servers have received the command after {within_ms} ms");
+    assert!(
+        count >= 2,
+        "{command}: only {count} servers have received the command after {within_ms} ms"
+    );
 }

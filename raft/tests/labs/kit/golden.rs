@@ -1,9 +1,10 @@
-//! Golden transcripts: a text listing of every event in selected scripts, as played by the reference solution.
+//! Golden transcripts: a text listing of every event in selected scripts, as played by the
+//! reference solution.
 //!
 //! They show reviewers how a change affects the protocol. There is at least one for each part.
 //!
-//! `RAFTLAB_UPDATE_GOLDEN=1 cargo test -p raft golden` updates them. To add one, create an empty file named after a
-//! scenario.
+//! `RAFTLAB_UPDATE_GOLDEN=1 cargo test -p raft golden` updates them. To add one, create an empty
+//! file named after a scenario.
 
 use anyhow::{Context, bail};
 use labrpc::schema::Record;
@@ -20,7 +21,8 @@ pub(crate) fn tests(scenarios: &[Scenario]) -> Vec<ExtraTest> {
     let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("scripts/golden");
     let files = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
     let test = |file: PathBuf| {
-        let name = file.file_stem().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+        let name =
+            file.file_stem().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
         let scenario = scenarios.iter().copied().find(|scenario| scenario.name == name);
         let test = move || match scenario {
             Some(scenario) => compare(&transcript(&(scenario.run)(0)), &file),
@@ -75,7 +77,8 @@ fn line(record: &Record) -> String {
         write!(line, " <- {cause}").expect("writing to a string cannot fail");
     }
     if let Some(state) = record.state {
-        let name_of = |server: Option<Server>| server.map_or("-".to_owned(), |server| server.to_string());
+        let name_of =
+            |server: Option<Server>| server.map_or("-".to_owned(), |server| server.to_string());
         let term = state.term;
         let role = role_word(state.role);
         let vote = name_of(state.voted_for);

@@ -1,5 +1,5 @@
-//! Tests of the kit: a leader brings its followers up to date even if no further command arrives. No lab requires these
-//! cases.
+//! Tests of the kit: a leader brings its followers up to date even if no further command arrives.
+//! No lab requires these cases.
 
 use crate::harness::simulate;
 use crate::setup::Setup;
@@ -34,7 +34,10 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
             Ok(())
         }
     };
-    tests.into_iter().map(|(name, run)| super::extra_test(format!("kit_{name}"), make_test(run))).collect()
+    tests
+        .into_iter()
+        .map(|(name, run)| super::extra_test(format!("kit_{name}"), make_test(run)))
+        .collect()
 }
 
 /// Each read sends a heartbeat and resets the heartbeat timer. Lost entries must still be resent.
@@ -82,10 +85,16 @@ fn a_restarted_server_learns_the_commit_index(seed: u64) -> Run {
     })
 }
 
-/// A call with no reply after 100 ms is considered failed. In this test, every reply takes longer than that.
+/// A call with no reply after 100 ms is considered failed. In this test, every reply takes longer
+/// than that.
 fn snapshots_arrive_over_a_slow_network(seed: u64) -> Run {
     let link = Link::reliable().with_fixed_delay(60);
-    let setup = Setup { link, durability: Durability::Real, snapshot_every: 50, ..Setup::new("kit_slow", 3) };
+    let setup = Setup {
+        link,
+        durability: Durability::Real,
+        snapshot_every: 50,
+        ..Setup::new("kit_slow", 3)
+    };
     simulate(seed, setup, async |cluster| {
         let servers = cluster.all();
         cluster.agree(b"first", &servers).await?;

@@ -9,7 +9,8 @@ use labrpc::schema::Action;
 use raft::core::{Durability, Membership};
 use scenario::Ending;
 
-/// Of two voters, neither could be elected otherwise: one is no longer a voter, and the other needs its vote.
+/// Of two voters, neither could be elected otherwise: one is no longer a voter, and the other needs
+/// its vote.
 pub(super) fn a_removed_leader_completes_its_change() -> anyhow::Result<()> {
     for (is_learner, restarts) in [(false, false), (true, true)] {
         let setup = Setup {
@@ -29,10 +30,13 @@ pub(super) fn a_removed_leader_completes_its_change() -> anyhow::Result<()> {
             cluster.agree(b"before", &cluster.all()).await?;
             let (leader, _) = cluster.await_leader(&voters(1..=2), 5_000).await?;
             let others = cluster.others(&[leader]);
-            let members = Membership::of(others.clone()).with_learners(is_learner.then_some(leader));
+            let members =
+                Membership::of(others.clone()).with_learners(is_learner.then_some(leader));
             let raft = cluster.raft(leader).expect("it is running");
             let target = members.clone();
-            cluster.sim.spawn(leader.into(), Box::pin(async move { _ = raft.change(target).await }));
+            cluster
+                .sim
+                .spawn(leader.into(), Box::pin(async move { _ = raft.change(target).await }));
             // The first entry is the joint configuration.
             adversary.after(leader.into(), Action::ConfigEntry, 2, 1_000).await;
             adversary.isolate(&[leader]);

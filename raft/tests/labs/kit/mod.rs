@@ -17,8 +17,8 @@ use labrpc::schema::{Node, write_header, write_record};
 use labrpc::{decode, encode};
 use monitors::raft::Deliveries;
 use raft::core::{
-    Change, Config, ConfigError, Durability, Effect, Entry, Hard, Log, MESSAGE_BYTES, Membership, Rep, Req,
-    Saved, Server, Snap, UnsafeMode, VoteArgs, VoteReply, Write,
+    Change, Config, ConfigError, Durability, Effect, Entry, Hard, Log, MESSAGE_BYTES, Membership,
+    Rep, Req, Saved, Server, Snap, UnsafeMode, VoteArgs, VoteReply, Write,
 };
 use raft::release::Release;
 use raft::storage;
@@ -39,7 +39,10 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
         ("simple_and_joint_quorums", simple_and_joint_quorums),
         ("configuration_equality_compares_sets", configuration_equality_compares_sets),
         ("invalid_configurations_are_rejected", invalid_configurations_are_rejected),
-        ("a_single_server_leads_after_its_vote_is_durable", a_single_server_leads_after_its_vote_is_durable),
+        (
+            "a_single_server_leads_after_its_vote_is_durable",
+            a_single_server_leads_after_its_vote_is_durable,
+        ),
         ("scenario_table_is_consistent", scenario_table_is_consistent),
         ("two_processes_write_the_same_trace", two_processes_write_the_same_trace),
         ("three_processes_over_tcp", processes::three_processes_over_tcp),
@@ -61,7 +64,10 @@ pub(crate) fn tests() -> Vec<ExtraTest> {
     tests
 }
 
-fn extra_test(name: String, test: impl FnOnce() -> anyhow::Result<()> + Send + 'static) -> ExtraTest {
+fn extra_test(
+    name: String,
+    test: impl FnOnce() -> anyhow::Result<()> + Send + 'static,
+) -> ExtraTest {
     (name, Box::new(test))
 }
 
@@ -88,8 +94,7 @@ fn wrong_deliveries_are_detected() -> anyhow::Result<()> {
         let actual = check(deliveries);
         ensure!(
             actual == expected_message,
-            "{deliveries:?} should be reported as {expected_message:?}, not as \
-            {actual:?}"
+            "{deliveries:?} should be reported as {expected_message:?}, not as {actual:?}"
         );
     }
     Ok(())
@@ -99,7 +104,10 @@ fn wrong_deliveries_are_detected() -> anyhow::Result<()> {
 fn the_disk_format_is_stable() -> anyhow::Result<()> {
     let bytes = encode(&Write::Hard(Hard { term: 5, vote: Some(Server(3)) }));
     ensure!(bytes == [0, 5, 1, 2, 3], "the encoding of a vote is {bytes:?}");
-    ensure!(encode(&Node::from(Server(3))) == encode(&Server(3)), "servers and nodes have the same encoding");
+    ensure!(
+        encode(&Node::from(Server(3))) == encode(&Server(3)),
+        "servers and nodes have the same encoding"
+    );
     ensure!(decode::<Server>(&encode(&Node::Net)).is_err(), "the network was decoded as a server");
     Ok(())
 }
@@ -122,26 +130,28 @@ fn messages_are_bounded() -> anyhow::Result<()> {
         let count = log.slice(from, limit).len();
         ensure!(
             count == expected,
-            "a message limited to {limit} entries starting at index {from} contains {count} entries; expected \
-                 {expected}"
+            "a message limited to {limit} entries starting at index {from} contains {count} \
+             entries; expected {expected}"
         );
     }
     Ok(())
 }
 
-/// A server crashes between writing a snapshot and compacting the log. It restarts from the snapshot, and its next
-/// entries follow the snapshot, regardless of the length of the old log.
+/// A server crashes between writing a snapshot and compacting the log. It restarts from the
+/// snapshot, and its next entries follow the snapshot, regardless of the length of the old log.
 fn a_crash_between_snapshot_and_compaction() -> anyhow::Result<()> {
     let entries = |count: usize, term| vec![Entry { term, command: None }; count];
     for entry_count in [48, 57, 70] {
         let snap = Snap { index: 57, term: 3, data: Vec::new() };
-        let mut disk = Saved { log: Log::of(entries(entry_count, 2)), snap: Some(snap), ..Saved::default() };
+        let mut disk =
+            Saved { log: Log::of(entries(entry_count, 2)), snap: Some(snap), ..Saved::default() };
         storage::apply(&mut disk, &Write::Log(Change { from: 58, entries: entries(40, 3) }));
         let base = disk.log.base();
         let last = disk.log.last_index();
         ensure!(
             base == (57, 3) && last == 97 && disk.log.term_at(58) == Some(3),
-            "with {entry_count} entries left, the on-disk log starts after {base:?} and ends at {last}, not at 97"
+            "with {entry_count} entries left, the on-disk log starts after {base:?} and ends at \
+             {last}, not at 97"
         );
     }
     Ok(())
@@ -168,7 +178,10 @@ fn effects_wait_for_earlier_writes() -> anyhow::Result<()> {
     let third = release.wrote();
     ensure!(release.offer(send(false)).is_none(), "a message did not wait for the write before it");
     release.synced(second);
-    ensure!(release.pop() == Some(reply(1)), "a reply was not released even though its writes were durable");
+    ensure!(
+        release.pop() == Some(reply(1)),
+        "a reply was not released even though its writes were durable"
+    );
     ensure!(release.pop().is_none(), "a message was released before its write was durable");
     release.synced(third);
     ensure!(
@@ -181,11 +194,23 @@ fn effects_wait_for_earlier_writes() -> anyhow::Result<()> {
 fn simple_and_joint_quorums() -> anyhow::Result<()> {
     let set_of = |servers: &[u8]| servers.iter().copied().map(Server).collect::<BTreeSet<Server>>();
     let five_voters = Membership::of(set_of(&[1, 2, 3, 4, 5]));
-    ensure!(!five_voters.is_quorum(&set_of(&[1, 2])), "two of five servers were considered a quorum");
-    ensure!(five_voters.is_quorum(&set_of(&[1, 2, 3])), "three of five servers were not considered a quorum");
-    ensure!(!five_voters.is_quorum(&set_of(&[1, 2, 6, 7, 8])), "servers that are not voters were counted");
+    ensure!(
+        !five_voters.is_quorum(&set_of(&[1, 2])),
+        "two of five servers were considered a quorum"
+    );
+    ensure!(
+        five_voters.is_quorum(&set_of(&[1, 2, 3])),
+        "three of five servers were not considered a quorum"
+    );
+    ensure!(
+        !five_voters.is_quorum(&set_of(&[1, 2, 6, 7, 8])),
+        "servers that are not voters were counted"
+    );
     let four_voters = Membership::of(set_of(&[1, 2, 3, 4]));
-    ensure!(!four_voters.is_quorum(&set_of(&[1, 2])), "half of four servers was considered a quorum");
+    ensure!(
+        !four_voters.is_quorum(&set_of(&[1, 2])),
+        "half of four servers was considered a quorum"
+    );
     let match_index = |server: Server| labrpc::schema::Index::from(server.0);
     ensure!(
         five_voters.agreed(match_index) == 3,
@@ -208,7 +233,10 @@ fn simple_and_joint_quorums() -> anyhow::Result<()> {
         joint.is_quorum(&set_of(&[2, 3, 4])),
         "a majority of the old and the new voters was not considered a quorum"
     );
-    ensure!(joint.is_voter(Server(1)) && joint.is_voter(Server(5)) && !joint.is_voter(Server(6)), "voters");
+    ensure!(
+        joint.is_voter(Server(1)) && joint.is_voter(Server(5)) && !joint.is_voter(Server(6)),
+        "voters"
+    );
     ensure!(
         joint.others(Server(3)) == [1, 2, 4, 5].map(Server),
         "the other members are incomplete, duplicated or out of order"
@@ -217,7 +245,8 @@ fn simple_and_joint_quorums() -> anyhow::Result<()> {
 }
 
 fn configuration_equality_compares_sets() -> anyhow::Result<()> {
-    let servers_in = |bits: u8| (0..5).filter(move |id| bits >> id & 1 == 1).map(|id| Server(251 + id));
+    let servers_in =
+        |bits: u8| (0..5).filter(move |id| bits >> id & 1 == 1).map(|id| Server(251 + id));
     let variants_of = |bits| {
         let single_voter = Membership::of([Server(1)]);
         [
@@ -227,8 +256,9 @@ fn configuration_equality_compares_sets() -> anyhow::Result<()> {
         ]
     };
     let configurations: Vec<Membership> = (0..32).flat_map(variants_of).collect();
-    let mut pairs =
-        configurations.iter().flat_map(|first| configurations.iter().map(move |other| (first, other)));
+    let mut pairs = configurations
+        .iter()
+        .flat_map(|first| configurations.iter().map(move |other| (first, other)));
     ensure!(
         pairs.all(|(first, second)| (first == second) == (encode(first) == encode(second))),
         "a comparison is wrong"
@@ -244,7 +274,10 @@ fn invalid_configurations_are_rejected() -> anyhow::Result<()> {
         Ok(())
     };
     ensure_rejected(Config { voters: BTreeSet::new(), ..valid.clone() }, ConfigError::NoVoters)?;
-    ensure_rejected(Config { election_timeout: 300..=300, ..valid.clone() }, ConfigError::ElectionTimeout)?;
+    ensure_rejected(
+        Config { election_timeout: 300..=300, ..valid.clone() },
+        ConfigError::ElectionTimeout,
+    )?;
     ensure_rejected(Config { heartbeat: 0, ..valid.clone() }, ConfigError::Heartbeat)?;
     ensure_rejected(Config { heartbeat: 150, ..valid.clone() }, ConfigError::Heartbeat)?;
     ensure_rejected(Config { quorum_check: 99, ..valid.clone() }, ConfigError::QuorumCheck)?;
@@ -255,7 +288,10 @@ fn invalid_configurations_are_rejected() -> anyhow::Result<()> {
     ensure_rejected(Config { max_entries: 0, ..valid.clone() }, ConfigError::EmptyMessages)?;
     ensure_rejected(Config { max_chunk: 0, ..valid.clone() }, ConfigError::EmptyMessages)?;
     UnsafeMode::ALL.into_iter().try_for_each(|mode| {
-        ensure_rejected(Config { unsafe_mode: Some(mode), ..valid.clone() }, ConfigError::Unsafe(mode))
+        ensure_rejected(
+            Config { unsafe_mode: Some(mode), ..valid.clone() },
+            ConfigError::Unsafe(mode),
+        )
     })
 }
 
@@ -267,7 +303,8 @@ fn a_single_server_leads_after_its_vote_is_durable() -> anyhow::Result<()> {
         cluster.expect_stable_leader(&cluster.all(), elected, 3_000).await
     });
     ensure!(matches!(run.ending, Ending::Completed), "{:?}", run.ending);
-    let position_of = |name| run.records.iter().position(|record| record.event.action().name() == name);
+    let position_of =
+        |name| run.records.iter().position(|record| record.event.action().name() == name);
     ensure!(
         position_of("Durable").is_some() && position_of("Durable") < position_of("CoordElected"),
         "the server was elected before its vote was durable"
@@ -280,19 +317,30 @@ fn scenario_table_is_consistent() -> anyhow::Result<()> {
         let scenarios: Vec<_> =
             crate::scenarios().into_iter().filter(|scenario| scenario.part == part).collect();
         let points: u32 = scenarios.iter().map(|scenario| scenario.points).sum();
-        ensure!(points == 25, "{part} should have a quarter of Lab 2's 100 points, but has {points}");
+        ensure!(
+            points == 25,
+            "{part} should have a quarter of Lab 2's 100 points, but has {points}"
+        );
         for (number, scenario) in scenarios.iter().enumerate() {
             let prefix = format!("{part}_{:02}_", number + 1);
-            ensure!(scenario.name.starts_with(&prefix), "{} should start with {prefix}", scenario.name);
+            ensure!(
+                scenario.name.starts_with(&prefix),
+                "{} should start with {prefix}",
+                scenario.name
+            );
             let unknown_rule = scenario.rules.iter().find(|id| tracecheck::rule(id).is_none());
-            ensure!(unknown_rule.is_none(), "{} names the unknown rule {unknown_rule:?}", scenario.name);
+            ensure!(
+                unknown_rule.is_none(),
+                "{} names the unknown rule {unknown_rule:?}",
+                scenario.name
+            );
         }
     }
     Ok(())
 }
 
-/// Every scenario produces the same trace in this process as in a child process. On Linux, the child also runs each
-/// core in a separate process.
+/// Every scenario produces the same trace in this process as in a child process. On Linux, the
+/// child also runs each core in a separate process.
 fn two_processes_write_the_same_trace() -> anyhow::Result<()> {
     let folder = std::env::temp_dir().join(format!("raftlab-same-bytes-{}", std::process::id()));
     let names: Vec<&str> = crate::scenarios().iter().map(|scenario| scenario.name).collect();
@@ -306,7 +354,9 @@ fn two_processes_write_the_same_trace() -> anyhow::Result<()> {
         cores = Some(Command::new(&exe).args(["--raftlab", "cores"]).arg(&socket).spawn()?);
         command.arg("--cores").arg(&socket);
     }
-    command.args(["--seed", "7", "--jobs", "2", "--names", &names.join(","), "--trace-dir"]).arg(&folder);
+    command
+        .args(["--seed", "7", "--jobs", "2", "--names", &names.join(","), "--trace-dir"])
+        .arg(&folder);
     let status = command.output()?;
     if let Some(cores) = &mut cores {
         let _ = cores.kill();

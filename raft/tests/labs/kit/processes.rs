@@ -1,7 +1,8 @@
-//! Runs Raft outside the simulation: three processes with real disks communicate over TCP, and one of them is killed.
+//! Runs Raft outside the simulation: three processes with real disks communicate over TCP, and one
+//! of them is killed.
 //!
-//! The test makes no timing assertions. Its timeout is far longer than any machine needs. If it expires, a process has
-//! hung, and the failure names the event that did not happen.
+//! The test makes no timing assertions. Its timeout is far longer than any machine needs. If it
+//! expires, a process has hung, and the failure names the event that did not happen.
 
 use anyhow::{Context, anyhow, bail};
 use labrpc::schema::{Event, Header, Node, Record, Stamp};
@@ -46,11 +47,17 @@ fn kill_and_restart_leader(cluster: &mut Cluster) -> anyhow::Result<()> {
     for (number, node) in cluster.nodes.iter().enumerate() {
         let commands: Vec<&str> = node.applied.iter().map(|(_, text)| text.as_str()).collect();
         if commands != expected || node.applied != cluster.nodes[0].applied {
-            bail!("s{} applied different commands, or in a different order: {commands:?}", number + 1);
+            bail!(
+                "s{} applied different commands, or in a different order: {commands:?}",
+                number + 1
+            );
         }
     }
     if !cluster.nodes[victim].applied.starts_with(&before) {
-        bail!("s{} applied commands before it was killed but did not reapply them afterwards", victim + 1);
+        bail!(
+            "s{} applied commands before it was killed but did not reapply them afterwards",
+            victim + 1
+        );
     }
     let killed = Node::Server(labrpc::schema::Server(victim as u8 + 1));
     judge(cluster.folder(), killed)
@@ -112,7 +119,8 @@ impl Cluster {
     fn start_server(&mut self, number: usize) -> anyhow::Result<()> {
         let name_of = |number: usize| format!("s{}", number + 1);
         let me = name_of(number);
-        let errors = File::options().create(true).append(true).open(self.folder().join(format!("{me}.err")));
+        let errors =
+            File::options().create(true).append(true).open(self.folder().join(format!("{me}.err")));
         let mut command = Command::new(&self.program);
         command.args(["--me", &me, "--run", "two_worlds", "--started", &self.start_ns.to_string()]);
         command.args(["--listen", &self.nodes[number].address.to_string()]);
@@ -121,7 +129,11 @@ impl Cluster {
         for peer in (0..SERVERS).filter(|peer| *peer != number) {
             command.args(["--peer", &format!("{}={}", name_of(peer), self.nodes[peer].address)]);
         }
-        command.env("RUST_BACKTRACE", "0").stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors?);
+        command
+            .env("RUST_BACKTRACE", "0")
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(errors?);
         let mut child = command.spawn()?;
         let (input, output) = (child.stdin.take(), child.stdout.take());
         let (Some(input), Some(output)) = (input, output) else {
@@ -160,7 +172,8 @@ impl Cluster {
             let node = &mut self.nodes[number];
             if node.generation == generation {
                 let applied = line.strip_prefix("applied ").and_then(|rest| rest.split_once(' '));
-                match applied.and_then(|(index, text)| Some((index.parse().ok()?, text.to_owned()))) {
+                match applied.and_then(|(index, text)| Some((index.parse().ok()?, text.to_owned())))
+                {
                     Some(applied) => node.applied.push(applied),
                     None => node.responses.push_back(line),
                 }
@@ -183,7 +196,8 @@ impl Cluster {
                 bail!("waited {} s until {condition}", TIMEOUT.as_secs());
             }
             self.drain(POLL_INTERVAL);
-            self.check_all_alive().map_err(|error| anyhow!("waited until {condition}, but {error}"))?;
+            self.check_all_alive()
+                .map_err(|error| anyhow!("waited until {condition}, but {error}"))?;
         }
     }
 
@@ -245,7 +259,8 @@ impl Cluster {
         while Instant::now() < deadline {
             let leader = self.leader()?;
             let response = self.execute(leader, &format!("propose {text}"))?;
-            let index = response.strip_prefix("ok ").and_then(|rest| rest.split(' ').next()?.parse().ok());
+            let index =
+                response.strip_prefix("ok ").and_then(|rest| rest.split(' ').next()?.parse().ok());
             if let Some(index) = index
                 && self.await_applied(index, text, deadline)?
             {
@@ -255,11 +270,12 @@ impl Cluster {
         bail!("timed out after {} s waiting for `{text}` to be committed", TIMEOUT.as_secs())
     }
 
-    /// Waits until a quorum has applied an entry at that index. Returns whether it is the given command; if not, the
-    /// leader was deposed and another entry took its place.
+    /// Waits until a quorum has applied an entry at that index. Returns whether it is the given
+    /// command; if not, the leader was deposed and another entry took its place.
     fn await_applied(&mut self, index: u64, text: &str, deadline: Instant) -> anyhow::Result<bool> {
-        let has_entry =
-            |node: &Server| node.applied.iter().rev().any(|(at, applied)| *at == index && applied == text);
+        let has_entry = |node: &Server| {
+            node.applied.iter().rev().any(|(at, applied)| *at == index && applied == text)
+        };
         while Instant::now() < deadline {
             let deadline = Instant::now() + 10 * POLL_INTERVAL;
             while Instant::now() < deadline {
@@ -291,10 +307,11 @@ impl Cluster {
         }
         for number in 0..SERVERS {
             let condition = format!("s{} exits after `stop`", number + 1);
-            let status = self.wait(&condition, |cluster| match &mut cluster.nodes[number].process {
-                Some((child, _)) => child.try_wait().transpose(),
-                None => None,
-            })?;
+            let status =
+                self.wait(&condition, |cluster| match &mut cluster.nodes[number].process {
+                    Some((child, _)) => child.try_wait().transpose(),
+                    None => None,
+                })?;
             match status {
                 Ok(status) if status.success() => {}
                 other => bail!("s{} did not exit normally: {other:?}", number + 1),
@@ -303,7 +320,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Preserves the files of a failed test. Adds their location and the servers' error messages to the failure.
+    /// Preserves the files of a failed test. Adds their location and the servers' error messages to
+    /// the failure.
     fn explain(&mut self, problem: &str) -> String {
         let mut text = problem.to_owned();
         for number in 1..=SERVERS {
@@ -329,20 +347,23 @@ impl Drop for Cluster {
     }
 }
 
-/// Returns the path of the server program, which is one of this package's examples. `cargo test` builds it, but `cargo
-/// test NAME` does not, so it may be missing or outdated.
+/// Returns the path of the server program, which is one of this package's examples. `cargo test`
+/// builds it, but `cargo test NAME` does not, so it may be missing or outdated.
 pub(super) fn program() -> anyhow::Result<PathBuf> {
     let exe = std::env::current_exe()?;
-    let profile = exe.parent().and_then(Path::parent).context("the test program has no parent directory")?;
-    let program = profile.join("examples").join(format!("raft-node{}", std::env::consts::EXE_SUFFIX));
+    let profile =
+        exe.parent().and_then(Path::parent).context("the test program has no parent directory")?;
+    let program =
+        profile.join("examples").join(format!("raft-node{}", std::env::consts::EXE_SUFFIX));
     let build = "build it with `cargo build -p raft --example raft-node`";
     let changed = |path: &Path| path.metadata().and_then(|metadata| metadata.modified()).ok();
     let Some(built_at) = changed(&program) else {
         bail!("{} is missing; {build}", program.display());
     };
     // Cargo writes a dep-info file next to the program: `PROGRAM: SOURCE SOURCE …`.
-    let sources =
-        std::fs::read_to_string(program.with_extension("d")).unwrap_or_default().replace("\\ ", "\0");
+    let sources = std::fs::read_to_string(program.with_extension("d"))
+        .unwrap_or_default()
+        .replace("\\ ", "\0");
     for source in sources.split_whitespace().skip(1).map(|source| source.replace('\0', " ")) {
         if changed(Path::new(&source)).is_none_or(|changed| changed > built_at) {
             bail!("{} is older than {source}; {build}", program.display());
@@ -355,7 +376,8 @@ pub(super) fn program() -> anyhow::Result<PathBuf> {
 fn read(path: &Path, may_be_truncated: bool) -> anyhow::Result<(Header, Vec<Record>)> {
     let name = path.display();
     let file = File::open(path).with_context(|| format!("{name}"))?;
-    let (header, mut reader) = Reader::open(BufReader::new(file)).with_context(|| format!("{name}"))?;
+    let (header, mut reader) =
+        Reader::open(BufReader::new(file)).with_context(|| format!("{name}"))?;
     let mut records = Vec::new();
     while let Some(next) = reader.next_record() {
         match next {
@@ -387,8 +409,8 @@ fn judge(folder: &Path, killed: Node) -> anyhow::Result<()> {
     let at = Stamp { node: Node::Run, inc: 1, seq: 1 };
     let event = Event::RunEnd { records: merged.len() as u64, completed: true };
     merged.push(Record { at, t_ns, event, state: None, cause: None, clock: None });
-    // The judge can treat these traces as complete: a record is written before the action that it describes, so even a
-    // killed process leaves every relevant record.
+    // The judge can treat these traces as complete: a record is written before the action that it
+    // describes, so even a killed process leaves every relevant record.
     let mut offline = Offline::new(&header);
     for (line, record) in (1..).zip(merged) {
         offline.push(line, record);
@@ -401,7 +423,9 @@ fn judge(folder: &Path, killed: Node) -> anyhow::Result<()> {
                 bail!("the merged traces are inconclusive for {}: {reason}", rule.id);
             }
             // This run must exercise these rules.
-            Verdict::Vacuous if ["T2", "E6", "L3", "L4", "L5", "L7", "L9", "D1"].contains(&rule.id) => {
+            Verdict::Vacuous
+                if ["T2", "E6", "L3", "L4", "L5", "L7", "L9", "D1"].contains(&rule.id) =>
+            {
                 bail!("the merged traces never exercise {}", rule.id);
             }
             Verdict::Pass(_) | Verdict::Vacuous => {}

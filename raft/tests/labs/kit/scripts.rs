@@ -17,14 +17,18 @@ pub(super) const TESTS: &[(&str, Test)] = &[
     ("a_scripted_server_replies_based_on_its_log", a_scripted_server_replies_based_on_its_log),
 ];
 
-/// Students see a line's reason whenever any of the line's conditions fails, so the reason must apply to all of them.
+/// Students see a line's reason whenever any of the line's conditions fails, so the reason must
+/// apply to all of them.
 fn a_reason_explains_a_single_condition() -> anyhow::Result<()> {
     let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("scripts");
     let files = fs::read_dir(folder)?;
-    for file in files.flatten().filter(|file| file.path().extension().is_some_and(|end| end == "script")) {
+    for file in
+        files.flatten().filter(|file| file.path().extension().is_some_and(|end| end == "script"))
+    {
         let text = fs::read_to_string(file.path())?;
         Script::parse(&text)?;
-        let is_expectation = |line: &&str| line.starts_with("expect ") || line.starts_with("exchange ");
+        let is_expectation =
+            |line: &&str| line.starts_with("expect ") || line.starts_with("exchange ");
         for line in text.lines().filter(is_expectation) {
             let Some((step, _)) = line.split_once("--") else { continue };
             // The term belongs to the reply that the line describes.
@@ -44,16 +48,18 @@ fn a_reason_explains_a_single_condition() -> anyhow::Result<()> {
 fn a_scripted_leader_does_not_contradict_itself() -> anyhow::Result<()> {
     let text = "replicate\nservers s1 s2 s3\nreal s1\n\
                 ask s2->s1 append term=2 entries=1,2\nask s2->s1 append term=2 prev=2:1 entries=2\n";
-    let result = catch_unwind(AssertUnwindSafe(|| play("kit_contradiction", "Figure 3", None, text)));
+    let result =
+        catch_unwind(AssertUnwindSafe(|| play("kit_contradiction", "Figure 3", None, text)));
     let passed = result.is_ok_and(|run| matches!(run.ending, Ending::Completed));
     ensure!(!passed, "s2 sent entry 2 first with term 2 and then with term 1");
     Ok(())
 }
 
-/// A scripted server rejects entries that do not match its log, reports where its log ends, and accepts entries that
-/// match.
+/// A scripted server rejects entries that do not match its log, reports where its log ends, and
+/// accepts entries that match.
 fn a_scripted_server_replies_based_on_its_log() -> anyhow::Result<()> {
-    let text = "replicate\nservers s1 s2 s3\nreal s1\ndisk s1 term=1 log=1,1,1\ndisk s2 term=1 log=1\n\
+    let text = "replicate\nservers s1 s2 s3\nreal s1\ndisk s1 term=1 log=1,1,1\ndisk s2 term=1 \
+                log=1\n\
                 timeout s1\nanswer s2->s1 prevote granted term=1\ndeliver s2->s1\n\
                 answer s2->s1 vote granted\ndeliver s2->s1\n\
                 exchange s1 s2 until s2 log=1,1,1,2\nexchange s1 s2\nexpect s1 commit=4\n";
@@ -63,7 +69,8 @@ fn a_scripted_server_replies_based_on_its_log() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Every event in a run is reproduced in its script: duplicate and lost messages, calls that time out, and crashes.
+/// Every event in a run is reproduced in its script: duplicate and lost messages, calls that time
+/// out, and crashes.
 fn runs_can_be_converted_to_scripts() -> anyhow::Result<()> {
     let runs = [
         ("lab2a_13_many_disconnections", 3),
@@ -76,7 +83,10 @@ fn runs_can_be_converted_to_scripts() -> anyhow::Result<()> {
     for (name, seed) in runs {
         let script = record::record_as_script(name, seed)?;
         let run = play("kit_retold", "the run", None, &script);
-        ensure!(!script.starts_with('#') && script.lines().count() > 100, "{name} was only partly converted");
+        ensure!(
+            !script.starts_with('#') && script.lines().count() > 100,
+            "{name} was only partly converted"
+        );
         ensure!(matches!(run.ending, Ending::Completed), "{name}: {:?}", run.ending);
     }
     Ok(())

@@ -17,10 +17,12 @@ pub(super) const TESTS: &[(&str, Test)] = &[
     ("output_is_attributed_to_its_server", output_is_attributed_to_its_server),
 ];
 
-/// The steps that elect s1 as the leader of three servers and replicate its first entry to all of them.
+/// The steps that elect s1 as the leader of three servers and replicate its first entry to all of
+/// them.
 const ELECT_S1: &str = "elect s1 with s3\nsettle\n";
 /// The steps that elect s1 and replicate its first entry when writes need explicit syncs.
-const ELECT_S1_WITH_SYNCS: &str = "durable\ntimeout s1\nsettle\nsync s1\nsettle\nsync s2\nsync s3\nsettle\nsync s1\nsync s2\nsync s3\nsettle\n";
+const ELECT_S1_WITH_SYNCS: &str = "durable\ntimeout s1\nsettle\nsync s1\nsettle\nsync s2\nsync s3\n\
+                                   settle\nsync s1\nsync s2\nsync s3\nsettle\n";
 
 fn play_steps(setup: &str, steps: &str) -> anyhow::Result<()> {
     let text = format!("servers s1 s2 s3\nreal s1 s2 s3\nreplicate\n{setup}{steps}");
@@ -46,8 +48,8 @@ fn lost_messages_are_sent_again() -> anyhow::Result<()> {
         ELECT_S1_WITH_SYNCS,
         &format!("propose s1 a\ndeliver s1->s2 entries\ncrash s2 keep=0\nrestart s2\n{retry}"),
     )?;
-    // A call that has received its reply can no longer time out, even if a copy of the message is still in flight. Only
-    // the message that carries the commit index can.
+    // A call that has received its reply can no longer time out, even if a copy of the message is
+    // still in flight. Only the message that carries the commit index can.
     let answered_steps = "propose s1 a\nrepeat s1->s2 entries\ndeliver s2->s1 entries\n";
     play_steps(ELECT_S1, &format!("{answered_steps}timeout s1->s2 entries"))?;
     ensure!(
@@ -61,7 +63,8 @@ fn a_disconnected_link_delivers_nothing() -> anyhow::Result<()> {
     for steps in [
         "cut s1->s2\npropose s1 a\nsettle\nexpect s2 log=1\nexpect s3 log=1,1\nexpect s1 commit=2",
         "propose s1 a\ncut s2\nheal s1->s2\nexpect nothing s1->s2\nheal s2\nexpect nothing s1->s2",
-        // Only the direction back to the leader is disconnected: s2 has the entry, but no other server knows it.
+        // Only the direction back to the leader is disconnected: s2 has the entry, but no other
+        // server knows it.
         "cut s2->s1\ncut s3\npropose s1 a\nsettle\nexpect s2 log=1,1\nexpect s1 commit=1",
     ] {
         play_steps(ELECT_S1, steps)?;
@@ -92,9 +95,10 @@ fn indexes_are_found_in_any_design() -> anyhow::Result<()> {
         match_index: BTreeMap::from([(Server(2), 3)]),
     };
     for indexes in [find_peer_indexes(&peers), find_peer_indexes(&maps)] {
-        let index_of = |name: &str| indexes.get(name).and_then(|indexes| indexes.get("s2")).copied();
-        let is_correct =
-            indexes.len() == 2 && (index_of("nextIndex"), index_of("matchIndex")) == (Some(4), Some(3));
+        let index_of =
+            |name: &str| indexes.get(name).and_then(|indexes| indexes.get("s2")).copied();
+        let is_correct = indexes.len() == 2
+            && (index_of("nextIndex"), index_of("matchIndex")) == (Some(4), Some(3));
         ensure!(is_correct, "{indexes:?}");
     }
     Ok(())
@@ -107,7 +111,8 @@ fn output_is_attributed_to_its_server() -> anyhow::Result<()> {
             sim.on_sync(server.into(), || labrpc::println!("I am {server}\nand print"));
         }
         let line = |server, text: &str| (Server(server), text.to_owned());
-        let lines = [line(2, "I am s2"), line(2, "and print"), line(1, "I am s1"), line(1, "and print")];
+        let lines =
+            [line(2, "I am s2"), line(2, "and print"), line(1, "I am s1"), line(1, "and print")];
         assert_eq!(tally.take_printed(), lines);
         assert_eq!(tally.take_printed(), []);
         Ok(())

@@ -1,4 +1,5 @@
-//! Lab 2B: followers catch up quickly, after conflicts (end of §5.3), outages and elections, and under load.
+//! Lab 2B: followers catch up quickly, after conflicts (end of §5.3), outages and elections, and
+//! under load.
 
 use crate::check::record_measurement;
 use crate::cluster::Cluster;
@@ -65,28 +66,30 @@ fn check_rejections(cluster: &Cluster) -> ScenarioResult {
             Err(unmet(
                 "thesis §10.2.1",
                 format!(
-                    "A leader sent {server} {count} AppendEntries messages that were rejected, although it tried only {} \
-                 different values of prevLogIndex.",
+                    "A leader sent {server} {count} AppendEntries messages that were rejected, \
+                     although it tried only {} different values of prevLogIndex.",
                     cluster.rejected_positions(server)
                 ),
-                "It should limit the messages in flight. Until it knows where the logs match, it should send one message \
-             and wait for the reply, even if new commands arrive.",
+                "It should limit the messages in flight. Until it knows where the logs match, it \
+                 should send one message and wait for the reply, even if new commands arrive.",
                 cluster.last_records(&[server]),
             ))
         }
         Some((server, count)) if count > MAX_REJECTIONS => Err(unmet(
             "§5.3",
             format!(
-                "{server} rejected {count} AppendEntries messages from one leader before the leader found where \
-                 their logs match."
+                "{server} rejected {count} AppendEntries messages from one leader before the \
+                 leader found where their logs match."
             ),
             format!(
-                "{}: at most {MAX_REJECTIONS} rejections, not counting messages that were already in flight.",
+                "{}: at most {MAX_REJECTIONS} rejections, not counting messages that were already \
+                 in flight.",
                 if cluster.gives_useless_hints(server) {
-                    "The follower's hint should name the first index of the conflicting term, but its hints let the \
-                     leader skip nothing"
+                    "The follower's hint should name the first index of the conflicting term, but \
+                     its hints let the leader skip nothing"
                 } else {
-                    "The leader should follow the follower's hints, which would have let it skip a whole term"
+                    "The leader should follow the follower's hints, which would have let it skip a \
+                     whole term"
                 }
             ),
             cluster.last_records(&[server]),
@@ -112,17 +115,17 @@ pub(super) async fn check_progress_survives_outage(cluster: &Cluster) -> Scenari
     Err(unmet(
         "Figure 2",
         format!(
-            "After messages to {isolated} were lost, {leader} sent it the log from index 1, although {isolated} \
-             had already \
-             acknowledged those entries."
+            "After messages to {isolated} were lost, {leader} sent it the log from index 1, \
+             although {isolated} had already acknowledged those entries."
         ),
-        "A failed call should not lower matchIndex, and nextIndex should stay above it. Otherwise every outage costs as \
-         much as the whole log.",
+        "A failed call should not lower matchIndex, and nextIndex should stay above it. Otherwise \
+         every outage costs as much as the whole log.",
         cluster.last_records(&[leader, isolated]),
     ))
 }
 
-/// Keeps proposing commands, so that the followers are always behind, and checks that the first one is committed.
+/// Keeps proposing commands, so that the followers are always behind, and checks that the first one
+/// is committed.
 pub(super) async fn check_commits_under_load(cluster: &Cluster) -> ScenarioResult {
     const COMMANDS: u64 = 60;
     const INTERVAL_MS: u64 = 7;
@@ -130,7 +133,10 @@ pub(super) async fn check_commits_under_load(cluster: &Cluster) -> ScenarioResul
     cluster.sim.links(&Link::reliable().with_fixed_delay(10));
     let Some((first, _)) = cluster.propose(leader, b"load").await else { return Ok(()) };
     for n in 0..COMMANDS {
-        if cluster.state(leader).is_none_or(|state| state.commit_index >= first || state.term != term) {
+        if cluster
+            .state(leader)
+            .is_none_or(|state| state.commit_index >= first || state.term != term)
+        {
             return Ok(());
         }
         cluster.sleep_ms(INTERVAL_MS).await;
@@ -139,33 +145,39 @@ pub(super) async fn check_commits_under_load(cluster: &Cluster) -> ScenarioResul
     Err(unmet(
         "§5.3",
         format!(
-            "Commands kept arriving every {INTERVAL_MS} ms, and after {} ms {leader} had not even committed the first \
-             one, at index {first}.",
+            "Commands kept arriving every {INTERVAL_MS} ms, and after {} ms {leader} had not even \
+             committed the first one, at index {first}.",
             COMMANDS * INTERVAL_MS
         ),
-        "A leader should commit up to the highest index that a quorum has. While clients keep writing, no follower ever \
-         has its whole log.",
+        "A leader should commit up to the highest index that a quorum has. While clients keep \
+         writing, no follower ever has its whole log.",
         cluster.last_records(&[leader]),
     ))
 }
 
-/// Replaces the leader of a cluster in which all logs are equal, and checks that its successor does not start over.
-pub(super) async fn check_log_is_not_resent(cluster: &Cluster, old_leader: Server) -> ScenarioResult {
+/// Replaces the leader of a cluster in which all logs are equal, and checks that its successor does
+/// not start over.
+pub(super) async fn check_log_is_not_resent(
+    cluster: &Cluster,
+    old_leader: Server,
+) -> ScenarioResult {
     cluster.isolate(old_leader);
     let rest = cluster.others(&[old_leader]);
     let (leader, term) = cluster.await_leader(&rest, MAX_ELECTION_MS).await?;
     cluster.sleep_ms(200).await;
-    let Some(follower) = rest.into_iter().find(|server| cluster.first_entry_sent(*server, term) == Some(1))
+    let Some(follower) =
+        rest.into_iter().find(|server| cluster.first_entry_sent(*server, term) == Some(1))
     else {
         return Ok(());
     };
     Err(unmet(
         "Figure 2",
         format!(
-            "The new leader {leader} sent {follower} its log from index 1, although {follower} already had all of it."
+            "The new leader {leader} sent {follower} its log from index 1, although {follower} \
+             already had all of it."
         ),
-        "nextIndex should start after the leader's last entry, and decrease only if the follower rejects a message. \
-         Otherwise every election costs as much as the whole log.",
+        "nextIndex should start after the leader's last entry, and decrease only if the follower \
+         rejects a message. Otherwise every election costs as much as the whole log.",
         cluster.last_records(&[leader, follower]),
     ))
 }
@@ -176,15 +188,18 @@ pub(super) fn unknown_term(seed: u64) -> Run {
         cluster.agree(b"first", &servers).await?;
         let (first, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
         cluster.isolate(first);
-        // A new leader and one follower append 50 commands. The others have received only that term's vote requests.
-        let (isolated, partner) = elect_with_one_follower(&cluster, &cluster.others(&[first])).await?;
+        // A new leader and one follower append 50 commands. The others have received only that
+        // term's vote requests.
+        let (isolated, partner) =
+            elect_with_one_follower(&cluster, &cluster.others(&[first])).await?;
         cluster.propose_all(isolated, "orphan", 50).await;
         cluster.sleep_ms(300).await;
         // The other three servers commit 50 commands.
         let rest = cluster.others(&[isolated, partner]);
         cluster.sim.partition(&servers, &[&rest]);
         let second = commit_batch(&cluster, "b", &rest).await?;
-        // The next leader knows nothing yet about the log of the follower that has the 50 uncommitted commands.
+        // The next leader knows nothing yet about the log of the follower that has the 50
+        // uncommitted commands.
         let others: Vec<Server> = cluster.others(&[isolated, second]);
         cluster.sim.partition(&servers, &[&others]);
         commit_batch(&cluster, "c", &others).await?;
@@ -196,8 +211,8 @@ pub(super) fn unknown_term(seed: u64) -> Run {
     })
 }
 
-/// Waits until one of these servers is elected. Each voter except the first is disconnected from the candidate as soon
-/// as it has voted. Returns the new leader and its first voter.
+/// Waits until one of these servers is elected. Each voter except the first is disconnected from
+/// the candidate as soon as it has voted. Returns the new leader and its first voter.
 async fn elect_with_one_follower(
     cluster: &Cluster,
     servers: &[Server],
@@ -206,7 +221,8 @@ async fn elect_with_one_follower(
     for _ in 0..MAX_ELECTION_MS {
         let states = servers.iter().filter_map(|server| Some((*server, cluster.state(*server)?)));
         for (voter, state) in states {
-            let Some(candidate) = state.voted_for.filter(|vote| *vote != voter && servers.contains(vote))
+            let Some(candidate) =
+                state.voted_for.filter(|vote| *vote != voter && servers.contains(vote))
             else {
                 continue;
             };
@@ -230,8 +246,13 @@ async fn elect_with_one_follower(
     cluster.await_leader(servers, 1).await.map(|(leader, _)| (leader, leader))
 }
 
-/// Proposes 50 commands concurrently to the leader of these servers, and waits until they are delivered to all of them.
-async fn commit_batch(cluster: &Cluster, name: &str, servers: &[Server]) -> Result<Server, Expectation> {
+/// Proposes 50 commands concurrently to the leader of these servers, and waits until they are
+/// delivered to all of them.
+async fn commit_batch(
+    cluster: &Cluster,
+    name: &str,
+    servers: &[Server],
+) -> Result<Server, Expectation> {
     let (leader, _) = cluster.await_leader(servers, MAX_ELECTION_MS).await?;
     for n in 1..50 {
         cluster.propose(leader, format!("{name}{n}").as_bytes()).await;

@@ -1,4 +1,5 @@
-//! Lab 4A: the last phases of several scenarios. Each one creates timing that random faults almost never do.
+//! Lab 4A: the last phases of several scenarios. Each one creates timing that random faults almost
+//! never do.
 
 use super::{MAX_ELECTION_MS, MAX_TRANSFER_MS};
 use crate::cluster::Cluster;
@@ -8,14 +9,15 @@ use raft::core::{Role, Server};
 use scenario::{ScenarioResult, unmet};
 use std::cell::Cell;
 
-/// A delay, in virtual milliseconds, with which TimeoutNow arrives after the leader has abandoned its transfer, but
-/// usually before the successor's election timer fires.
+/// A delay, in virtual milliseconds, with which TimeoutNow arrives after the leader has abandoned
+/// its transfer, but usually before the successor's election timer fires.
 const LATE_DELAY_MS: u64 = 340;
-/// How long commands keep arriving while a server joins, in virtual milliseconds. A round takes a few round trips.
+/// How long commands keep arriving while a server joins, in virtual milliseconds. A round takes a
+/// few round trips.
 const LOAD_MS: u64 = 4_000;
 
-/// Delays TimeoutNow until the leader has committed a command that the successor does not have. The judge checks that
-/// the successor is not elected without it.
+/// Delays TimeoutNow until the leader has committed a command that the successor does not have. The
+/// judge checks that the successor is not elected without it.
 pub(super) async fn late_timeout_now(cluster: &Cluster) -> ScenarioResult {
     let servers = cluster.all();
     for round in 0..3 {
@@ -23,7 +25,8 @@ pub(super) async fn late_timeout_now(cluster: &Cluster) -> ScenarioResult {
         let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
         let successor = cluster.others(&[leader])[round % 2];
         cluster.sleep_ms(50).await;
-        let set_link = |link: Link| cluster.sim.link(leader.into(), successor.into(), |old| *old = link);
+        let set_link =
+            |link: Link| cluster.sim.link(leader.into(), successor.into(), |old| *old = link);
         set_link(Link::reliable().with_fixed_delay(LATE_DELAY_MS));
         let command = format!("during the transfer {round}");
         let propose = async {
@@ -38,32 +41,35 @@ pub(super) async fn late_timeout_now(cluster: &Cluster) -> ScenarioResult {
     cluster.agree(b"after the late TimeoutNow", &servers).await
 }
 
-/// Asks a new leader to choose a successor before any follower has replied to it, so that all of them look equally far
-/// behind.
+/// Asks a new leader to choose a successor before any follower has replied to it, so that all of
+/// them look equally far behind.
 pub(super) async fn transfer_right_after_election(cluster: &Cluster) -> ScenarioResult {
     let servers = cluster.all();
     cluster.sim.links(&Link::reliable().with_fixed_delay(10));
-    // Ties go to the lowest or the highest ID. The first round of each pair ensures that another server leads.
+    // Ties go to the lowest or the highest ID. The first round of each pair ensures that another
+    // server leads.
     for next in [servers[0], servers[0], servers[servers.len() - 1], servers[servers.len() - 1]] {
         let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
         let second_transfer = async {
             for _ in 0..MAX_TRANSFER_MS {
-                if let Some(state) = cluster.state(next).filter(|state| state.role == Role::Leader) {
+                if let Some(state) = cluster.state(next).filter(|state| state.role == Role::Leader)
+                {
                     return Some((cluster.transfer_to_any(next).await, state.term));
                 }
                 cluster.sleep_ms(1).await;
             }
             None
         };
-        let (_, second_answer) = tokio::join!(cluster.request_transfer(leader, next), second_transfer);
+        let (_, second_answer) =
+            tokio::join!(cluster.request_transfer(leader, next), second_transfer);
         let Some((answer, term)) = second_answer else { continue };
         cluster.sleep_ms(MAX_TRANSFER_MS).await;
         if answer?.is_ok() && cluster.agreed_leader(&servers) == Some((next, term)) {
             return Err(unmet(
                 "thesis §3.10",
                 format!(
-                    "{next} had just been elected, and was asked to choose a successor. It reported success, but is \
-                     still the leader."
+                    "{next} had just been elected, and was asked to choose a successor. It \
+                     reported success, but is still the leader."
                 ),
                 "It should have chosen another voter, not itself.",
                 cluster.last_records(&[next]),
@@ -73,8 +79,8 @@ pub(super) async fn transfer_right_after_election(cluster: &Cluster) -> Scenario
     Ok(())
 }
 
-/// Lets several commands wait for a transfer that fails, so that one step appends all of them. The judge checks that
-/// every one is written to disk.
+/// Lets several commands wait for a transfer that fails, so that one step appends all of them. The
+/// judge checks that every one is written to disk.
 pub(super) async fn commands_released_together(cluster: &Cluster) -> ScenarioResult {
     let servers = cluster.all();
     let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
@@ -98,14 +104,17 @@ pub(super) async fn commands_released_together(cluster: &Cluster) -> ScenarioRes
     cluster.await_convergence(&servers, MAX_ELECTION_MS).await
 }
 
-/// Replaces two of three voters while the leader can reach only the old or only the new ones, and starts an election
-/// among them. The judge checks that they neither commit an entry nor elect a leader.
+/// Replaces two of three voters while the leader can reach only the old or only the new ones, and
+/// starts an election among them. The judge checks that they neither commit an entry nor elect a
+/// leader.
 pub(super) async fn only_one_joint_majority(cluster: &Cluster) -> ScenarioResult {
     let servers = cluster.all();
     let old = voters(3..=5);
     for reaches_old_voters in [true, false] {
         cluster.change(&servers, voters_only(3..=5).with_learners(voters(1..=2))).await?;
-        cluster.agree(format!("before the split {reaches_old_voters}").as_bytes(), &servers).await?;
+        cluster
+            .agree(format!("before the split {reaches_old_voters}").as_bytes(), &servers)
+            .await?;
         let (leader, _) = cluster.await_leader(&old, MAX_ELECTION_MS).await?;
         let new = vec![Server(1), Server(2), leader];
         let side = if reaches_old_voters { &old } else { &new };
@@ -125,8 +134,8 @@ pub(super) async fn only_one_joint_majority(cluster: &Cluster) -> ScenarioResult
     Ok(())
 }
 
-/// Adds a voter, and proposes a command whenever it has received the last one. Every design keeps up with this load, but
-/// the leader never sees the new server at the end of its log.
+/// Adds a voter, and proposes a command whenever it has received the last one. Every design keeps
+/// up with this load, but the leader never sees the new server at the end of its log.
 pub(super) async fn always_one_entry_behind(
     cluster: &Cluster,
     voters: &[Server],
@@ -137,8 +146,9 @@ pub(super) async fn always_one_entry_behind(
     let (leader, _) = cluster.await_leader(voters, MAX_ELECTION_MS).await?;
     let answered = Cell::new(false);
     let change = async {
-        let answer =
-            cluster.request_change(leader, voters_only(voters.iter().copied().chain([new_server]))).await;
+        let answer = cluster
+            .request_change(leader, voters_only(voters.iter().copied().chain([new_server])))
+            .await;
         answered.set(true);
         answer
     };
@@ -155,14 +165,20 @@ pub(super) async fn always_one_entry_behind(
     let (answer, in_time) = tokio::join!(change, load);
     let outcome = match answer? {
         Ok(()) if in_time => return Ok(()),
-        Ok(()) => format!("it did not become a voter until the commands stopped after {} s", LOAD_MS / 1_000),
+        Ok(()) => format!(
+            "it did not become a voter until the commands stopped after {} s",
+            LOAD_MS / 1_000
+        ),
         Err(error) => format!("{leader} answered: {error}"),
     };
     Err(unmet(
         "thesis §4.2.1",
-        format!("{new_server} was joining and received each new command within a round trip, but {outcome}."),
-        "A server should count as caught up once it has the entries that existed when the round began. While clients \
-         keep writing, it never has the leader's last entry.",
+        format!(
+            "{new_server} was joining and received each new command within a round trip, but \
+             {outcome}."
+        ),
+        "A server should count as caught up once it has the entries that existed when the round \
+         began. While clients keep writing, it never has the leader's last entry.",
         cluster.last_records(&[leader, new_server]),
     ))
 }

@@ -1,4 +1,5 @@
-//! Lab 4A: servers that join slowly or go down while joining, and leadership transfers to new members.
+//! Lab 4A: servers that join slowly or go down while joining, and leadership transfers to new
+//! members.
 
 use super::{MAX_ELECTION_MS, bad_timing, check_no_leader_among, membership_setup};
 use crate::cluster::Cluster;
@@ -23,8 +24,8 @@ async fn transfer_leadership(cluster: &Cluster, servers: &[Server], to: Server) 
     Err(unmet(
         "thesis §3.10",
         format!(
-            "The leader was asked ten times to transfer leadership to {to}, which had just become a voter; the last \
-             result was {last:?}."
+            "The leader was asked ten times to transfer leadership to {to}, which had just become \
+             a voter; the last result was {last:?}."
         ),
         format!("{to} has the complete log and should be the leader."),
         cluster.last_records(servers),
@@ -32,7 +33,8 @@ async fn transfer_leadership(cluster: &Cluster, servers: &[Server], to: Server) 
 }
 
 pub(super) fn new_leaders(seed: u64) -> Run {
-    let setup = Setup { durability: Durability::Real, ..membership_setup("lab4a_21_new_leaders", 3, 5) };
+    let setup =
+        Setup { durability: Durability::Real, ..membership_setup("lab4a_21_new_leaders", 3, 5) };
     simulate(seed, setup, async |cluster| {
         let initial_voters = voters(1..=3);
         cluster.agree_many("before ", 5, &initial_voters).await?;
@@ -54,13 +56,15 @@ pub(super) fn new_leaders(seed: u64) -> Run {
                 "thesis §3.10",
                 format!(
                     "{leader} was asked to transfer leadership to any other voter. The result was \
-                    {answer:?}, and {new_leader} is the leader."
+                     {answer:?}, and {new_leader} is the leader."
                 ),
-                "All other voters are running and have the complete log, so one of them should be the leader.",
+                "All other voters are running and have the complete log, so one of them should be \
+                 the leader.",
                 cluster.last_records(&new_voters),
             ));
         }
-        // The leader gives up on a server that is down, even if the current voters are not the initial ones.
+        // The leader gives up on a server that is down, even if the current voters are not the
+        // initial ones.
         cluster.crash(Server(1));
         let (leader, _) = cluster.await_leader(&new_voters, MAX_ELECTION_MS).await?;
         let target = voters_only([1, 3, 4, 5].map(Server));
@@ -78,8 +82,8 @@ pub(super) fn new_leaders(seed: u64) -> Run {
     })
 }
 
-/// A time, in virtual milliseconds, at which a new server has received only part of the snapshot. The whole transfer
-/// takes ten times as long.
+/// A time, in virtual milliseconds, at which a new server has received only part of the snapshot.
+/// The whole transfer takes ten times as long.
 const PARTIAL_SNAPSHOT_MS: u64 = 700;
 
 /// Checks the outcome for a new server that was receiving data throughout.
@@ -89,11 +93,11 @@ fn check_joined(cluster: &Cluster, leader: Server, answer: Answer) -> ScenarioRe
         Err(error) => Err(unmet(
             "thesis §4.2.1",
             format!(
-                "s4 was joining and steadily receiving chunks of a large snapshot, but {leader} gave up on it and \
-                 reported: {error}."
+                "s4 was joining and steadily receiving chunks of a large snapshot, but {leader} \
+                 gave up on it and reported: {error}."
             ),
-            "A leader should give up on a new server only if that server receives nothing or cannot keep up with \
-             the writes.",
+            "A leader should give up on a new server only if that server receives nothing or \
+             cannot keep up with the writes.",
             cluster.last_records(&[leader, Server(4)]),
         )),
     }
@@ -109,7 +113,9 @@ pub(super) fn large_snapshot(seed: u64) -> Run {
         let initial_voters = voters(1..=3);
         for voter in &initial_voters {
             for (from, to) in [(*voter, Server(4)), (Server(4), *voter)] {
-                cluster.sim.link(from.into(), to.into(), |link| link.delay_ns = 20_000_000..=20_000_000);
+                cluster
+                    .sim
+                    .link(from.into(), to.into(), |link| link.delay_ns = 20_000_000..=20_000_000);
             }
         }
         let (leader, _) = cluster.await_leader(&initial_voters, MAX_ELECTION_MS).await?;
@@ -125,11 +131,11 @@ pub(super) fn large_snapshot(seed: u64) -> Run {
             return Err(unmet(
                 "thesis §4.2.1",
                 format!(
-                    "s4 went down before it had received the whole snapshot, but {leader} reported that it had \
-                     joined."
+                    "s4 went down before it had received the whole snapshot, but {leader} reported \
+                     that it had joined."
                 ),
-                "The leader should have given up on s4, because a voter that is down still counts towards \
-                 the majority.",
+                "The leader should have given up on s4, because a voter that is down still counts \
+                 towards the majority.",
                 cluster.last_records(&[leader]),
             ));
         }
@@ -147,8 +153,10 @@ pub(super) fn large_snapshot(seed: u64) -> Run {
 }
 
 pub(super) fn reelected_during_change(seed: u64) -> Run {
-    let setup =
-        Setup { durability: Durability::Real, ..membership_setup("lab4a_23_reelected_during_change", 2, 3) };
+    let setup = Setup {
+        durability: Durability::Real,
+        ..membership_setup("lab4a_23_reelected_during_change", 2, 3)
+    };
     simulate(seed, setup, async |cluster| {
         let first_two = voters(1..=2);
         cluster.agree_many("before ", 3, &first_two).await?;
@@ -167,7 +175,8 @@ pub(super) fn reelected_during_change(seed: u64) -> Run {
                 if round == 0 {
                     cluster.request_change(leader, voters_only(1..=3)).await
                 } else {
-                    // The transfer is still in progress when the leader detects that it is receiving no replies.
+                    // The transfer is still in progress when the leader detects that it is
+                    // receiving no replies.
                     cluster.sleep_ms(200 + 100 * round).await;
                     cluster.request_transfer(leader, Server(3 - leader.0)).await
                 }
@@ -187,12 +196,14 @@ pub(super) fn join_during_transfer(seed: u64) -> Run {
         let (leader, _) = cluster.await_leader(&initial_voters, MAX_ELECTION_MS).await?;
         let crashed = cluster.others(&[leader, Server(4)])[0];
         cluster.crash(crashed);
-        // The leadership transfer fails while s4 joins. Either request may be refused because of the other.
+        // The leadership transfer fails while s4 joins. Either request may be refused because of
+        // the other.
         let transfer = async {
             cluster.sleep_ms(5).await;
             cluster.request_transfer(leader, crashed).await
         };
-        let (change, transfer) = tokio::join!(cluster.request_change(leader, voters_only(1..=4)), transfer);
+        let (change, transfer) =
+            tokio::join!(cluster.request_change(leader, voters_only(1..=4)), transfer);
         let (_, _) = (change?, transfer?);
         let running: Vec<Server> =
             initial_voters.iter().copied().filter(|server| *server != crashed).collect();
@@ -214,7 +225,10 @@ pub(super) fn learner_stays(seed: u64) -> Run {
             cluster.isolate(leader);
         };
         let (answer, ()) = tokio::join!(
-            cluster.request_change(leader, voters_only([1, 2, 3, 5].map(Server)).with_learners([Server(4)])),
+            cluster.request_change(
+                leader,
+                voters_only([1, 2, 3, 5].map(Server)).with_learners([Server(4)])
+            ),
             crash
         );
         let _ = answer?;
@@ -226,7 +240,10 @@ pub(super) fn learner_stays(seed: u64) -> Run {
 }
 
 pub(super) fn leader_leaves_lossy(seed: u64) -> Run {
-    let setup = Setup { link: Link::unreliable(), ..membership_setup("lab4a_24_leader_leaves_lossy", 3, 3) };
+    let setup = Setup {
+        link: Link::unreliable(),
+        ..membership_setup("lab4a_24_leader_leaves_lossy", 3, 3)
+    };
     simulate(seed, setup, async |cluster| {
         let servers = cluster.all();
         for round in 0..4 {
@@ -249,13 +266,15 @@ pub(super) fn very_slow_new_server(seed: u64) -> Run {
         let initial_voters = voters(1..=3);
         for voter in &initial_voters {
             for (from, to) in [(*voter, Server(4)), (Server(4), *voter)] {
-                cluster.sim.link(from.into(), to.into(), |link| link.delay_ns = 400_000_000..=450_000_000);
+                cluster
+                    .sim
+                    .link(from.into(), to.into(), |link| link.delay_ns = 400_000_000..=450_000_000);
             }
         }
         cluster.agree_many("before ", 5, &initial_voters).await?;
         let (leader, _) = cluster.await_leader(&initial_voters, MAX_ELECTION_MS).await?;
-        // Each round takes longer than an election timeout. The change must end, whether or not the server becomes a
-        // voter.
+        // Each round takes longer than an election timeout. The change must end, whether or not the
+        // server becomes a voter.
         let clients = crate::clients::Clients::with_delay(&cluster, 1, 300);
         let answer = cluster.request_change(leader, voters_only(1..=4)).await?;
         clients.stop();

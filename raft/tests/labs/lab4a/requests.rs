@@ -1,7 +1,9 @@
-//! Lab 4A: how servers respond to membership change and leadership transfer requests, and how those requests affect the
-//! cluster.
+//! Lab 4A: how servers respond to membership change and leadership transfer requests, and how those
+//! requests affect the cluster.
 
-use super::{MAX_ELECTION_MS, MAX_TRANSFER_MS, bad_timing, check_no_leader_among, membership_setup};
+use super::{
+    MAX_ELECTION_MS, MAX_TRANSFER_MS, bad_timing, check_no_leader_among, membership_setup,
+};
 use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::harness::simulate;
@@ -15,8 +17,8 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// The time in virtual milliseconds within which a server must refuse a request. Refusing does not involve other
-/// servers.
+/// The time in virtual milliseconds within which a server must refuse a request. Refusing does not
+/// involve other servers.
 const MAX_REFUSAL_MS: u64 = 50;
 
 /// Checks that a server immediately refuses a request.
@@ -36,7 +38,8 @@ async fn expect_refusal(
         return Err(unmet(
             "§6",
             format!("{server} was asked {action}, and answered `{error:?}`."),
-            "It should have answered `NotLeader`. Otherwise the caller keeps retrying the same server.",
+            "It should have answered `NotLeader`. Otherwise the caller keeps retrying the same \
+             server.",
             cluster.last_records(&[server]),
         ));
     }
@@ -45,7 +48,10 @@ async fn expect_refusal(
     }
     Err(unmet(
         "§6",
-        format!("{server} was asked {action}, and answered {answer:?} after {} ms.", elapsed.as_millis()),
+        format!(
+            "{server} was asked {action}, and answered {answer:?} after {} ms.",
+            elapsed.as_millis()
+        ),
         format!("{server} should have refused immediately."),
         cluster.last_records(&[server]),
     ))
@@ -58,14 +64,29 @@ pub(super) fn invalid_requests(seed: u64) -> Run {
         let (leader, term) = cluster.await_leader(&initial_voters, MAX_ELECTION_MS).await?;
         let follower = Server(1 + leader.0 % 3);
         let change = cluster.request_change(follower, voters_only(1..=4));
-        expect_refusal(&cluster, follower, "to change the membership while it was a follower", change)
-            .await?;
+        expect_refusal(
+            &cluster,
+            follower,
+            "to change the membership while it was a follower",
+            change,
+        )
+        .await?;
         let transfer = cluster.request_transfer(follower, leader);
-        expect_refusal(&cluster, follower, "to transfer leadership while it was a follower", transfer)
-            .await?;
+        expect_refusal(
+            &cluster,
+            follower,
+            "to transfer leadership while it was a follower",
+            transfer,
+        )
+        .await?;
         let transfer = cluster.request_transfer(leader, Server(4));
-        expect_refusal(&cluster, leader, "to transfer leadership to s4, which is not a voter", transfer)
-            .await?;
+        expect_refusal(
+            &cluster,
+            leader,
+            "to transfer leadership to s4, which is not a voter",
+            transfer,
+        )
+        .await?;
         // A transfer from the leader to itself has no effect, whatever the answer is.
         let _ = cluster.request_transfer(leader, leader).await?;
         cluster.expect_stable_leader(&initial_voters, (leader, term), 1_000).await?;
@@ -86,11 +107,11 @@ pub(super) fn invalid_requests(seed: u64) -> Run {
             return Err(unmet(
                 "thesis §3.10",
                 format!(
-                    "During a leadership transfer to {last}, {leader} reported that {follower} was the \
-                     leader, but the leader was {new_leader}."
+                    "During a leadership transfer to {last}, {leader} reported that {follower} was \
+                     the leader, but the leader was {new_leader}."
                 ),
-                "It may refuse a second transfer or carry it out, but should not report success for a transfer that \
-                 did not happen.",
+                "It may refuse a second transfer or carry it out, but should not report success \
+                 for a transfer that did not happen.",
                 cluster.last_records(&[leader, follower]),
             ));
         }
@@ -114,7 +135,10 @@ pub(super) fn invalid_requests(seed: u64) -> Run {
 }
 
 pub(super) fn transfer_to_any(seed: u64) -> Run {
-    let setup = Setup { durability: Durability::Real, ..membership_setup("lab4a_14_transfer_to_any", 3, 3) };
+    let setup = Setup {
+        durability: Durability::Real,
+        ..membership_setup("lab4a_14_transfer_to_any", 3, 3)
+    };
     simulate(seed, setup, async |cluster| {
         let servers = cluster.all();
         cluster.agree(b"before", &servers).await?;
@@ -122,21 +146,25 @@ pub(super) fn transfer_to_any(seed: u64) -> Run {
             let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
             let crashed = Server(1 + leader.0 % 3);
             let running = Server(1 + (leader.0 + 1) % 3);
-            let (crashed, running) = if round % 2 == 0 { (crashed, running) } else { (running, crashed) };
+            let (crashed, running) =
+                if round % 2 == 0 { (crashed, running) } else { (running, crashed) };
             cluster.crash(crashed);
-            cluster.agree_many(&format!("{crashed} misses this {round} "), 3, &[leader, running]).await?;
+            cluster
+                .agree_many(&format!("{crashed} misses this {round} "), 3, &[leader, running])
+                .await?;
             let answer = cluster.transfer_to_any(leader).await?;
             let (new_leader, _) = cluster.await_leader(&[leader, running], MAX_TRANSFER_MS).await?;
             if answer.is_err() || new_leader != running {
                 return Err(unmet(
                     "thesis §3.10",
                     format!(
-                        "{leader} was asked to transfer leadership to any other voter while {crashed} was \
-                         down. The result was {answer:?}, and {new_leader} is the leader."
+                        "{leader} was asked to transfer leadership to any other voter while \
+                         {crashed} was down. The result was {answer:?}, and {new_leader} is the \
+                         leader."
                     ),
                     format!(
-                        "{leader} should have transferred leadership to {running}, which had a more complete \
-                        log."
+                        "{leader} should have transferred leadership to {running}, which had a \
+                         more complete log."
                     ),
                     cluster.last_records(&[leader, running]),
                 ));
@@ -151,20 +179,26 @@ pub(super) fn transfer_to_any(seed: u64) -> Run {
 
 pub(super) fn duplicate_messages(seed: u64) -> Run {
     // The duplicates arrive after the election that they refer to.
-    let link = Link { duplicate_requests: 1_000, delay_ns: 1_000_000..=30_000_000, ..Link::reliable() };
-    simulate(seed, Setup { link, ..membership_setup("lab4a_15_duplicate_messages", 3, 3) }, async |cluster| {
-        let servers = cluster.all();
-        cluster.agree(b"before", &servers).await?;
-        for round in 0..6 {
-            let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
-            let to = Server(1 + (leader.0 + round % 2) % 3);
-            // The transfer may fail because messages arrive too late. The old leader then remains the leader.
-            let _ = cluster.request_transfer(leader, to).await?;
-            let elected = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
-            cluster.expect_stable_leader(&servers, elected, 300).await?;
-        }
-        cluster.agree(b"after", &servers).await
-    })
+    let link =
+        Link { duplicate_requests: 1_000, delay_ns: 1_000_000..=30_000_000, ..Link::reliable() };
+    simulate(
+        seed,
+        Setup { link, ..membership_setup("lab4a_15_duplicate_messages", 3, 3) },
+        async |cluster| {
+            let servers = cluster.all();
+            cluster.agree(b"before", &servers).await?;
+            for round in 0..6 {
+                let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
+                let to = Server(1 + (leader.0 + round % 2) % 3);
+                // The transfer may fail because messages arrive too late. The old leader then
+                // remains the leader.
+                let _ = cluster.request_transfer(leader, to).await?;
+                let elected = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
+                cluster.expect_stable_leader(&servers, elected, 300).await?;
+            }
+            cluster.agree(b"after", &servers).await
+        },
+    )
 }
 
 pub(super) fn one_new_server_down(seed: u64) -> Run {
@@ -181,8 +215,8 @@ pub(super) fn one_new_server_down(seed: u64) -> Run {
             return Err(unmet(
                 "thesis §4.2.1",
                 format!(
-                    "{crashed} was down, the other new server was running, and the result of the change \
-                    was {answer:?}."
+                    "{crashed} was down, the other new server was running, and the result of the \
+                     change was {answer:?}."
                 ),
                 format!("The leader should have given up on {crashed} and reported the failure."),
                 cluster.last_records(&[leader]),
@@ -207,8 +241,8 @@ pub(super) fn slow_new_servers(seed: u64) -> Run {
             cluster.sim.link(local.into(), slow_servers.into(), slow_down);
             cluster.sim.link(slow_servers.into(), local.into(), slow_down);
         }
-        // The first round is slow for the new servers, and later rounds are fast. This must hold even for a leader that
-        // sends one entry at a time or ignores late replies.
+        // The first round is slow for the new servers, and later rounds are fast. This must hold
+        // even for a leader that sends one entry at a time or ignores late replies.
         let (leader, _) = cluster.await_leader(&initial_voters, MAX_ELECTION_MS).await?;
         cluster.propose_all(leader, &"before".repeat(300), 60).await;
         cluster.agree(b"before", &initial_voters).await?;
@@ -244,7 +278,8 @@ pub(super) fn learner(seed: u64) -> Run {
     })
 }
 
-/// Checks that leadership is not transferred to a learner, whether it is requested or the leader chooses.
+/// Checks that leadership is not transferred to a learner, whether it is requested or the leader
+/// chooses.
 async fn check_learners_do_not_lead(cluster: &Cluster) -> ScenarioResult {
     // The learners have the lowest and the highest ID, and logs as long as everybody else's.
     let servers = cluster.all();
@@ -253,22 +288,24 @@ async fn check_learners_do_not_lead(cluster: &Cluster) -> ScenarioResult {
     cluster.agree(b"with two learners", &servers).await?;
     let (leader, _) = cluster.await_leader(&target, MAX_ELECTION_MS).await?;
     let transfer = cluster.request_transfer(leader, Server(5));
-    expect_refusal(cluster, leader, "to transfer leadership to s5, which is a learner", transfer).await?;
+    expect_refusal(cluster, leader, "to transfer leadership to s5, which is a learner", transfer)
+        .await?;
     let Err(error) = cluster.transfer_to_any(leader).await? else {
         return cluster.agree(b"after the transfer", &servers).await;
     };
     Err(unmet(
         "thesis §3.10",
         format!(
-            "{leader} was asked to choose a successor while all servers were up to date, but answered: {error}."
+            "{leader} was asked to choose a successor while all servers were up to date, but \
+             answered: {error}."
         ),
         "It should have chosen another voter. s1 and s5 are learners, and cannot be elected.",
         cluster.last_records(&[leader]),
     ))
 }
 
-/// The maximum duration of a read when a quorum is reachable. Without a quorum, a read is considered blocked after this
-/// long.
+/// The maximum duration of a read when a quorum is reachable. Without a quorum, a read is
+/// considered blocked after this long.
 const READ_TIMEOUT_MS: u64 = 400;
 
 pub(super) fn reads(seed: u64) -> Run {
@@ -278,26 +315,36 @@ pub(super) fn reads(seed: u64) -> Run {
         let new_voters = voters(3..=5);
         cluster.agree(b"after", &new_voters).await?;
         let (leader, _) = cluster.await_leader(&new_voters, MAX_ELECTION_MS).await?;
-        let others: Vec<Server> = new_voters.iter().copied().filter(|server| *server != leader).collect();
+        let others: Vec<Server> =
+            new_voters.iter().copied().filter(|server| *server != leader).collect();
         // Former members must not count, whether they are reachable or not.
         for (isolated, may_read, reason) in [
-            (voters(1..=2), true, "Only non-voters were disconnected, so a quorum can confirm the leader."),
+            (
+                voters(1..=2),
+                true,
+                "Only non-voters were disconnected, so a quorum can confirm the leader.",
+            ),
             (
                 others,
                 false,
-                "None of the other voters were reachable, and former voters cannot confirm the leader.",
+                "None of the other voters were reachable, and former voters cannot confirm the \
+                 leader.",
             ),
         ] {
             cluster.sim.heal_all(&cluster.all());
             isolated.iter().for_each(|server| cluster.isolate(*server));
             let is_read = confirms_read(&cluster, leader, 1 + u32::from(may_read)).await;
             if is_read != may_read {
-                let action =
-                    if is_read { "confirmed a read" } else { "did not confirm a read within 400 ms" };
+                let action = if is_read {
+                    "confirmed a read"
+                } else {
+                    "did not confirm a read within 400 ms"
+                };
                 return Err(unmet(
                     "thesis §6.4",
                     format!(
-                        "The voters are s3, s4 and s5. While {} were disconnected, {leader} {action}.",
+                        "The voters are s3, s4 and s5. While {} were disconnected, {leader} \
+                         {action}.",
                         list(&isolated)
                     ),
                     reason,
@@ -336,7 +383,8 @@ async fn check_reads_during_change(cluster: &Cluster, old: &[Server]) -> Scenari
         cluster.sleep_ms(50).await;
         confirms_read(cluster, leader, 3).await
     };
-    let (answer, is_read) = tokio::join!(cluster.request_change(leader, voters_only(new_voters)), read);
+    let (answer, is_read) =
+        tokio::join!(cluster.request_change(leader, voters_only(new_voters)), read);
     let _ = answer?;
     if !is_read {
         return Ok(());
@@ -344,10 +392,12 @@ async fn check_reads_during_change(cluster: &Cluster, old: &[Server]) -> Scenari
     Err(unmet(
         "thesis §6.4",
         format!(
-            "{leader} confirmed a read during a membership change, although only the new voters s1 and s2 replied."
+            "{leader} confirmed a read during a membership change, although only the new voters s1 \
+             and s2 replied."
         ),
         format!(
-            "A majority of the old voters should confirm it too, because {} can elect a leader and commit writes.",
+            "A majority of the old voters should confirm it too, because {} can elect a leader and \
+             commit writes.",
             list(&followers)
         ),
         cluster.last_records(&[leader]),
@@ -355,7 +405,8 @@ async fn check_reads_during_change(cluster: &Cluster, old: &[Server]) -> Scenari
 }
 
 pub(super) fn shrink_to_one(seed: u64) -> Run {
-    let setup = Setup { durability: Durability::Real, ..membership_setup("lab4a_20_shrink_to_one", 3, 3) };
+    let setup =
+        Setup { durability: Durability::Real, ..membership_setup("lab4a_20_shrink_to_one", 3, 3) };
     simulate(seed, setup, async |cluster| {
         let servers = cluster.all();
         cluster.agree_many("before ", 5, &servers).await?;

@@ -26,8 +26,8 @@ pub(super) fn transfer(seed: u64) -> Run {
                 return Err(unmet(
                     "thesis §3.10",
                     format!(
-                        "{leader} was asked to transfer leadership to {to}, which was reachable, but the \
-                         result was {result:?}, and {new_leader} is the leader."
+                        "{leader} was asked to transfer leadership to {to}, which was reachable, \
+                         but the result was {result:?}, and {new_leader} is the leader."
                     ),
                     format!("{leader} should have sent {to} a TimeoutNow message."),
                     cluster.last_records(&[leader, to]),
@@ -38,8 +38,8 @@ pub(super) fn transfer(seed: u64) -> Run {
                 return Err(unmet(
                     "thesis §3.10",
                     format!(
-                        "{leader} accepted {count} commands and transferred leadership to {to}, but the \
-                         commands were never delivered."
+                        "{leader} accepted {count} commands and transferred leadership to {to}, \
+                         but the commands were never delivered."
                     ),
                     format!("{leader} should have sent {to} its whole log before TimeoutNow."),
                     cluster.last_records(&[leader, to]),
@@ -71,18 +71,20 @@ pub(super) fn transfer_to_unreachable(seed: u64) -> Run {
         let (result, proposal) = tokio::join!(transfer, pending_proposal);
         let result = result?;
         let elapsed = cluster.sim.now() - start;
-        if result.is_ok() || proposal.is_none() || elapsed > Duration::from_millis(MAX_TRANSFER_MS) {
+        if result.is_ok() || proposal.is_none() || elapsed > Duration::from_millis(MAX_TRANSFER_MS)
+        {
             return Err(unmet(
                 "thesis §3.10",
                 format!(
-                    "{leader} was asked to transfer leadership to {lagging}, which was unreachable. The \
-                     result was {result:?} after {} ms, and a command proposed in the meantime {}.",
+                    "{leader} was asked to transfer leadership to {lagging}, which was \
+                     unreachable. The result was {result:?} after {} ms, and a command proposed in \
+                     the meantime {}.",
                     elapsed.as_millis(),
                     if proposal.is_some() { "was accepted" } else { "was refused" }
                 ),
                 format!(
-                    "{leader} should have given up after one election timeout, and should have remained \
-                    the leader."
+                    "{leader} should have given up after one election timeout, and should have \
+                     remained the leader."
                 ),
                 cluster.last_records(&[leader]),
             ));
@@ -96,8 +98,8 @@ pub(super) fn transfer_to_unreachable(seed: u64) -> Run {
             return Err(unmet(
                 "thesis §3.10",
                 format!(
-                    "{leader} transferred leadership to {lagging}, which was missing an entry, and now \
-                    {new_leader} is the leader."
+                    "{leader} transferred leadership to {lagging}, which was missing an entry, and \
+                     now {new_leader} is the leader."
                 ),
                 format!("{leader} should have sent {lagging} the missing entry before TimeoutNow."),
                 cluster.last_records(&[leader, lagging]),

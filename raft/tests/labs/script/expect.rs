@@ -8,10 +8,16 @@ use raft::core::{Index, Rep, Req, Server, Term};
 use scenario::{Expectation, ScenarioResult, unmet};
 
 impl World {
-    pub(super) fn expect_server(&self, server: Server, expected: &Expected, reason: &str) -> ScenarioResult {
+    pub(super) fn expect_server(
+        &self,
+        server: Server,
+        expected: &Expected,
+        reason: &str,
+    ) -> ScenarioResult {
         let Some(mismatch) = self.mismatch(server, expected) else { return Ok(()) };
         let Mismatch { actual, expected, claims_too_much } = mismatch;
-        let unmet = self.unmet(actual, if reason.is_empty() { &expected } else { reason }, server, "here");
+        let unmet =
+            self.unmet(actual, if reason.is_empty() { &expected } else { reason }, server, "here");
         Err(if claims_too_much { unmet.losing_data() } else { unmet })
     }
 
@@ -65,7 +71,8 @@ impl World {
             reason => (format!("{message}, but should have {expected_verb} it."), reason),
         };
         let unmet = self.unmet(message, reason, link.from, "its reply");
-        // A server that acknowledges entries it does not have is wrongly counted towards their majority.
+        // A server that acknowledges entries it does not have is wrongly counted towards their
+        // majority.
         Err(if did_grant && !is_vote_reply { unmet.losing_data() } else { unmet })
     }
 
@@ -78,24 +85,34 @@ impl World {
         reason: &str,
     ) -> ScenarioResult {
         let last_request = self.packets.iter().rev().find_map(|packet| match &packet.message {
-            Message::Request(Req::PreVote(args) | Req::Vote(args)) if packet.matches(link) => Some(args),
+            Message::Request(Req::PreVote(args) | Req::Vote(args)) if packet.matches(link) => {
+                Some(args)
+            }
             _ => None,
         });
-        let Some(args) = last_request else { return Err(self.no_such_message(text, link.from, link.to)) };
+        let Some(args) = last_request else {
+            return Err(self.no_such_message(text, link.from, link.to));
+        };
         if (args.last_index, args.last_term) == last {
             return Ok(());
         }
         let message = format!(
-            "In its request, {} told {} that its log ends with entry {} of term {}, but it actually ends with entry \
-             {} of term {}.",
+            "In its request, {} told {} that its log ends with entry {} of term {}, but it \
+             actually ends with entry {} of term {}.",
             link.from, link.to, args.last_index, args.last_term, last.0, last.1
         );
         Err(self.unmet(message, reason, link.from, "its request"))
     }
 
-    /// Creates a failure. `reason` is a sentence that ends with its source in parentheses; if it names no source, the
-    /// script's source is used.
-    pub(super) fn unmet(&self, message: String, reason: &str, server: Server, note: &str) -> Expectation {
+    /// Creates a failure. `reason` is a sentence that ends with its source in parentheses; if it
+    /// names no source, the script's source is used.
+    pub(super) fn unmet(
+        &self,
+        message: String,
+        reason: &str,
+        server: Server,
+        note: &str,
+    ) -> Expectation {
         let (expected, source) = match reason.trim_end_matches('.').rsplit_once(" (") {
             Some((expected, source)) => (format!("{expected}."), source.trim_end_matches(')')),
             None => (reason.to_owned(), self.source),

@@ -1,8 +1,8 @@
 //! Converts a recorded run to a script: each line passes a recorded input to a core.
 //!
-//! The script is played while it is being written, because a line identifies a message by its position among those in
-//! flight. Messages that never arrived are dropped, unless an identical one may still arrive or their call times out
-//! later.
+//! The script is played while it is being written, because a line identifies a message by its
+//! position among those in flight. Messages that never arrived are dropped, unless an identical one
+//! may still arrive or their call times out later.
 
 use super::message::{Message, Topic};
 use super::required_copies::RequiredCopies;
@@ -22,14 +22,16 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// The first line of an incomplete script.
-const INCOMPLETE_HEADER: &str = "# This run cannot be converted completely. The script contains the first";
+const INCOMPLETE_HEADER: &str =
+    "# This run cannot be converted completely. The script contains the first";
 /// The maximum number of steps. Longer scripts make the `cargo labs step` page slow.
 const MAX_STEPS: usize = 6_000;
 
 /// Returns the script for a run. The script ends at the first rule violation.
 ///
 /// # Errors
-/// Returns an error if the run is too long, or if it starts with something that a script cannot express.
+/// Returns an error if the run is too long, or if it starts with something that a script cannot
+/// express.
 pub(crate) fn from_run(
     name: &'static str,
     servers: usize,
@@ -62,9 +64,10 @@ pub(crate) fn from_run(
         for (index, (input, _)) in recording.iter().enumerate() {
             builder.position = index;
             if builder.is_lost(&world, input) {
-                shared_lines
-                    .borrow_mut()
-                    .insert(0, format!("{INCOMPLETE_HEADER} {index} of {} events.", recording.len()));
+                shared_lines.borrow_mut().insert(
+                    0,
+                    format!("{INCOMPLETE_HEADER} {index} of {} events.", recording.len()),
+                );
                 break;
             }
             for line in [builder.line(&world, input), None] {
@@ -72,8 +75,8 @@ pub(crate) fn from_run(
                 let Some(line) = line.or_else(|| builder.crash(&world, index)) else { continue };
                 shared_lines.borrow_mut().push(line.clone());
                 // The script language supports everything that this module writes.
-                let parsed =
-                    Script::parse(&format!("{header}{line}\n")).unwrap_or_else(|error| panic!("{error}"));
+                let parsed = Script::parse(&format!("{header}{line}\n"))
+                    .unwrap_or_else(|error| panic!("{error}"));
                 world.sim.sleep(Duration::from_millis(1)).await;
                 for step in &parsed.steps {
                     world.play(&step.text, &step.step).await?;
@@ -89,8 +92,8 @@ pub(crate) fn from_run(
     let lines = lines.take();
     if lines.len() > MAX_STEPS {
         bail!(
-            "the run has more than {MAX_STEPS} steps, which is too many to display; use `cargo labs shrink` to find \
-             a shorter run"
+            "the run has more than {MAX_STEPS} steps, which is too many to display; use `cargo \
+             labs shrink` to find a shorter run"
         );
     }
     Ok(format!("{head}{}\n", lines.join("\n")))
@@ -112,7 +115,8 @@ fn preamble(servers: usize, config: &Config) -> String {
     head + &format!("max_entries {}\nmax_chunk {}\n", config.max_entries, config.max_chunk)
 }
 
-/// Identifies a message by its sender, receiver and content. Messages with equal keys are interchangeable.
+/// Identifies a message by its sender, receiver and content. Messages with equal keys are
+/// interchangeable.
 pub(super) type MessageKey = (Server, Server, Vec<u8>);
 
 pub(super) fn key(from: Server, to: Server, message: &Message) -> MessageKey {
@@ -137,7 +141,9 @@ pub(super) fn arriving_message(me: Server, input: &Input) -> Option<MessageKey> 
 /// Returns the request that an input reports as failed.
 fn failed_request(me: Server, input: &Input) -> Option<MessageKey> {
     match input {
-        Input::Reply { from, req, rep: None, .. } => Some(key(me, *from, &Message::Request(req.clone()))),
+        Input::Reply { from, req, rep: None, .. } => {
+            Some(key(me, *from, &Message::Request(req.clone())))
+        }
         _ => None,
     }
 }
@@ -153,7 +159,8 @@ fn call_of(packet: &Packet) -> MessageKey {
 
 /// Returns how many identical messages are in flight.
 fn count_in_flight(world: &World, expected_key: &MessageKey) -> usize {
-    let has_same_key = |packet: &&Packet| key(packet.from, packet.to, &packet.message) == *expected_key;
+    let has_same_key =
+        |packet: &&Packet| key(packet.from, packet.to, &packet.message) == *expected_key;
     world.packets.iter().filter(has_same_key).count()
 }
 
@@ -163,7 +170,8 @@ struct ScriptBuilder {
     required_copies: RequiredCopies,
     /// For each request, the number of calls that have yet to fail.
     pending_failures: BTreeMap<MessageKey, usize>,
-    /// The crashes, keyed by the position of the preceding input: the server, and its disk contents at the next start.
+    /// The crashes, keyed by the position of the preceding input: the server, and its disk contents
+    /// at the next start.
     crashes: BTreeMap<usize, (Server, Saved)>,
     started: BTreeSet<Server>,
 }
@@ -203,7 +211,10 @@ impl ScriptBuilder {
     fn is_lost(&self, world: &World, input: &RecordedInput) -> bool {
         let RecordedInput::Input(me, input) = input else { return false };
         arriving_message(*me, input).is_some_and(|expected_key| {
-            !world.packets.iter().any(|packet| key(packet.from, packet.to, &packet.message) == expected_key)
+            !world
+                .packets
+                .iter()
+                .any(|packet| key(packet.from, packet.to, &packet.message) == expected_key)
         })
     }
 
@@ -275,9 +286,9 @@ impl ScriptBuilder {
         })
     }
 
-    /// Drops the messages that never arrive. A copy whose call has timed out cannot substitute for one whose caller is
-    /// still waiting, so if such copies exist, the awaited message is kept as long as an identical message may still
-    /// arrive.
+    /// Drops the messages that never arrive. A copy whose call has timed out cannot substitute for
+    /// one whose caller is still waiting, so if such copies exist, the awaited message is kept as
+    /// long as an identical message may still arrive.
     fn drop_lost(&self, world: &mut World) -> Vec<String> {
         let mut lines = Vec::new();
         let mut index = 0;
@@ -285,11 +296,13 @@ impl ScriptBuilder {
             let key = key(packet.from, packet.to, &packet.message);
             let call = call_of(packet);
             let must_fail = self.pending_failures.get(&call).is_some_and(|left| *left > 0);
-            let has_late_packet = || world.packets.iter().any(|other| other.late && call_of(other) == call);
+            let has_late_packet =
+                || world.packets.iter().any(|other| other.late && call_of(other) == call);
             let is_awaited = if !packet.late && (must_fail || has_late_packet()) {
                 must_fail || self.required_copies.arrives_after(self.position, &key)
             } else {
-                count_in_flight(world, &key) <= self.required_copies.count_after(self.position, &key)
+                count_in_flight(world, &key)
+                    <= self.required_copies.count_after(self.position, &key)
             };
             if is_awaited {
                 index += 1;
@@ -309,13 +322,19 @@ pub(super) fn message_name(world: &World, packet: &Packet) -> String {
         (other.from, other.to) == (packet.from, packet.to)
             && Topic::from_request(other.message.request()) == topic
     };
-    let earlier_count =
-        world.packets.iter().take_while(|other| !std::ptr::eq(*other, packet)).filter(has_same_key).count();
-    let ordinal = if earlier_count == 0 { String::new() } else { format!(" {}", earlier_count + 1) };
+    let earlier_count = world
+        .packets
+        .iter()
+        .take_while(|other| !std::ptr::eq(*other, packet))
+        .filter(has_same_key)
+        .count();
+    let ordinal =
+        if earlier_count == 0 { String::new() } else { format!(" {}", earlier_count + 1) };
     format!("{}->{} {}{ordinal}", packet.from, packet.to, topic.word())
 }
 
-/// Returns the bytes as text if a script can express them, that is, if they are words separated by single spaces.
+/// Returns the bytes as text if a script can express them, that is, if they are words separated by
+/// single spaces.
 fn as_words(bytes: &[u8]) -> Option<&str> {
     let text = std::str::from_utf8(bytes).ok()?;
     let is_word_char = |c: char| !c.is_whitespace() && !c.is_control() && c != '#';

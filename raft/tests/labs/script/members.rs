@@ -1,5 +1,5 @@
-//! Lab 4B's script steps for elections and membership changes. Each one replaces a long sequence of messages with a
-//! single line.
+//! Lab 4B's script steps for elections and membership changes. Each one replaces a long sequence of
+//! messages with a single line.
 
 use super::message::Topic;
 use super::world::{Packet, World};
@@ -7,12 +7,13 @@ use raft::core::{ChangeError, Input, Membership, Role, Server, Timer, UnsafeMode
 use scenario::{Expectation, ScenarioResult, list, unmet};
 use std::collections::BTreeSet;
 
-/// The maximum number of attempts. A candidate may first have to learn of a higher term, possibly more than once.
+/// The maximum number of attempts. A candidate may first have to learn of a higher term, possibly
+/// more than once.
 const MAX_ATTEMPTS: usize = 5;
 
 impl World {
-    /// Makes `candidate` win an election using only the votes of `others`. Servers that are following a leader abandon
-    /// it first.
+    /// Makes `candidate` win an election using only the votes of `others`. Servers that are
+    /// following a leader abandon it first.
     pub(super) fn elect(&mut self, candidate: Server, others: &[Server]) -> ScenarioResult {
         for server in others.iter().chain([&candidate]) {
             self.require_running(*server)?;
@@ -24,9 +25,13 @@ impl World {
         for _ in 0..MAX_ATTEMPTS {
             self.timeout(candidate, Timer::Election)?;
             let is_relevant = |Packet { from, to, message, .. }: &Packet| {
-                let is_involved =
-                    *from == candidate && others.contains(to) || *to == candidate && others.contains(from);
-                is_involved && matches!(Topic::from_request(message.request()), Topic::PreVote | Topic::Vote)
+                let is_involved = *from == candidate && others.contains(to)
+                    || *to == candidate && others.contains(from);
+                is_involved
+                    && matches!(
+                        Topic::from_request(message.request()),
+                        Topic::PreVote | Topic::Vote
+                    )
             };
             self.deliver_until(is_relevant, |world| world.is_leader(candidate))?;
             if self.is_leader(candidate) {
@@ -51,7 +56,8 @@ impl World {
         Ok(())
     }
 
-    /// Makes a server abandon its leader, or step down if it is the leader, so that it is free to vote.
+    /// Makes a server abandon its leader, or step down if it is the leader, so that it is free to
+    /// vote.
     fn abandon_leader(&mut self, server: Server) -> ScenarioResult {
         self.step_down(server)?;
         let is_follower = |world: &World| world.real[&server].core.state().leader_id.is_some();
@@ -85,7 +91,10 @@ impl World {
                 describe_voters(&electorate)
             )
         } else if let Some(server) = more_up_to_date_server {
-            format!("the log of {server} is more up to date, so {server} refuses to vote for it (§5.4.1)")
+            format!(
+                "the log of {server} is more up to date, so {server} refuses to vote for it \
+                 (§5.4.1)"
+            )
         } else if !electorate.is_quorum(&voters) {
             format!(
                 "these votes are not a quorum of the voters in its log ({})",
@@ -104,14 +113,16 @@ impl World {
         let now = self.real[&leader].core.membership();
         let changed_voters = now.voters().symmetric_difference(members.voters()).count();
         if self.mode == Some(UnsafeMode::NoNoopBarrier) && changed_voters > 1 {
-            let message = format!("This change adds and removes a total of {changed_voters} servers.");
+            let message =
+                format!("This change adds and removes a total of {changed_voters} servers.");
             let advice = "In this mode, add or remove one server at a time, each on its own line.";
             return Err(self.impossible_step(message, advice, leader));
         }
         self.send_admin_request(leader, Input::Change { id: 0, members: members.clone() })
     }
 
-    /// Sends a request to a leader. If the leader refuses it immediately, fails with the leader's reason.
+    /// Sends a request to a leader. If the leader refuses it immediately, fails with the leader's
+    /// reason.
     pub(super) fn send_admin_request(&mut self, leader: Server, input: Input) -> ScenarioResult {
         self.require_running(leader)?;
         if let Some(real) = self.real.get_mut(&leader) {
@@ -123,7 +134,8 @@ impl World {
                 let message = format!("{leader} refused: {error}.");
                 let advice = match error {
                     ChangeError::Busy => {
-                        "The previous change must be committed first: add a `settle` before this line."
+                        "The previous change must be committed first: add a `settle` before this \
+                         line."
                     }
                     _ => "Send the request to the leader, and name only existing servers.",
                 };
@@ -139,17 +151,27 @@ impl World {
             return Ok(());
         }
         let message = format!("{server} is down.");
-        Err(self.impossible_step(message, &format!("Add `restart {server}` before this line."), server))
+        Err(self.impossible_step(
+            message,
+            &format!("Add `restart {server}` before this line."),
+            server,
+        ))
     }
 
     /// Creates the failure for an impossible step.
-    pub(super) fn impossible_step(&self, message: String, advice: &str, server: Server) -> Expectation {
+    pub(super) fn impossible_step(
+        &self,
+        message: String,
+        advice: &str,
+        server: Server,
+    ) -> Expectation {
         unmet(self.source, message, advice, self.witness(server, "its last event"))
     }
 }
 
 fn describe_voters(members: &Membership) -> String {
-    let format_names = |servers: &BTreeSet<Server>| list(&servers.iter().copied().collect::<Vec<_>>());
+    let format_names =
+        |servers: &BTreeSet<Server>| list(&servers.iter().copied().collect::<Vec<_>>());
     if members.is_joint() {
         return format!(
             "{} and, until the change is complete, {}",

@@ -1,5 +1,5 @@
-//! Describes how a server differs from a script's expectation, and what should have happened. Students see this when a
-//! script line gives no reason of its own.
+//! Describes how a server differs from a script's expectation, and what should have happened.
+//! Students see this when a script line gives no reason of its own.
 
 use super::real::RealServer;
 use super::step::Expected;
@@ -69,30 +69,37 @@ fn state_mismatch(
         };
         let expected = match (expected, state.voted_for) {
             (Some(to), None) => format!(
-                "{server} voted for {to} and should remember that vote, because otherwise it could vote a second \
-                 time (Figure 2, votedFor)."
+                "{server} voted for {to} and should remember that vote, because otherwise it could \
+                 vote a second time (Figure 2, votedFor)."
             ),
             (Some(to), Some(_)) => {
                 format!("{server} should keep its vote for {to} for the whole term (§5.2).")
             }
             (None, _) => format!(
-                "{server} has granted no vote in term {term}, so it should have no vote recorded (Figure 2, \
-                 votedFor)."
+                "{server} has granted no vote in term {term}, so it should have no vote recorded \
+                 (Figure 2, votedFor)."
             ),
         };
         return mismatch(message, expected);
     }
     let expected_leader = expected.leader.filter(|leader| *leader != state.leader_id)?;
     let expected = match expected_leader {
-        Some(leader) if leader == server => format!("{server} is the leader and should record that (§5.2)."),
+        Some(leader) if leader == server => {
+            format!("{server} is the leader and should record that (§5.2).")
+        }
         Some(leader) if last_leader != Some((leader, term)) => {
-            format!("{leader} should have sent {server} a heartbeat as soon as it was elected (§5.2).")
+            format!(
+                "{leader} should have sent {server} a heartbeat as soon as it was elected (§5.2)."
+            )
         }
         Some(leader) => {
             format!("{server} has heard from {leader}, and should follow it as the leader (§5.2).")
         }
         None => {
-            format!("{server} is not hearing from a leader, so it should have no leader recorded (§5.2).")
+            format!(
+                "{server} is not hearing from a leader, so it should have no leader recorded \
+                 (§5.2)."
+            )
         }
     };
     let message = match (state.leader_id, expected_leader) {
@@ -105,17 +112,27 @@ fn state_mismatch(
     mismatch(message, expected)
 }
 
-fn timer_mismatch(server: Server, real: &RealServer, state: &State, expected: &Expected) -> Option<Mismatch> {
+fn timer_mismatch(
+    server: Server,
+    real: &RealServer,
+    state: &State,
+    expected: &Expected,
+) -> Option<Mismatch> {
     if let Some(timer) = expected.timer.filter(|timer| !real.timers.contains(timer)) {
         let expected = match timer {
             Timer::Election => {
                 "should keep it running, because otherwise no election would ever start (§5.2)"
             }
             Timer::Heartbeat => {
-                "should reset it after each heartbeat, because otherwise no further heartbeats would be sent (§5.2)"
+                "should reset it after each heartbeat, because otherwise no further heartbeats \
+                 would be sent (§5.2)"
             }
-            Timer::Quorum => "should regularly check that it receives replies from a quorum (thesis §6.2)",
-            Timer::CatchUp => "should regularly check whether new servers are catching up (thesis §4.2.1)",
+            Timer::Quorum => {
+                "should regularly check that it receives replies from a quorum (thesis §6.2)"
+            }
+            Timer::CatchUp => {
+                "should regularly check whether new servers are catching up (thesis §4.2.1)"
+            }
             Timer::Transfer => "should give its successor one election timeout (thesis §3.10)",
         };
         let role = role_name(state.role);
@@ -139,7 +156,10 @@ fn describe_entries(terms: &[Term]) -> String {
         [] => "no entries".to_owned(),
         [term] => format!("one entry of term {term}"),
         terms => {
-            format!("entries with terms {}", terms.iter().map(Term::to_string).collect::<Vec<_>>().join(", "))
+            format!(
+                "entries with terms {}",
+                terms.iter().map(Term::to_string).collect::<Vec<_>>().join(", ")
+            )
         }
     }
 }
@@ -164,10 +184,12 @@ fn log_mismatch(
         });
         let expected = match no_op {
             Some(State { term, .. }) => format!(
-                "{server} is the leader of term {term}, and should have started the term with a no-op entry (thesis \
-                 §6.4)."
+                "{server} is the leader of term {term}, and should have started the term with a \
+                 no-op entry (thesis §6.4)."
             ),
-            None => format!("{server} should have {} by now (§5.3).", describe_entries(expected_terms)),
+            None => {
+                format!("{server} should have {} by now (§5.3).", describe_entries(expected_terms))
+            }
         };
         let from = if base == 0 { String::new() } else { format!(", from index {} on,", base + 1) };
         let message = format!(
@@ -183,16 +205,17 @@ fn log_mismatch(
         let expected = match state.role {
             Role::Leader => {
                 format!(
-                    "{server} should commit exactly the entries that are replicated on a majority, up to \
-                     {expected_commit} \
-                     (§5.3)."
+                    "{server} should commit exactly the entries that are replicated on a majority, \
+                     up to {expected_commit} (§5.3)."
                 )
             }
             _ => format!(
-                "{server} should have learned that exactly the entries up to {expected_commit} are committed (§5.3)."
+                "{server} should have learned that exactly the entries up to {expected_commit} are \
+                 committed (§5.3)."
             ),
         };
-        let message = format!("{server}'s commit index is {}, not {expected_commit}.", state.commit_index);
+        let message =
+            format!("{server}'s commit index is {}, not {expected_commit}.", state.commit_index);
         return Some(Mismatch {
             actual: message,
             expected,
@@ -201,18 +224,26 @@ fn log_mismatch(
     }
     let expected = expected.snapshot.filter(|index| *index != base)?;
     Some(Mismatch {
-        actual: format!("{server}'s snapshot covers the entries up to {base}, not up to {expected}."),
+        actual: format!(
+            "{server}'s snapshot covers the entries up to {base}, not up to {expected}."
+        ),
         expected: format!("{server} should have the snapshot up to {expected} by now (§7)."),
         claims_too_much: base > expected,
     })
 }
 
 fn answer_mismatch(server: Server, real: &RealServer, expected: &Expected) -> Option<Mismatch> {
-    let expected =
-        expected.answered.as_ref().filter(|expected| real.proposal_answer.as_ref() != Some(expected))?;
-    let actual = real.proposal_answer.as_ref().map_or_else(|| "nothing".to_owned(), describe_answer);
+    let expected = expected
+        .answered
+        .as_ref()
+        .filter(|expected| real.proposal_answer.as_ref() != Some(expected))?;
+    let actual =
+        real.proposal_answer.as_ref().map_or_else(|| "nothing".to_owned(), describe_answer);
     mismatch(
-        format!("{server} answered the last proposal with {actual}, not with {}.", describe_answer(expected)),
+        format!(
+            "{server} answered the last proposal with {actual}, not with {}.",
+            describe_answer(expected)
+        ),
         format!("{server} should answer with {} (§5.3).", describe_answer(expected)),
     )
 }
@@ -220,7 +251,9 @@ fn answer_mismatch(server: Server, real: &RealServer, expected: &Expected) -> Op
 fn describe_answer(answer: &Result<(Index, Term), NotLeader>) -> String {
     match answer {
         Ok((index, term)) => format!("entry {index} of term {term}"),
-        Err(NotLeader { leader: Some(leader) }) => format!("an error that names {leader} as the leader"),
+        Err(NotLeader { leader: Some(leader) }) => {
+            format!("an error that names {leader} as the leader")
+        }
         Err(NotLeader { leader: None }) => "an error that names no leader".to_owned(),
     }
 }

@@ -1,10 +1,12 @@
 //! Scripts: test cases that specify each message, as text.
 //!
-//! A script drives each core step by step. Nothing happens unless a line says so: there is no clock, no randomness and
-//! no network. Its `expect` lines and the judge's rules decide whether a student's code passes.
+//! A script drives each core step by step. Nothing happens unless a line says so: there is no
+//! clock, no randomness and no network. Its `expect` lines and the judge's rules decide whether a
+//! student's code passes.
 //!
-//! Decision: these test cases are plain text, so they can be reviewed like a transcript. Inputs and effects are
-//! serialized, just as they are for a core in another process. Rejected: test cases in Rust.
+//! Decision: these test cases are plain text, so they can be reviewed like a transcript. Inputs and
+//! effects are serialized, just as they are for a core in another process. Rejected: test cases in
+//! Rust.
 //!
 //! ```text
 //! servers s1 s2 s3                        all servers; the first line
@@ -90,7 +92,8 @@ pub(crate) use world::{play, run};
 
 use raft_explore::language::{message, step, words};
 
-/// Defines a scenario that plays a script, given its part, name, file, points, source, rules and description.
+/// Defines a scenario that plays a script, given its part, name, file, points, source, rules and
+/// description.
 macro_rules! script {
     ($part:literal, $name:literal, $file:literal, $points:literal, $source:literal, $rules:expr, $sentence:literal) => {
         scenario::Scenario {

@@ -21,7 +21,8 @@ pub(super) struct Moment {
     t_ns: u64,
     servers: Vec<ServerMoment>,
     messages: Vec<MessageMoment>,
-    /// Calls that can no longer receive a reply, even though their senders are still waiting for one.
+    /// Calls that can no longer receive a reply, even though their senders are still waiting for
+    /// one.
     unanswered: Vec<CallMoment>,
     /// The disconnected links, in script notation.
     cuts: Vec<String>,
@@ -95,7 +96,8 @@ struct MessageMoment {
 }
 
 impl Moment {
-    /// Captures the current state. `printed` contains the servers' output since the previous moment.
+    /// Captures the current state. `printed` contains the servers' output since the previous
+    /// moment.
     pub(super) fn capture(world: &World, printed: &[(Server, String)]) -> Moment {
         let server = |server: &Server| ServerMoment {
             name: server.to_string(),
@@ -249,7 +251,10 @@ fn describe_request(req: &Req) -> (&'static str, MessageFields) {
                 ("term", args.term.to_string()),
                 ("leader", args.leader.to_string()),
                 ("previous entry", describe_position(args.prev_index, args.prev_term)),
-                ("entries", if entries.is_empty() { "none".to_owned() } else { entries.join(", ") }),
+                (
+                    "entries",
+                    if entries.is_empty() { "none".to_owned() } else { entries.join(", ") },
+                ),
                 ("commit index", args.commit.to_string()),
             ];
             (if args.entries.is_empty() { "Heartbeat" } else { "AppendEntries" }, fields)
@@ -264,9 +269,10 @@ fn describe_request(req: &Req) -> (&'static str, MessageFields) {
             ];
             ("InstallSnapshot", fields)
         }
-        Req::TimeoutNow(args) => {
-            ("TimeoutNow", vec![("term", args.term.to_string()), ("leader", args.leader.to_string())])
-        }
+        Req::TimeoutNow(args) => (
+            "TimeoutNow",
+            vec![("term", args.term.to_string()), ("leader", args.leader.to_string())],
+        ),
     }
 }
 
@@ -281,11 +287,15 @@ fn describe_reply(req: &Req, rep: &Rep) -> (&'static str, MessageFields) {
             fields.push(("accepted", yes_or_no(reply.success)));
             match (&reply.conflict, req) {
                 (Some(Conflict { term, index }), _) => {
-                    let term = term.map_or(String::new(), |term| format!(", its first entry of term {term}"));
+                    let term = term
+                        .map_or(String::new(), |term| format!(", its first entry of term {term}"));
                     fields.push(("continue at", format!("{index}{term}")));
                 }
                 (None, Req::Append(args)) if reply.success => {
-                    fields.push(("matches up to", (args.prev_index + args.entries.len() as u64).to_string()));
+                    fields.push((
+                        "matches up to",
+                        (args.prev_index + args.entries.len() as u64).to_string(),
+                    ));
                 }
                 _ => {}
             }

@@ -1,7 +1,7 @@
 //! Network faults in scripts: disconnected links and calls that time out.
 //!
-//! While a leader is waiting for the reply to a replication message, it sends little else. If that reply can no longer
-//! arrive, only a timeout unblocks the leader: `timeout s1->s2`.
+//! While a leader is waiting for the reply to a replication message, it sends little else. If that
+//! reply can no longer arrive, only a timeout unblocks the leader: `timeout s1->s2`.
 
 use super::message::Topic;
 use super::step::{LinkSet, Selector};
@@ -20,7 +20,8 @@ pub(super) struct OpenCall {
 
 impl OpenCall {
     fn matches(&self, link: &Selector) -> bool {
-        self.to == link.to && link.topic.is_none_or(|topic| topic.includes(Topic::from_request(&self.req)))
+        self.to == link.to
+            && link.topic.is_none_or(|topic| topic.includes(Topic::from_request(&self.req)))
     }
 
     /// Returns the call's name in scripts, which depends on the sender's other pending calls.
@@ -30,22 +31,25 @@ impl OpenCall {
             |other: &&OpenCall| other.to == self.to && Topic::from_request(&other.req) == topic;
         let earlier_count =
             calls.iter().take_while(|other| other.stamp != self.stamp).filter(is_same_kind).count();
-        let ordinal = if earlier_count == 0 { String::new() } else { format!(" {}", earlier_count + 1) };
+        let ordinal =
+            if earlier_count == 0 { String::new() } else { format!(" {}", earlier_count + 1) };
         format!("{from}->{} {}{ordinal}", self.to, topic.word())
     }
 }
 
 impl World {
-    /// Times out the oldest matching call, so that its sender considers the message lost. If a reply still arrives, it
-    /// is late.
+    /// Times out the oldest matching call, so that its sender considers the message lost. If a
+    /// reply still arrives, it is late.
     pub(super) fn time_out(&mut self, link: &Selector) -> ScenarioResult {
         self.require_running(link.from)?;
-        let awaited = &mut self.real.get_mut(&link.from).expect("the server is running").awaited_calls;
+        let awaited =
+            &mut self.real.get_mut(&link.from).expect("the server is running").awaited_calls;
         let mut matching = awaited.iter().enumerate().filter(|(_, call)| call.matches(link));
         let Some((position, _)) = matching.nth(link.position) else {
-            let message = format!("{} is not waiting for such a reply from {}.", link.from, link.to);
-            let advice = "Only a leader waits for replies, after it has sent entries, a commit index or a \
-                snapshot.";
+            let message =
+                format!("{} is not waiting for such a reply from {}.", link.from, link.to);
+            let advice = "Only a leader waits for replies, after it has sent entries, a commit \
+                          index or a snapshot.";
             return Err(self.impossible_step(message, advice, link.from));
         };
         let OpenCall { stamp, to, req } = awaited.remove(position);
@@ -59,8 +63,8 @@ impl World {
         Ok(())
     }
 
-    /// Returns whether a reply can still arrive: the message or the reply is in flight, or the other server has not
-    /// replied yet.
+    /// Returns whether a reply can still arrive: the message or the reply is in flight, or the
+    /// other server has not replied yet.
     pub(super) fn can_be_answered(&self, call: &OpenCall) -> bool {
         self.packets.iter().any(|packet| packet.call == call.stamp)
             || self.real.get(&call.to).is_some_and(|callee| callee.owes_reply(call.stamp))

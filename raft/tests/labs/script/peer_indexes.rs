@@ -1,8 +1,9 @@
 //! Extracts nextIndex and matchIndex from a leader's fields.
 //!
-//! Decision: the values are read from the core's `Debug` output, so this works for any design. Rejected: a method on
-//! the core, which every student would have to implement just for the `cargo labs step` page; values derived from
-//! messages, which would hide the bug that the student is looking for.
+//! Decision: the values are read from the core's `Debug` output, so this works for any design.
+//! Rejected: a method on the core, which every student would have to implement just for the
+//! `cargo labs step` page; values derived from messages, which would hide the bug that the student
+//! is looking for.
 
 use raft::core::{Index, Server};
 use std::collections::BTreeMap;
@@ -11,8 +12,8 @@ use std::fmt::Debug;
 /// Each server's nextIndex and matchIndex, keyed by the variable's name in Figure 2.
 pub(crate) type PeerIndexes = BTreeMap<&'static str, BTreeMap<String, Index>>;
 
-/// Finds these indexes in a core. It looks for a field named `next…` or `match…` that contains, or is contained in, a
-/// map keyed by server name.
+/// Finds these indexes in a core. It looks for a field named `next…` or `match…` that contains, or
+/// is contained in, a map keyed by server name.
 pub(crate) fn find_peer_indexes(core: &dyn Debug) -> PeerIndexes {
     let mut indexes = PeerIndexes::new();
     for_each_number(&format!("{core:?}"), |names, number| {
@@ -33,7 +34,8 @@ fn figure_2_name(name: &str) -> Option<&'static str> {
     }
 }
 
-/// Calls `visit` for each number in a value's `Debug` output, passing the names of all enclosing fields and keys.
+/// Calls `visit` for each number in a value's `Debug` output, passing the names of all enclosing
+/// fields and keys.
 fn for_each_number(text: &str, mut visit: impl FnMut(&[&str], u64)) {
     let mut names = vec![""];
     let mut start = 0;

@@ -7,8 +7,8 @@ use labrpc::schema::Stamp;
 use labrpc::{Host, decode, encode};
 use labrpc_sim::Sim;
 use raft::core::{
-    Call, ChangeError, Config, Durability, Durable, Effect, Index, Input, Membership, NotLeader, Req, Saved,
-    Server, Term, Timer, Write,
+    Call, ChangeError, Config, Durability, Durable, Effect, Index, Input, Membership, NotLeader,
+    Req, Saved, Server, Term, Timer, Write,
 };
 use raft::isolated_core::{AnyCore, start_in_process, start_isolated};
 use raft::observe::{Observer, Step, sent, synced};
@@ -27,12 +27,13 @@ pub(super) struct RealServer {
     observer: Observer,
     release: Release,
     storage: Storage,
-    /// Writes that no `sync` line has covered: their numbers, and the durable state that results from them.
+    /// Writes that no `sync` line has covered: their numbers, and the durable state that results
+    /// from them.
     unsynced: VecDeque<(u64, Durable, Write)>,
     /// The state that is guaranteed to survive a crash.
     pub(super) disk: Saved,
-    /// The number of writes covered by a `sync` line with `writes=`. It is tracked here because the simulated disk can
-    /// only sync all writes at once.
+    /// The number of writes covered by a `sync` line with `writes=`. It is tracked here because the
+    /// simulated disk can only sync all writes at once.
     partially_synced: usize,
     pub(super) timers: BTreeSet<Timer>,
     /// The timers that the last step set.
@@ -60,8 +61,8 @@ struct PendingRequest {
 }
 
 impl RealServer {
-    /// Starts a server with `saved` on its disk, or with the disk's existing contents. Its messages are added to
-    /// `packets`.
+    /// Starts a server with `saved` on its disk, or with the disk's existing contents. Its messages
+    /// are added to `packets`.
     pub(super) async fn start(
         sim: &Sim,
         me: Server,
@@ -70,7 +71,8 @@ impl RealServer {
         packets: &mut Vec<Packet>,
     ) -> RealServer {
         let host = sim.start(me.into());
-        let mut storage = Storage::open(host.disk()).expect("the disk contains what the server wrote");
+        let mut storage =
+            Storage::open(host.disk()).expect("the disk contains what the server wrote");
         if let Some(saved) = saved {
             storage.fill(saved);
             if config.durability == Durability::Real {
@@ -82,7 +84,8 @@ impl RealServer {
             Some(core) => start_isolated(me, &config, &disk, true, core),
             None => start_in_process(me, config.clone(), disk.clone()),
         });
-        let observer = Observer::new(me).with_members(&Membership::of(config.voters.iter().copied()));
+        let observer =
+            Observer::new(me).with_members(&Membership::of(config.voters.iter().copied()));
         observer.started(core.state(), &disk, &effects, host.recorder());
         let (release, unsynced, timers, armed, calls, awaited_calls) = Default::default();
         let sim = sim.clone();
@@ -148,7 +151,8 @@ impl RealServer {
         self.awaited_calls.retain(|open| open.stamp != call);
     }
 
-    /// Passes an input to the core. Inputs and effects are serialized, as for a core in another process.
+    /// Passes an input to the core. Inputs and effects are serialized, as for a core in another
+    /// process.
     pub(super) fn step(&mut self, input: Input, cause: Option<Stamp>, packets: &mut Vec<Packet>) {
         let input: Input = decode(&encode(&input)).expect("inputs can be serialized");
         self.armed.clear();
@@ -160,7 +164,8 @@ impl RealServer {
         let effects: Vec<Effect> = decode(&encode(&effects)).expect("effects can be serialized");
         let request_of = |call: Call| self.calls.get(&call).map(|pending| &pending.req);
         peers.extend(self.core.membership().others(self.me));
-        if let Err(problem) = sanity::check(self.me, &effects, |to| peers.contains(&to), request_of) {
+        if let Err(problem) = sanity::check(self.me, &effects, |to| peers.contains(&to), request_of)
+        {
             panic!("the core of {} returned invalid output: {problem}", self.me);
         }
         let after = self.core.state();
@@ -201,7 +206,8 @@ impl RealServer {
             Effect::Reply { call, .. } => self.calls.remove(call),
             _ => None,
         };
-        let event = sent(self.me, &effect, call.as_ref().map(|pending| (pending.from, &pending.req)));
+        let event =
+            sent(self.me, &effect, call.as_ref().map(|pending| (pending.from, &pending.req)));
         let stamp = event.map(|event| self.host.recorder().record(event, None, None));
         let from = self.me;
         match (effect, call) {
@@ -213,7 +219,14 @@ impl RealServer {
                 packets.push(Packet { from, to, stamp, call: stamp, message, late: false });
             }
             (Effect::Reply { rep, .. }, Some(PendingRequest { from: to, req, call, late })) => {
-                packets.push(Packet { from, to, stamp, call, message: Message::Reply(req, rep), late });
+                packets.push(Packet {
+                    from,
+                    to,
+                    stamp,
+                    call,
+                    message: Message::Reply(req, rep),
+                    late,
+                });
             }
             (Effect::Answer { result, .. }, _) => self.proposal_answer = Some(result),
             (Effect::Settled { result, .. }, _) => self.change_answer = Some(result),
@@ -226,7 +239,8 @@ impl RealServer {
         self.unsynced.iter().map(|(_, _, write)| write)
     }
 
-    /// Returns how many writes a sync must cover to make this state durable, and the total number of pending writes.
+    /// Returns how many writes a sync must cover to make this state durable, and the total number
+    /// of pending writes.
     pub(super) fn writes_until(&self, durable: &Durable) -> Option<(usize, usize)> {
         let index = self.unsynced.iter().rposition(|(_, reached, _)| reached == durable)?;
         Some((index + 1, self.unsynced.len()))
@@ -260,11 +274,14 @@ impl RealServer {
         }
     }
 
-    /// Crashes the server. The first `keep` unsynced writes survive, or a random number of them if `keep` is `None`.
+    /// Crashes the server. The first `keep` unsynced writes survive, or a random number of them if
+    /// `keep` is `None`.
     pub(super) fn crash(self, keep: Option<usize>) {
         match keep {
             None => self.sim.crash(self.me.into()),
-            Some(keep) => self.sim.crash_keeping(self.me.into(), (self.partially_synced + keep) as u64),
+            Some(keep) => {
+                self.sim.crash_keeping(self.me.into(), (self.partially_synced + keep) as u64)
+            }
         }
     }
 }

@@ -1,6 +1,6 @@
-//! Determines how many copies of each message must be in flight at each point of a recorded run, so that every arrival
-//! can be replayed. A message that the network duplicated, or that never arrived, is indistinguishable from any other
-//! with the same content.
+//! Determines how many copies of each message must be in flight at each point of a recorded run, so
+//! that every arrival can be replayed. A message that the network duplicated, or that never
+//! arrived, is indistinguishable from any other with the same content.
 
 use super::from_run::{MessageKey, arriving_message, key};
 use super::message::Message;
@@ -10,12 +10,15 @@ use raft::release::Release;
 use raft::storage;
 use std::collections::{BTreeMap, VecDeque};
 
-/// For each message, the positions in the run at which it is sent or arrives, and how many copies must be in flight
-/// just before each position.
+/// For each message, the positions in the run at which it is sent or arrives, and how many copies
+/// must be in flight just before each position.
 pub(super) struct RequiredCopies(BTreeMap<MessageKey, Vec<(usize, usize)>>);
 
 impl RequiredCopies {
-    pub(super) fn from_recording(recording: &[RecordedStep], durability: Durability) -> RequiredCopies {
+    pub(super) fn from_recording(
+        recording: &[RecordedStep],
+        durability: Durability,
+    ) -> RequiredCopies {
         let mut events: BTreeMap<MessageKey, Vec<(usize, bool)>> = BTreeMap::new();
         let mut senders: BTreeMap<Server, Sender> = BTreeMap::new();
         for (index, (input, effects)) in recording.iter().enumerate() {
@@ -39,7 +42,9 @@ impl RequiredCopies {
                 events.entry(key(me, to, &message)).or_default().push((index, false));
             }
         }
-        RequiredCopies(events.into_iter().map(|(key, events)| (key, count_copies(&events))).collect())
+        RequiredCopies(
+            events.into_iter().map(|(key, events)| (key, count_copies(&events))).collect(),
+        )
     }
 
     /// Returns how many copies of a message must be in flight after the event at this position.
@@ -52,7 +57,9 @@ impl RequiredCopies {
     /// Returns whether a message arrives again after this position.
     pub(super) fn arrives_after(&self, index: usize, key: &MessageKey) -> bool {
         // At least one copy is needed immediately before an arrival.
-        self.0.get(key).is_some_and(|moves| moves.iter().rev().any(|(at, needed)| *at > index && *needed > 0))
+        self.0
+            .get(key)
+            .is_some_and(|moves| moves.iter().rev().any(|(at, needed)| *at > index && *needed > 0))
     }
 }
 
@@ -68,8 +75,8 @@ fn count_copies(events: &[(usize, bool)]) -> Vec<(usize, usize)> {
     counts
 }
 
-/// Tracks which messages a server sends and when. Most are held until its writes are durable, and a crash discards
-/// those.
+/// Tracks which messages a server sends and when. Most are held until its writes are durable, and a
+/// crash discards those.
 #[derive(Default)]
 struct Sender {
     image: Saved,
@@ -81,9 +88,12 @@ struct Sender {
 impl Sender {
     fn handle_input(&mut self, input: &Input) {
         match input {
-            Input::Request { from, call, req } => drop(self.requests.insert(*call, (*from, req.clone()))),
+            Input::Request { from, call, req } => {
+                drop(self.requests.insert(*call, (*from, req.clone())))
+            }
             Input::Written(durable) => {
-                if let Some(last) = self.writes.iter().rposition(|(_, reached)| reached == durable) {
+                if let Some(last) = self.writes.iter().rposition(|(_, reached)| reached == durable)
+                {
                     self.release.synced(self.writes[last].0);
                     self.writes.drain(..=last);
                 }
@@ -92,7 +102,11 @@ impl Sender {
         }
     }
 
-    fn released_messages(&mut self, effects: &[Effect], durability: Durability) -> Vec<(Server, Message)> {
+    fn released_messages(
+        &mut self,
+        effects: &[Effect],
+        durability: Durability,
+    ) -> Vec<(Server, Message)> {
         let mut released = Vec::new();
         for effect in effects {
             if let Effect::Write(write) = effect {

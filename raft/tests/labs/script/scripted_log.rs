@@ -1,11 +1,11 @@
 //! The log of a scripted server.
 //!
-//! As a follower, it accepts entries from a leader and rejects those that do not match, with a hint. As a leader, it
-//! never contradicts itself about an entry.
+//! As a follower, it accepts entries from a leader and rejects those that do not match, with a
+//! hint. As a leader, it never contradicts itself about an entry.
 
 use raft::core::{
-    AppendArgs, AppendReply, Change, Conflict, Index, InstallArgs, InstallReply, Log, Req, Saved, Server,
-    Term, VoteArgs,
+    AppendArgs, AppendReply, Change, Conflict, Index, InstallArgs, InstallReply, Log, Req, Saved,
+    Server, Term, VoteArgs,
 };
 use std::collections::BTreeMap;
 
@@ -30,7 +30,8 @@ impl ScriptedLog {
 
     /// Handles AppendEntries (Figure 2), and returns the reply and the change to the log.
     pub(super) fn append(&mut self, args: &AppendArgs) -> (AppendReply, Option<Change>) {
-        let mut reply = AppendReply { term: self.term.max(args.term), success: false, conflict: None };
+        let mut reply =
+            AppendReply { term: self.term.max(args.term), success: false, conflict: None };
         if args.term < self.term {
             return (reply, None);
         }
@@ -48,8 +49,8 @@ impl ScriptedLog {
         (reply, self.merge_entries(args))
     }
 
-    /// Explains why no correct server would grant this vote or pre-vote, and what the candidate should have sent.
-    /// `reply_term` is the term of the reply to a pre-vote.
+    /// Explains why no correct server would grant this vote or pre-vote, and what the candidate
+    /// should have sent. `reply_term` is the term of the reply to a pre-vote.
     pub(super) fn vote_objection(
         &self,
         me: Server,
@@ -67,23 +68,24 @@ impl ScriptedLog {
             let vote = if pre_vote { "pre-vote" } else { "vote" };
             Some((
                 format!(
-                    "{candidate} asked {me} for its {vote} in term {term}, but {me} is in term {own_term}."
+                    "{candidate} asked {me} for its {vote} in term {term}, but {me} is in term \
+                     {own_term}."
                 ),
                 format!(
                     "{candidate} should request votes in the term after the latest one it has seen \
-                    (§5.2)."
+                     (§5.2)."
                 ),
             ))
         } else if (last_term, last_index) < (self.last().1, self.last().0) {
             let (index, term) = self.last();
             Some((
                 format!(
-                    "{candidate} told {me} that its log ends with entry {last_index} of term {last_term}, but \
-                     {me}'s log ends with entry {index} of term {term}."
+                    "{candidate} told {me} that its log ends with entry {last_index} of term \
+                     {last_term}, but {me}'s log ends with entry {index} of term {term}."
                 ),
                 format!(
-                    "{candidate} should have sent the last entry of its own log, which is at least as up to \
-                     date (§5.4.1)."
+                    "{candidate} should have sent the last entry of its own log, which is at least \
+                     as up to date (§5.4.1)."
                 ),
             ))
         } else {
@@ -94,10 +96,13 @@ impl ScriptedLog {
     /// Appends missing entries and replaces conflicting ones.
     fn merge_entries(&mut self, args: &AppendArgs) -> Option<Change> {
         let new_entries = args.entries.iter().zip(args.prev_index + 1..);
-        let (_, from) =
-            new_entries.clone().find(|(entry, index)| self.entries.term_at(*index) != Some(entry.term))?;
-        let entries =
-            new_entries.filter(|(_, index)| *index >= from).map(|(entry, _)| entry.clone()).collect();
+        let (_, from) = new_entries
+            .clone()
+            .find(|(entry, index)| self.entries.term_at(*index) != Some(entry.term))?;
+        let entries = new_entries
+            .filter(|(_, index)| *index >= from)
+            .map(|(entry, _)| entry.clone())
+            .collect();
         let change = Change { from, entries };
         self.entries.rewrite(&change);
         Some(change)
@@ -113,11 +118,12 @@ impl ScriptedLog {
         InstallReply { term: self.term, received: args.offset + args.data.len() as u64, installed }
     }
 
-    /// Adds the entries from a message that the server sends as the leader of its term. Returns the new ones.
+    /// Adds the entries from a message that the server sends as the leader of its term. Returns the
+    /// new ones.
     ///
     /// # Panics
-    /// Panics if the server has already sent different entries in the same term. No real leader does that, and a
-    /// correct server is entitled to rely on it never happening.
+    /// Panics if the server has already sent different entries in the same term. No real leader
+    /// does that, and a correct server is entitled to rely on it never happening.
     pub(super) fn announce(&mut self, me: Server, args: &AppendArgs) -> Option<Change> {
         self.term = self.term.max(args.term);
         if self.announced.0 != args.term {
@@ -128,8 +134,8 @@ impl ScriptedLog {
             let before = *self.announced.1.entry(index).or_insert(term);
             assert!(
                 before == term,
-                "in the script, {me}, the leader of term {}, sends entry {index} with term {term}, but previously \
-                 sent it with term {before}",
+                "in the script, {me}, the leader of term {}, sends entry {index} with term {term}, \
+                 but previously sent it with term {before}",
                 args.term
             );
         }

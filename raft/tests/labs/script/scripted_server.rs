@@ -1,8 +1,8 @@
 //! Scripted servers: their requests, their replies and their trace records.
 //!
-//! They react to every message the way real servers do: each has a log and replies to AppendEntries accordingly.
-//! Correct leaders are therefore free to send different numbers of messages. The script dictates only how a scripted
-//! server votes.
+//! They react to every message the way real servers do: each has a log and replies to AppendEntries
+//! accordingly. Correct leaders are therefore free to send different numbers of messages. The
+//! script dictates only how a scripted server votes.
 
 use super::message::{Message, Topic};
 use super::scripted_log::ScriptedLog;
@@ -12,8 +12,8 @@ use super::world::{Packet, World};
 use labrpc::Host;
 use labrpc::schema::{EntryId, Event, Kind, State};
 use raft::core::{
-    AppendArgs, Effect, Entry, Index, InstallArgs, Rep, Req, Role, Saved, Server, Term, TimeoutArgs,
-    TimeoutReply, VoteArgs, VoteReply,
+    AppendArgs, Effect, Entry, Index, InstallArgs, Rep, Req, Role, Saved, Server, Term,
+    TimeoutArgs, TimeoutReply, VoteArgs, VoteReply,
 };
 use raft::observe::{operation, request_details, sent};
 use scenario::ScenarioResult;
@@ -56,7 +56,14 @@ impl World {
             says: request_details(&req),
         };
         let stamp = Some(recorder.record(event, None, None));
-        self.deliver(Packet { from, to, stamp, call: stamp, message: Message::Request(req), late: false });
+        self.deliver(Packet {
+            from,
+            to,
+            stamp,
+            call: stamp,
+            message: Message::Request(req),
+            late: false,
+        });
     }
 
     /// Makes a scripted server reply to the oldest matching request.
@@ -69,8 +76,9 @@ impl World {
     ) -> ScenarioResult {
         let (me, candidate) = (link.from, link.to);
         let request_link = Selector { from: candidate, to: me, topic: link.topic, position: 0 };
-        let is_request =
-            |packet: &Packet| packet.matches(&request_link) && matches!(packet.message, Message::Request(_));
+        let is_request = |packet: &Packet| {
+            packet.matches(&request_link) && matches!(packet.message, Message::Request(_))
+        };
         let Some(position) = self.packets.iter().position(is_request) else {
             return Err(self.no_such_message(text, candidate, me));
         };
@@ -98,22 +106,30 @@ impl ScriptedServer {
             let term = saved.hard.term;
             let voted_for = saved.hard.vote;
             let entries = ids(saved.log.entries(), 1);
-            let restored = Event::Restored { term, voted_for, snap_index: 0, snap_term: 0, entries };
+            let restored =
+                Event::Restored { term, voted_for, snap_index: 0, snap_term: 0, entries };
             host.recorder().record(restored, state, None);
         }
         ScriptedServer { me, host, log, commit: 0 }
     }
 
-    /// Replies to a request. `granted` is the reply to a vote request. `term` sets the term of the reply, which
-    /// defaults to the request's term or a later one that the server has seen.
-    pub(super) fn answer(&mut self, packet: &Packet, granted: bool, term: Option<Term>) -> Option<Packet> {
+    /// Replies to a request. `granted` is the reply to a vote request. `term` sets the term of the
+    /// reply, which defaults to the request's term or a later one that the server has seen.
+    pub(super) fn answer(
+        &mut self,
+        packet: &Packet,
+        granted: bool,
+        term: Option<Term>,
+    ) -> Option<Packet> {
         let me = self.me;
         let from = packet.from;
         let Message::Request(req) = packet.message.clone() else { return None };
         let recorder = self.host.recorder().clone();
         let mut changed = None;
         let rep = match &req {
-            Req::PreVote(args) => Rep::PreVote(VoteReply { term: term.unwrap_or(args.term), granted }),
+            Req::PreVote(args) => {
+                Rep::PreVote(VoteReply { term: term.unwrap_or(args.term), granted })
+            }
             Req::Vote(args) | Req::VoteNow(args) => {
                 let term = term.unwrap_or(args.term);
                 self.log.term = self.log.term.max(if granted { args.term } else { term });
@@ -129,7 +145,9 @@ impl ScriptedServer {
                 self.log.term = self.log.term.max(term.unwrap_or(0));
                 Rep::Install(self.log.install(args))
             }
-            Req::TimeoutNow(args) => Rep::TimeoutNow(TimeoutReply { term: term.unwrap_or(args.term) }),
+            Req::TimeoutNow(args) => {
+                Rep::TimeoutNow(TimeoutReply { term: term.unwrap_or(args.term) })
+            }
         };
         let state = Some(claimed_state(Role::Follower, rep.term(), self.log.last()));
         let kind = req.kind();
@@ -137,12 +155,14 @@ impl ScriptedServer {
         let received = Event::Recv { kind, from, term: req.term(), armed: vec![], says: details };
         recorder.record(received, state, packet.stamp);
         if granted && rep.kind() == Kind::VoteReply {
-            let event = Event::VoteConfirm { server_id: me, candidate_server_id: from, term: req.term() };
+            let event =
+                Event::VoteConfirm { server_id: me, candidate_server_id: from, term: req.term() };
             recorder.record(event, state, None);
         }
         if let Some(change) = changed {
             let entries = ids(&change.entries, change.from);
-            let event = Event::LogWrite { term: rep.term(), voted_for: None, from: change.from, entries };
+            let event =
+                Event::LogWrite { term: rep.term(), voted_for: None, from: change.from, entries };
             recorder.record(event, state, None);
         }
         if let (Req::Append(args), Rep::Append(answer)) = (&req, &rep) {
@@ -162,8 +182,8 @@ impl ScriptedServer {
         Some(Packet { from: me, to: from, stamp, call, message, late: false })
     }
 
-    /// Records the events that a real leader would have recorded before sending this message: writing the entries,
-    /// committing them, and AppendEntry.
+    /// Records the events that a real leader would have recorded before sending this message:
+    /// writing the entries, committing them, and AppendEntry.
     fn record_leader_events(&mut self, to: Server, args: &AppendArgs) {
         let recorder = self.host.recorder();
         let term = args.term;
@@ -173,15 +193,21 @@ impl ScriptedServer {
             let event = Event::LogWrite { term, voted_for: None, from: change.from, entries };
             recorder.record(event, state, None);
         }
-        let state =
-            Some(State { commit_index: args.commit, ..claimed_state(Role::Leader, term, self.log.last()) });
+        let state = Some(State {
+            commit_index: args.commit,
+            ..claimed_state(Role::Leader, term, self.log.last())
+        });
         while self.commit < args.commit.min(self.log.last().0) {
             self.commit += 1;
             let index = self.commit;
             if let Some(entry) = self.log.entries.entry(index) {
                 let entry_term = entry.term;
                 let operation = operation(entry);
-                recorder.record(Event::CoordCommit { term, index, entry_term, operation }, state, None);
+                recorder.record(
+                    Event::CoordCommit { term, index, entry_term, operation },
+                    state,
+                    None,
+                );
             }
         }
         let event = Event::AppendEntry {
@@ -209,7 +235,8 @@ fn claimed_state(role: Role, term: Term, (last_index, last_term): (Index, Term))
 fn request(request: &ScriptedRequest) -> Req {
     let from = request.link.from;
     let term = request.term;
-    let vote = VoteArgs { term, candidate: from, last_index: request.last.0, last_term: request.last.1 };
+    let vote =
+        VoteArgs { term, candidate: from, last_index: request.last.0, last_term: request.last.1 };
     match request.link.topic {
         Some(Topic::PreVote) => Req::PreVote(vote),
         Some(Topic::Vote) | None => Req::Vote(vote),

@@ -21,7 +21,12 @@ use tracecheck::Witness;
 ///
 /// # Panics
 /// Panics if the script is invalid.
-pub(crate) fn play(name: &'static str, source: &'static str, file: Option<&'static str>, text: &str) -> Run {
+pub(crate) fn play(
+    name: &'static str,
+    source: &'static str,
+    file: Option<&'static str>,
+    text: &str,
+) -> Run {
     run(
         name,
         source,
@@ -37,7 +42,8 @@ pub(crate) fn run(
     file: Option<&'static str>,
     script: Script,
 ) -> Run {
-    let scripted = script.servers.iter().copied().filter(|server| !script.real.contains(server)).collect();
+    let scripted =
+        script.servers.iter().copied().filter(|server| !script.real.contains(server)).collect();
     let setup = Setup {
         scripted,
         options: Options { clocks: true, ..Options::default() },
@@ -65,7 +71,10 @@ pub(crate) fn run(
             let result = if script.skip_impossible { Ok(()) } else { result };
             result.and_then(|()| world.check_properties()).map_err(|unmet| {
                 let at = file.map_or_else(|| "line ".to_owned(), |file| format!("{file}:"));
-                Expectation { line: Some(format!("{at}{}: {}", line.number, line.text).into()), ..unmet }
+                Expectation {
+                    line: Some(format!("{at}{}: {}", line.number, line.text).into()),
+                    ..unmet
+                }
             })?;
         }
         Ok(())
@@ -118,12 +127,17 @@ impl Packet {
 }
 
 impl World {
-    pub(super) async fn new(sim: Sim, script: &Script, config: Config, source: &'static str) -> World {
+    pub(super) async fn new(
+        sim: Sim,
+        script: &Script,
+        config: Config,
+        source: &'static str,
+    ) -> World {
         let (real, scripted, packets, cuts, disks) = Default::default();
         let servers = script.servers.clone();
-        let monitor = script
-            .invariants
-            .then(|| PropertyMonitor::new(&script.disks, script.committed, script.voters.is_some()));
+        let monitor = script.invariants.then(|| {
+            PropertyMonitor::new(&script.disks, script.committed, script.voters.is_some())
+        });
         let mode = script.mode;
         let mut world = World {
             sim,
@@ -153,7 +167,9 @@ impl World {
 
     /// Starts a real server with `saved` on its disk, or with the disk's existing contents.
     async fn start(&mut self, server: Server, saved: Option<Saved>) {
-        let real = RealServer::start(&self.sim, server, self.config.clone(), saved, &mut self.packets).await;
+        let real =
+            RealServer::start(&self.sim, server, self.config.clone(), saved, &mut self.packets)
+                .await;
         self.real.insert(server, real);
     }
 
@@ -188,7 +204,9 @@ impl World {
             Step::Transfer(leader, to) => {
                 self.send_admin_request(*leader, Input::Transfer { id: 0, to: Some(*to) })?
             }
-            Step::Exchange { between, until, reason } => self.exchange(*between, until.as_ref(), reason)?,
+            Step::Exchange { between, until, reason } => {
+                self.exchange(*between, until.as_ref(), reason)?
+            }
             Step::Propose(server, command) => {
                 self.require_running(*server)?;
                 let command = command.clone().into_bytes();
@@ -223,7 +241,9 @@ impl World {
             }
             Step::Restart(_) => {}
             Step::Given(server, input) => self.step(*server, (**input).clone(), None),
-            Step::Joined(notified, server) => self.step(*notified, Input::Joined { server: *server }, None),
+            Step::Joined(notified, server) => {
+                self.step(*notified, Input::Joined { server: *server }, None)
+            }
             Step::Ask(request) => self.send_scripted_request(request),
             Step::Answer { link, granted, term } => self.answer(text, link, *granted, *term)?,
             Step::ExpectServer { server, expected, reason } => {
@@ -232,7 +252,9 @@ impl World {
             Step::ExpectAnswer { link, granted, term, reason } => {
                 self.expect_answer(text, link, (*granted, *term), reason)?;
             }
-            Step::ExpectRequest { link, last, reason } => self.expect_request(text, link, *last, reason)?,
+            Step::ExpectRequest { link, last, reason } => {
+                self.expect_request(text, link, *last, reason)?
+            }
             Step::ExpectNothing { link, reason } => self.expect_nothing(link, reason)?,
         }
         self.drop_on_cut_links();
@@ -256,7 +278,8 @@ impl World {
         Err(unmet(
             self.source,
             format!(
-                "{server} is {} in term {}, but its {} timer is not running, so it would wait forever.",
+                "{server} is {} in term {}, but its {} timer is not running, so it would wait \
+                 forever.",
                 role_name(state.role),
                 state.term,
                 timer_word(timer)
@@ -266,15 +289,17 @@ impl World {
         ))
     }
 
-    /// Delivers a message. A scripted server replies to replication requests. Any other message to it is dropped,
-    /// because the script controls its behaviour in elections.
+    /// Delivers a message. A scripted server replies to replication requests. Any other message to
+    /// it is dropped, because the script controls its behaviour in elections.
     pub(super) fn deliver(&mut self, packet: Packet) {
         if self.cuts.contains(&(packet.from, packet.to)) {
             return;
         }
         let Some(real) = self.real.get_mut(&packet.to) else {
-            let scripted = self.scripted.get_mut(&packet.to).filter(|_| packet.message.is_replication());
-            self.packets.extend(scripted.and_then(|scripted| scripted.answer(&packet, false, None)));
+            let scripted =
+                self.scripted.get_mut(&packet.to).filter(|_| packet.message.is_replication());
+            self.packets
+                .extend(scripted.and_then(|scripted| scripted.answer(&packet, false, None)));
             return;
         };
         match packet.message.clone() {
@@ -285,7 +310,8 @@ impl World {
             }
             Message::Reply(req, rep) => {
                 real.finish_call(packet.call);
-                let reply = Input::Reply { from: packet.from, req, rep: Some(rep), late: packet.late };
+                let reply =
+                    Input::Reply { from: packet.from, req, rep: Some(rep), late: packet.late };
                 real.step(reply, packet.stamp, &mut self.packets);
             }
         }
@@ -312,7 +338,8 @@ impl World {
         let to_view = |(server, real): (&Server, &RealServer)| {
             (*server, View::from_core(&*real.core, &real.disk, &self.config))
         };
-        let Err((server, violation)) = monitor.update(self.real.iter().map(to_view).collect()) else {
+        let Err((server, violation)) = monitor.update(self.real.iter().map(to_view).collect())
+        else {
             return Ok(());
         };
         let message = format!("{}.", violation.description());
@@ -322,7 +349,8 @@ impl World {
 
     /// Returns the position of a message among those in flight.
     pub(super) fn find(&self, text: &str, link: &Selector) -> Result<usize, Expectation> {
-        let mut matching = self.packets.iter().enumerate().filter(|(_, packet)| packet.matches(link));
+        let mut matching =
+            self.packets.iter().enumerate().filter(|(_, packet)| packet.matches(link));
         let matching = matching.nth(link.position).map(|(number, _)| number);
         matching.ok_or_else(|| self.no_such_message(text, link.from, link.to))
     }
@@ -337,14 +365,17 @@ impl World {
             Some("install") => "InstallSnapshot message or reply",
             _ => "message",
         };
-        let is_leader = self.real.get(&from).is_some_and(|real| real.core.state().role == Role::Leader);
+        let is_leader =
+            self.real.get(&from).is_some_and(|real| real.core.state().role == Role::Leader);
         if is_leader && kind.starts_with(['A', 'h']) {
             return unmet(
                 "§5.2",
-                format!("{from} is the leader, but has no AppendEntries message to {to} in flight."),
                 format!(
-                    "{from} should send a heartbeat to all other servers as soon as it is elected, and new \
-                     entries immediately."
+                    "{from} is the leader, but has no AppendEntries message to {to} in flight."
+                ),
+                format!(
+                    "{from} should send a heartbeat to all other servers as soon as it is elected, \
+                     and new entries immediately."
                 ),
                 self.witness(from, "its last event"),
             );

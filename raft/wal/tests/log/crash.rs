@@ -1,5 +1,5 @@
-//! Injects a crash at every change to the disk. Synced data must survive, and no data may appear that was never
-//! written.
+//! Injects a crash at every change to the disk. Synced data must survive, and no data may appear
+//! that was never written.
 
 use super::disk::TestDisk;
 use super::server::TestServer;
@@ -51,7 +51,8 @@ fn run_with_crashes(seed: u64, fsync: bool) {
             Err(error) => assert!(disk.has_crashed(), "seed {seed}, run {incarnation}: {error}"),
         }
         if (seed + incarnation).is_multiple_of(4) {
-            // Only the process has crashed, so the page cache still returns data that is not on disk.
+            // Only the process has crashed, so the page cache still returns data that is not on
+            // disk.
             disk.state().crash_at = u64::MAX;
         } else {
             disk.restart();
@@ -69,7 +70,8 @@ fn without_syncs_a_crash_loses_only_the_latest_writes() {
     (0..300).for_each(|seed| run_with_crashes(seed, false));
 }
 
-/// The first crash can leave an incomplete temporary file behind, which the second attempt creates again.
+/// The first crash can leave an incomplete temporary file behind, which the second attempt creates
+/// again.
 #[test]
 fn two_crashes_while_opening_leave_a_directory_that_opens() {
     let used_disk = TestDisk::new(0);

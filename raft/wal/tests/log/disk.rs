@@ -1,8 +1,8 @@
 //! An in-memory disk that can crash before or after any change.
 //!
-//! Unsynced data is randomly lost, kept, or torn at sector boundaries. Unsynced file names may revert to their previous
-//! state. After a failed sync, the simulated operating system considers the data written although it is not on the
-//! disk.
+//! Unsynced data is randomly lost, kept, or torn at sector boundaries. Unsynced file names may
+//! revert to their previous state. After a failed sync, the simulated operating system considers
+//! the data written although it is not on the disk.
 
 use raft_wal::{Blob, FileId, Folder};
 use rand::{RngExt, SeedableRng};
@@ -156,7 +156,8 @@ impl NameChange {
             NameChange::Create(name, file) => {
                 names.insert(name, file);
             }
-            // A rename moves a file, not whatever has that name: if the file's creation was lost, so is the rename.
+            // A rename moves a file, not whatever has that name: if the file's creation was lost,
+            // so is the rename.
             NameChange::Rename { from, to, file } => {
                 if names.get(&from) == Some(&file) {
                     names.remove(&from);
@@ -180,8 +181,8 @@ impl State {
         self.capacity.saturating_sub(used as u64)
     }
 
-    /// Counts a change. Returns `false` for the change at which the power fails: it may still take effect, but the
-    /// caller receives an error.
+    /// Counts a change. Returns `false` for the change at which the power fails: it may still take
+    /// effect, but the caller receives an error.
     fn count_change(&mut self) -> io::Result<bool> {
         self.changes += 1;
         if self.changes > self.crash_at {
@@ -287,7 +288,8 @@ impl Blob for TestFile {
         let start = offset as usize;
         let end = offset as usize + bytes.len();
         if end.saturating_sub(file.cached.len()) as u64 > free {
-            let full = if state.quota { io::ErrorKind::QuotaExceeded } else { io::ErrorKind::StorageFull };
+            let full =
+                if state.quota { io::ErrorKind::QuotaExceeded } else { io::ErrorKind::StorageFull };
             return Err(full.into());
         }
         if file.cached.len() < end {

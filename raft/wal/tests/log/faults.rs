@@ -22,14 +22,19 @@ fn data_readable_after_a_failed_sync_is_rewritten_before_use() {
         disk.state().fail_sync = true;
         server.sync().expect_err("the disk fails");
         // Only the process crashes, so the page cache still returns data that is not on disk.
-        let restarted = TestServer::start_after(&disk, seed, Some(&server)).expect("the disk works again");
+        let restarted =
+            TestServer::start_after(&disk, seed, Some(&server)).expect("the disk works again");
         extra_survivors += u32::from(restarted.current.log != confirmed.log);
         // Now the power fails.
         disk.restart();
-        let last = TestServer::start_after(&disk, seed, Some(&restarted)).expect("the disk works again");
+        let last =
+            TestServer::start_after(&disk, seed, Some(&restarted)).expect("the disk works again");
         assert_eq!(last.current, restarted.current);
     }
-    assert!(extra_survivors > 100, "data was readable after a failed sync in only {extra_survivors} runs");
+    assert!(
+        extra_survivors > 100,
+        "data was readable after a failed sync in only {extra_survivors} runs"
+    );
 }
 
 #[test]
@@ -42,13 +47,19 @@ fn every_sync_fails_after_a_failed_one() {
     };
     let (disk, log) = open_failing_log();
     let results = log.sync_each_and_close(&[entry(1, 10), entry(2, 10), entry(3, 10)]);
-    let errors: Vec<_> =
-        results.into_iter().map(|result| result.expect_err("the disk failed").to_string()).collect();
+    let errors: Vec<_> = results
+        .into_iter()
+        .map(|result| result.expect_err("the disk failed").to_string())
+        .collect();
     assert_eq!(errors, ["input/output error"; 3]);
     let (before_failure, mut log) = open_failing_log();
     log.write(&entry(1, 10));
     log.sync().expect_err("the disk fails");
-    assert_eq!(disk.state().changes, before_failure.state().changes, "the log wrote after the failure");
+    assert_eq!(
+        disk.state().changes,
+        before_failure.state().changes,
+        "the log wrote after the failure"
+    );
 }
 
 #[test]
@@ -161,7 +172,8 @@ fn entry(index: u64, bytes: usize) -> Write {
     Write::Log(Change { from: index, entries })
 }
 
-/// Returns a disk with entries 1 to 90 and snapshots at indexes 30 and 60, and the snapshots' file names.
+/// Returns a disk with entries 1 to 90 and snapshots at indexes 30 and 60, and the snapshots' file
+/// names.
 fn two_snapshots() -> (TestDisk, Vec<String>) {
     let disk = TestDisk::new(1);
     let (mut wal, _) = open_log(&disk, &options()).expect("an empty disk opens");
@@ -222,7 +234,10 @@ fn a_nearly_full_disk_keeps_only_one_readable_snapshot() {
         assert_eq!(list_files(&disk).len() == before, damaged, "{:?}", list_files(&disk));
         drop(wal);
         let (_, saved) = open_log(&disk, &options()).expect("one snapshot is valid");
-        assert_eq!((saved.log.base().0, saved.log.last_index()), (if damaged { 30 } else { 60 }, 90));
+        assert_eq!(
+            (saved.log.base().0, saved.log.last_index()),
+            (if damaged { 30 } else { 60 }, 90)
+        );
     }
 }
 
@@ -249,9 +264,14 @@ fn an_interrupted_transfer_resumes() {
     for part in 1..=3 {
         // The connection breaks after every 100,000 bytes.
         let mut incoming_snapshot = receiver.snapshots.receive(&sent).expect("the disk works");
-        assert!(incoming_snapshot.offset() >= (part - 1) * 65_536, "{}", incoming_snapshot.offset());
+        assert!(
+            incoming_snapshot.offset() >= (part - 1) * 65_536,
+            "{}",
+            incoming_snapshot.offset()
+        );
         while incoming_snapshot.offset() < part * 100_000 {
-            let chunk = wal.snapshots.chunk(&sent, incoming_snapshot.offset(), 10_000).expect("it exists");
+            let chunk =
+                wal.snapshots.chunk(&sent, incoming_snapshot.offset(), 10_000).expect("it exists");
             incoming_snapshot.append(&chunk).expect("the disk works");
         }
         if part == 3 {
@@ -259,7 +279,13 @@ fn an_interrupted_transfer_resumes() {
         }
     }
     assert_eq!(receiver.snapshots.read(&sent).expect("it exists"), state);
-    assert!(other.names().expect("the file names can be read").iter().all(|name| !name.ends_with(".part")));
+    assert!(
+        other
+            .names()
+            .expect("the file names can be read")
+            .iter()
+            .all(|name| !name.ends_with(".part"))
+    );
 
     // Data with a bad checksum is rejected, and the next transfer starts over.
     let corrupt = Descriptor { checksum: 1, ..sent.clone() };
@@ -268,7 +294,8 @@ fn an_interrupted_transfer_resumes() {
     incoming_snapshot.finish().expect_err("the checksum differs");
     assert_eq!(receiver.snapshots.receive(&corrupt).expect("the disk works").offset(), 0);
 
-    // The same applies to a file that could not be synced: it may be readable now but missing after a power failure.
+    // The same applies to a file that could not be synced: it may be readable now but missing after
+    // a power failure.
     let third_disk = TestDisk::new(3);
     let (receiver, _) = open_log(&third_disk, &options()).expect("an empty disk opens");
     let mut incoming_snapshot = receiver.snapshots.receive(&sent).expect("the disk works");

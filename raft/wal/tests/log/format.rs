@@ -26,7 +26,10 @@ fn random_record<'a>(random: &mut Pcg64Mcg, command: &'a [u8]) -> Record<'a> {
     let descriptor = Descriptor { index, term, length, checksum, members };
     match random.random_range(0..8) {
         0 => Record::SegmentStart { index, term },
-        1 => Record::Hard(Hard { term, vote: random.random_bool(0.5).then_some(Server(random.random())) }),
+        1 => Record::Hard(Hard {
+            term,
+            vote: random.random_bool(0.5).then_some(Server(random.random())),
+        }),
         2 => Record::Entry { index, term, command: Some(command) },
         3 => Record::Entry { index, term, command: None },
         4 => Record::Truncate { from: index },
@@ -49,7 +52,8 @@ fn records_round_trip() {
         records.iter().for_each(|record| record.encode(&mut bytes));
         assert_eq!(Records(&bytes).collect::<Result<Vec<_>, _>>().as_ref(), Ok(&records));
         // A truncated batch produces an error or fewer records, but never a panic.
-        let decoded_count = Records(&bytes[..random.random_range(0..bytes.len())]).flatten().count();
+        let decoded_count =
+            Records(&bytes[..random.random_range(0..bytes.len())]).flatten().count();
         assert!(decoded_count < records.len());
         // Records with a valid checksum may still be inconsistent.
         let mut replay = Replay::default();
@@ -106,7 +110,9 @@ fn random_bytes_are_rejected_without_a_panic() {
         }
         let length = [0, 100, u64::MAX][random.random_range(0..3)];
         segment.bytes[HEAD + 32..HEAD + 40].copy_from_slice(&u64::to_le_bytes(length));
-        assert!(recover([segment.clone()].into_iter(), &mut Recovery::new(&mut |_, _| Ok(()))).is_err());
+        assert!(
+            recover([segment.clone()].into_iter(), &mut Recovery::new(&mut |_, _| Ok(()))).is_err()
+        );
         // Random records with a correct checksum are either rejected or valid.
         let mut batch = vec![0; BATCH_HEADER_BYTES + random.random_range(0..100)];
         random.fill_bytes(&mut batch);

@@ -63,7 +63,8 @@ fn a_restarted_server_recovers_its_data() {
         assert_eq!(wal.live_bytes(), 99 * 125);
     }
     let snapshots = fs::read_dir(&path).expect("it exists").flatten();
-    let snapshots = snapshots.filter(|file| file.path().extension().is_some_and(|end| end == "snapshot"));
+    let snapshots =
+        snapshots.filter(|file| file.path().extension().is_some_and(|end| end == "snapshot"));
     assert!(snapshots.count() <= 3);
 }
 
@@ -71,7 +72,8 @@ fn a_restarted_server_recovers_its_data() {
 fn a_reader_returns_only_committed_and_stored_entries() {
     let folder = tempfile::tempdir().expect("the disk has space");
     let mut wal = open(folder.path());
-    let last_index_of = |wal: &Wal| wal.reader().read().expect("the directory can be read").log.last_index();
+    let last_index_of =
+        |wal: &Wal| wal.reader().read().expect("the directory can be read").log.last_index();
     for index in 1..=10 {
         wal.write(entry(index));
     }
@@ -96,9 +98,15 @@ fn the_directory_of_another_server_is_rejected_and_unchanged() {
     drop(first);
     let before = fs::read(path.join("identity")).expect("it exists");
     let server = Identity { server: Server(2), ..identity() };
-    assert!(matches!(Wal::open(&path, &server, small_segments()), Err(OpenError::OtherServer { .. })));
+    assert!(matches!(
+        Wal::open(&path, &server, small_segments()),
+        Err(OpenError::OtherServer { .. })
+    ));
     let cluster = Identity { cluster: "other".to_owned(), ..identity() };
-    assert!(matches!(Wal::open(&path, &cluster, small_segments()), Err(OpenError::OtherCluster { .. })));
+    assert!(matches!(
+        Wal::open(&path, &cluster, small_segments()),
+        Err(OpenError::OtherCluster { .. })
+    ));
     assert_eq!(fs::read(path.join("identity")).expect("it exists"), before);
 
     let old = folder.path().join("old");
@@ -115,8 +123,9 @@ fn a_segment_from_another_disk_is_rejected() {
     drop((open(&first), open(&second)));
     fs::copy(first.join("0000000001.segment"), second.join("0000000001.segment"))
         .expect("the disk has space");
-    let error =
-        Wal::open(&second, &identity(), small_segments()).err().expect("the segment belongs to another disk");
+    let error = Wal::open(&second, &identity(), small_segments())
+        .err()
+        .expect("the segment belongs to another disk");
     assert!(error.to_string().contains("another disk"), "{error}");
 }
 
@@ -144,7 +153,12 @@ fn a_killed_server_keeps_acknowledged_entries() {
     let mut last = 0;
     for incarnation in 1..=5 {
         let mut child = Command::new(&program)
-            .args(["--exact", "real::process_that_writes_until_it_is_killed", "--ignored", "--nocapture"])
+            .args([
+                "--exact",
+                "real::process_that_writes_until_it_is_killed",
+                "--ignored",
+                "--nocapture",
+            ])
             .env(FOLDER_VAR, folder.path())
             .stdout(Stdio::piped())
             .spawn()
@@ -167,8 +181,7 @@ fn a_killed_server_keeps_acknowledged_entries() {
         // At most one entry was written but not acknowledged.
         assert!(
             last_index == last || last_index == last + 1,
-            "{last} entries were acknowledged, but the log contains \
-            {last_index}"
+            "{last} entries were acknowledged, but the log contains {last_index}"
         );
     }
     assert!(last > 500);
@@ -183,13 +196,13 @@ fn damage_to_the_last_record_is_detected_after_the_log_was_idle() {
     sync(&mut wal).expect("the disk works");
     let count_batches =
         || raft_wal::inspect(&path).expect("it is a server's data directory").segments[0].batches;
-    // There are three batches: the summary, the entry, and the marker proving that both are durable.
+    // There are three batches: the summary, the entry, and the marker proving that both are
+    // durable.
     let start = Instant::now();
     while count_batches() < 3 {
         assert!(
             start.elapsed() < Duration::from_secs(30),
-            "the log was idle but did not write a batch as \
-            proof"
+            "the log was idle but did not write a batch as proof"
         );
         std::thread::sleep(Duration::from_millis(1));
     }
@@ -198,12 +211,19 @@ fn damage_to_the_last_record_is_detected_after_the_log_was_idle() {
     let name = "0000000001.segment";
     fs::copy(path.join("identity"), copy.join("identity")).expect("the disk has space");
     let mut bytes = fs::read(path.join(name)).expect("it exists");
-    let command =
-        bytes.windows(100).position(|part| part == [1; 100]).expect("the entry is in the first segment");
+    let command = bytes
+        .windows(100)
+        .position(|part| part == [1; 100])
+        .expect("the entry is in the first segment");
     bytes[command] = 2;
     fs::write(copy.join(name), bytes).expect("the disk has space");
-    let error = Wal::open(&copy, &identity(), small_segments()).err().expect("a confirmed entry has changed");
-    assert!(error.to_string().contains("batch 2 is damaged, but this server had acknowledged it"), "{error}");
+    let error = Wal::open(&copy, &identity(), small_segments())
+        .err()
+        .expect("a confirmed entry has changed");
+    assert!(
+        error.to_string().contains("batch 2 is damaged, but this server had acknowledged it"),
+        "{error}"
+    );
 }
 
 #[test]
@@ -217,13 +237,17 @@ fn inspecting_a_directory_changes_nothing() {
     drop(wal);
     let files = || {
         let files = fs::read_dir(folder.path()).expect("it exists").flatten();
-        let mut files: Vec<_> = files.map(|file| (file.path(), fs::read(file.path()).ok())).collect();
+        let mut files: Vec<_> =
+            files.map(|file| (file.path(), fs::read(file.path()).ok())).collect();
         files.sort();
         files
     };
     let before = files();
     let inspection = raft_wal::inspect(folder.path()).expect("it is a server's data directory");
-    assert_eq!((&inspection.identity, inspection.incarnation, &inspection.damage), (&identity(), 1, &None));
+    assert_eq!(
+        (&inspection.identity, inspection.incarnation, &inspection.damage),
+        (&identity(), 1, &None)
+    );
     let last = inspection.segments.iter().filter_map(|segment| segment.entries).next_back();
     assert_eq!(
         (inspection.segments[0].entries.map(|entries| entries.0), last.map(|entries| entries.1)),

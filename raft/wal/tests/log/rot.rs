@@ -19,8 +19,8 @@ fn closed_disk(seed: u64) -> (TestDisk, Saved) {
     (disk, saved)
 }
 
-/// Returns whether a server that starts from `actual` has all the data in `expected`. It may start from an older
-/// snapshot with a longer log.
+/// Returns whether a server that starts from `actual` has all the data in `expected`. It may start
+/// from an older snapshot with a longer log.
 fn is_equivalent(mut actual: Saved, expected: &Saved) -> bool {
     if actual.snap != expected.snap {
         let snap = expected.snap.as_ref().expect("there is a snapshot");
@@ -45,8 +45,7 @@ fn a_flipped_bit_is_detected_or_harmless() {
                     Ok((_, saved)) => {
                         assert!(
                             is_equivalent(saved, &expected),
-                            "seed {seed}: the damage to byte {offset} of \
-                            {name} was not detected"
+                            "seed {seed}: the damage to byte {offset} of {name} was not detected"
                         );
                         assert_ne!(name, "identity", "byte {offset} has no effect");
                         harmless += 1;
@@ -55,7 +54,10 @@ fn a_flipped_bit_is_detected_or_harmless() {
             }
         }
     }
-    assert!(detected > 1000 && harmless > 1000, "{detected} errors detected, {harmless} without effect");
+    assert!(
+        detected > 1000 && harmless > 1000,
+        "{detected} errors detected, {harmless} without effect"
+    );
 }
 
 #[test]
@@ -66,7 +68,10 @@ fn a_missing_file_is_detected_or_harmless() {
             let copy = disk.copy(seed);
             copy.remove(&name).expect("it exists");
             if let Ok((_, saved)) = open_log(&copy, &options()) {
-                assert!(is_equivalent(saved, &expected), "seed {seed}: the loss of {name} was not detected");
+                assert!(
+                    is_equivalent(saved, &expected),
+                    "seed {seed}: the loss of {name} was not detected"
+                );
             }
         }
     }
@@ -76,7 +81,8 @@ fn a_missing_file_is_detected_or_harmless() {
 fn a_renamed_segment_is_rejected() {
     let (disk, _) = closed_disk(1);
     let names = disk.names().expect("the file names can be read");
-    let segments: Vec<_> = names.iter().filter(|name| raft_wal::segment_number(name).is_some()).collect();
+    let segments: Vec<_> =
+        names.iter().filter(|name| raft_wal::segment_number(name).is_some()).collect();
     let (first, second) = (segments[0], segments[1]);
     for (from, to) in [(first.as_str(), "x"), (second, first), ("x", second)] {
         disk.rename(from, to).expect("it exists");
@@ -114,8 +120,10 @@ fn a_damaged_snapshot_is_rejected() {
     // Part of the snapshot can be read without verifying the rest.
     disk.flip(&descriptor.file_name(), (header_len + chunk_len + 5) as usize, 0);
     wal.snapshots.chunk(&descriptor, 0, 1000).expect("this part is undamaged");
-    let error =
-        wal.snapshots.chunk(&descriptor, 65_000, 1000).expect_err("the range includes the damaged chunk");
+    let error = wal
+        .snapshots
+        .chunk(&descriptor, 65_000, 1000)
+        .expect_err("the range includes the damaged chunk");
     assert!(error.to_string().contains("the chunk at byte 69636 is damaged"), "{error}");
 
     // A file from another disk is rejected, whatever its name.
@@ -123,6 +131,7 @@ fn a_damaged_snapshot_is_rejected() {
     let (wal, _) = open_log(&other, &options()).expect("an empty disk opens");
     let copied = other.create(&descriptor.file_name()).expect("the disk has space");
     copied.write_at(0, &disk.bytes(&descriptor.file_name())).expect("the disk has space");
-    let error = wal.snapshots.read(&descriptor).expect_err("the file belongs to another disk").to_string();
+    let error =
+        wal.snapshots.read(&descriptor).expect_err("the file belongs to another disk").to_string();
     assert!(error.contains("another disk"), "{error}");
 }

@@ -1,11 +1,13 @@
-//! A simulated server that performs random operations on its log, as Raft would, and tracks which states are possible
-//! after a crash.
+//! A simulated server that performs random operations on its log, as Raft would, and tracks which
+//! states are possible after a crash.
 
 use super::disk::TestDisk;
 use raft::core::{Change, Entry, Hard, Index, Saved, Server, Term, Write};
 use raft::storage::{apply, durable};
 use raft_wal::segment::{HEAD, Segment, SegmentHeader};
-use raft_wal::{Folder, Identity, MIN_SEGMENT_BYTES, OpenError, Options, SteppedLog, segment_number};
+use raft_wal::{
+    Folder, Identity, MIN_SEGMENT_BYTES, OpenError, Options, SteppedLog, segment_number,
+};
 use rand::{Rng, RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use std::collections::BTreeMap;
@@ -28,7 +30,10 @@ fn normalize(mut saved: Saved) -> Saved {
     saved
 }
 
-pub(crate) fn open_log(disk: &TestDisk, options: &Options) -> Result<(SteppedLog, Saved), OpenError> {
+pub(crate) fn open_log(
+    disk: &TestDisk,
+    options: &Options,
+) -> Result<(SteppedLog, Saved), OpenError> {
     SteppedLog::open(Arc::new(disk.clone()), &identity(), options)
 }
 
@@ -38,7 +43,8 @@ pub(crate) struct TestServer {
     pub(crate) random: Pcg64Mcg,
     /// The state after all writes.
     pub(crate) current: Saved,
-    /// The state at the last completed sync (or at startup, if syncs are disabled) and after each subsequent write.
+    /// The state at the last completed sync (or at startup, if syncs are disabled) and after each
+    /// subsequent write.
     possible_states: Vec<Saved>,
     /// The committed entries, except those installed from a snapshot.
     committed: BTreeMap<Index, Entry>,
@@ -71,7 +77,8 @@ impl TestServer {
         let commit = wal.committed().max(saved.log.base().0);
         let mut committed = BTreeMap::new();
         if let Some(before) = before {
-            let possible_states = before.possible_states.iter().cloned().map(normalize).collect::<Vec<_>>();
+            let possible_states =
+                before.possible_states.iter().cloned().map(normalize).collect::<Vec<_>>();
             assert!(
                 possible_states.contains(&saved),
                 "recovered\n{saved:?}\nbut expected one of\n{possible_states:#?}"
@@ -82,16 +89,16 @@ impl TestServer {
                 assert_eq!(
                     saved.log.entry(*index),
                     Some(entry),
-                    "the log contains a different entry \
-                    {index} than the one committed"
+                    "the log contains a different entry {index} than the one committed"
                 );
             }
         }
         assert_eq!(wal.durable(), durable(&saved));
         check_segments(disk);
         if let Some(snap) = &saved.snap {
-            let state =
-                wal.snapshots.read(&raft_wal::Descriptor::from_snap(snap).expect("the descriptor is valid"));
+            let state = wal
+                .snapshots
+                .read(&raft_wal::Descriptor::from_snap(snap).expect("the descriptor is valid"));
             assert_eq!(state.expect("the snapshot was checked"), state_at(snap.index));
         }
         let term = saved.hard.term.max(saved.log.last_term()).max(1);
@@ -136,7 +143,8 @@ impl TestServer {
             7 => {
                 let commit = self.random.random_range(self.commit.min(last)..=last);
                 for index in self.commit + 1..=commit {
-                    self.committed.extend(self.current.log.entry(index).map(|entry| (index, entry.clone())));
+                    self.committed
+                        .extend(self.current.log.entry(index).map(|entry| (index, entry.clone())));
                 }
                 self.commit = commit;
                 self.wal.commit(commit);
@@ -162,7 +170,8 @@ impl TestServer {
     fn append(&mut self, from: Index) {
         let mut entries = Vec::new();
         for _ in 0..self.random.random_range(0..5) {
-            let length = if self.random.random_bool(0.02) { 9000 } else { self.random.random_range(0..300) };
+            let length =
+                if self.random.random_bool(0.02) { 9000 } else { self.random.random_range(0..300) };
             let mut command = vec![0; length];
             self.random.fill_bytes(&mut command);
             let command = self.random.random_bool(0.9).then_some(command);
@@ -192,7 +201,8 @@ impl TestServer {
         let state = state_at(index);
         let length = state.len() as u64;
         let checksum = crc32fast::hash(&state);
-        let descriptor = raft_wal::Descriptor { index, term: self.term, length, checksum, members: None };
+        let descriptor =
+            raft_wal::Descriptor { index, term: self.term, length, checksum, members: None };
         let mut incoming_snapshot = self.wal.snapshots.receive(&descriptor)?;
         incoming_snapshot.append(&state[incoming_snapshot.offset() as usize..])?;
         incoming_snapshot.finish()?;
@@ -203,9 +213,11 @@ impl TestServer {
     }
 }
 
-/// Checks that no segment contains a batch that could later be mistaken for the continuation of the log.
+/// Checks that no segment contains a batch that could later be mistaken for the continuation of the
+/// log.
 fn check_segments(disk: &TestDisk) {
-    for (name, number) in disk.names().iter().flatten().filter_map(|name| Some((name, segment_number(name)?)))
+    for (name, number) in
+        disk.names().iter().flatten().filter_map(|name| Some((name, segment_number(name)?)))
     {
         let bytes = disk.bytes(name);
         let salt = SegmentHeader::decode(&bytes).expect("every segment has a head").salt;
@@ -217,8 +229,7 @@ fn check_segments(disk: &TestDisk) {
         assert_eq!(
             segment.batches_after(end).next(),
             None,
-            "{name} contains batches after the end of the \
-            log"
+            "{name} contains batches after the end of the log"
         );
     }
 }

@@ -20,7 +20,8 @@ pub(crate) struct LastOperation {
     pub(crate) returned: Option<Stamp>,
 }
 
-/// All client operations, as recorded by the clients. The hash maps are never iterated, so their order does not matter.
+/// All client operations, as recorded by the clients. The hash maps are never iterated, so their
+/// order does not matter.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Clients {
     invoked: FxHashMap<Op, Invocation>,
@@ -33,8 +34,10 @@ impl Clients {
     pub(super) fn observe(&mut self, record: &Record) {
         match &record.event {
             Event::Invoke { op, call } if is_client(record.at.node, *op) => {
-                self.last_operations
-                    .insert(op.client_id, LastOperation { op: *op, invoked_at: record.at, returned: None });
+                self.last_operations.insert(
+                    op.client_id,
+                    LastOperation { op: *op, invoked_at: record.at, returned: None },
+                );
                 self.invoked
                     .entry(*op)
                     .or_insert_with(|| Invocation { at: record.at, call: KvCall::clone(call) });

@@ -1,8 +1,8 @@
 //! Switches the context between the Raft clusters of a sharded run.
 //!
-//! Decision: the context holds one cluster's logs, votes and commits at a time, so Raft's rules judge each group without
-//! knowing about the others. Rejected: a judge for each group, which would not see the causal chains that lead through
-//! clients and other groups.
+//! Decision: the context holds one cluster's logs, votes and commits at a time, so Raft's rules
+//! judge each group without knowing about the others. Rejected: a judge for each group, which would
+//! not see the causal chains that lead through clients and other groups.
 
 use super::commits::Commits;
 use super::links::Links;
@@ -51,13 +51,16 @@ impl Context {
         }
     }
 
-    /// Whether the run has groups, and the current record is about none of them. The configuration server runs no Raft.
+    /// Whether the run has groups, and the current record is about none of them. The configuration
+    /// server runs no Raft.
     pub(crate) fn is_outside_groups(&self) -> bool {
         self.group.is_none() && !self.inactive_clusters.is_empty()
     }
 
     fn swap_with(&mut self, group: Option<GroupId>) {
-        let Some(cluster) = group.and_then(|group| self.inactive_clusters.get_mut(&group)) else { return };
+        let Some(cluster) = group.and_then(|group| self.inactive_clusters.get_mut(&group)) else {
+            return;
+        };
         swap(&mut self.members, &mut cluster.members);
         swap(&mut self.commits, &mut cluster.commits);
         swap(&mut self.all_servers, &mut cluster.all_servers);

@@ -18,7 +18,8 @@ pub(crate) struct Commit {
     pub(crate) operation: u64,
 }
 
-/// The commits, keyed by index. Most indexes are committed once, so additional commits are stored separately.
+/// The commits, keyed by index. Most indexes are committed once, so additional commits are stored
+/// separately.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Commits {
     first_commits: BTreeMap<Index, Commit>,
@@ -26,7 +27,8 @@ pub(crate) struct Commits {
 }
 
 impl Commits {
-    /// Adds a commit. Duplicates of earlier commits are ignored, so that memory use is proportional to the log.
+    /// Adds a commit. Duplicates of earlier commits are ignored, so that memory use is proportional
+    /// to the log.
     pub(crate) fn add(&mut self, commit: Commit, order: &Order) {
         let is_duplicate = self.at(commit.index).any(|other| {
             (other.entry_term, other.operation) == (commit.entry_term, commit.operation)
@@ -46,7 +48,8 @@ impl Commits {
 
     /// Iterates over the commits at an index.
     pub(crate) fn at(&self, index: Index) -> impl Iterator<Item = &Commit> {
-        let others = if self.other_commits.is_empty() { None } else { self.other_commits.get(&index) };
+        let others =
+            if self.other_commits.is_empty() { None } else { self.other_commits.get(&index) };
         self.first_commits.get(&index).into_iter().chain(others.into_iter().flatten())
     }
 

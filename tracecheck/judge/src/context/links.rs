@@ -1,8 +1,8 @@
 //! Matches each received AppendEntries to the request that was sent.
 //!
-//! A server records AppendEntry when it creates a message and Send when it sends it. Messages are sent in creation
-//! order, so the k-th Send to a server corresponds to the k-th AppendEntry for that server. The Recv record names the
-//! Send as its cause.
+//! A server records AppendEntry when it creates a message and Send when it sends it. Messages are
+//! sent in creation order, so the k-th Send to a server corresponds to the k-th AppendEntry for
+//! that server. The Recv record names the Send as its cause.
 
 use super::log::last_of_each_term;
 use super::per_server::PerServer;
@@ -10,8 +10,8 @@ use crate::order::partition_point_near_end;
 use std::collections::VecDeque;
 use tracecheck_schema::{EntryId, Index, Server, Stamp, Term};
 
-/// The maximum number of sent messages retained per pair of servers. The adversary holds a message back for seconds, in
-/// which a leader with a wide window sends thousands of others.
+/// The maximum number of sent messages retained per pair of servers. The adversary holds a message
+/// back for seconds, in which a leader with a wide window sends thousands of others.
 const MAX_SENT_PER_LINK: usize = 32_768;
 
 /// The contents of an AppendEntries.
@@ -48,7 +48,8 @@ impl Request {
         if index == self.prev.0 {
             return Some(self.prev.1);
         }
-        let run = self.terms.iter().find(|(last, _)| index <= *last).filter(|_| index > self.prev.0)?;
+        let run =
+            self.terms.iter().find(|(last, _)| index <= *last).filter(|_| index > self.prev.0)?;
         Some(run.1)
     }
 }

@@ -1,7 +1,7 @@
 //! A server's log as reconstructed from its writes, without the commands.
 //!
-//! Entries have consecutive indexes after `base`. Entries up to `base` are covered by a snapshot, compacted or unknown,
-//! so a huge index costs no memory.
+//! Entries have consecutive indexes after `base`. Entries up to `base` are covered by a snapshot,
+//! compacted or unknown, so a huge index costs no memory.
 
 use raftlab_types::sorted::SortedMap;
 use tracecheck_schema::{EntryId, Index, Term};
@@ -32,8 +32,8 @@ pub(crate) enum EntryLookup {
 }
 
 impl EntryLookup {
-    /// Whether this entry has the given term and operation, or `None` if the trace does not show it. Entries covered by
-    /// a snapshot are committed, so they always match.
+    /// Whether this entry has the given term and operation, or `None` if the trace does not show
+    /// it. Entries covered by a snapshot are committed, so they always match.
     pub(crate) fn holds(self, term: Term, operation: u64) -> Option<bool> {
         match self {
             EntryLookup::Entry(slot) => Some(slot == Slot { term, operation }),
@@ -67,9 +67,16 @@ impl Log {
 
     /// Creates a log from a snapshot (index 0 if there is none) and the entries after it.
     pub(crate) fn restored(snapshot: (Index, Term), entries: &[EntryId]) -> Log {
-        let base = entries.first().map_or(snapshot.0, |EntryId(first, _, _)| first.saturating_sub(1));
+        let base =
+            entries.first().map_or(snapshot.0, |EntryId(first, _, _)| first.saturating_sub(1));
         let base_term = Some(snapshot.1).filter(|_| base == snapshot.0);
-        Log { snapshot, base, base_term, unknown: 0, slots: entries.iter().map(Slot::from).collect() }
+        Log {
+            snapshot,
+            base,
+            base_term,
+            unknown: 0,
+            slots: entries.iter().map(Slot::from).collect(),
+        }
     }
 
     /// Returns the last index.
@@ -96,7 +103,10 @@ impl Log {
     }
 
     /// Returns the last of `entries` that the log contains.
-    pub(super) fn latest<'a, T>(&self, entries: &'a SortedMap<(Index, Term), T>) -> Option<(Index, &'a T)> {
+    pub(super) fn latest<'a, T>(
+        &self,
+        entries: &'a SortedMap<(Index, Term), T>,
+    ) -> Option<(Index, &'a T)> {
         let mut entries = entries.iter().rev();
         entries
             .find(|((index, term), _)| matches!(self.at(*index), EntryLookup::Entry(slot) if slot.term == *term))
@@ -139,15 +149,21 @@ impl Log {
         self.slots.get(skipped..).unwrap_or(&[])
     }
 
-    /// Replaces the log with `entries`, starting at index `from` (at least 1). Returns the replaced entries.
+    /// Replaces the log with `entries`, starting at index `from` (at least 1). Returns the replaced
+    /// entries.
     pub(crate) fn write(&mut self, from: Index, entries: &[Slot]) -> Vec<Slot> {
         let prev_index = from.saturating_sub(1);
         let mut replaced = Vec::new();
         if prev_index > self.last() {
             // The trace does not contain the entries in between.
             let snapshot = self.snapshot;
-            *self =
-                Log { snapshot, base: prev_index, base_term: None, unknown: prev_index, slots: Vec::new() };
+            *self = Log {
+                snapshot,
+                base: prev_index,
+                base_term: None,
+                unknown: prev_index,
+                slots: Vec::new(),
+            };
         } else if prev_index < self.base {
             self.base_term = self.term_at(prev_index);
             self.base = prev_index;
@@ -161,7 +177,8 @@ impl Log {
         replaced
     }
 
-    /// Installs a snapshot. Later entries remain if the log matches the snapshot; otherwise, all entries are removed.
+    /// Installs a snapshot. Later entries remain if the log matches the snapshot; otherwise, all
+    /// entries are removed.
     pub(crate) fn install(&mut self, index: Index, term: Term) {
         if index < self.snapshot.0 {
             return;
@@ -186,7 +203,8 @@ impl Log {
     }
 }
 
-/// Returns the index and term of the last entry in each run of equal terms. The entries start after index `prev_index`.
+/// Returns the index and term of the last entry in each run of equal terms. The entries start after
+/// index `prev_index`.
 pub(super) fn last_of_each_term<T>(
     prev_index: Index,
     entries: &[T],

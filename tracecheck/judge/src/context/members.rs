@@ -1,4 +1,5 @@
-//! The configuration that each server uses: the latest one in its own log, whether committed or not (§6).
+//! The configuration that each server uses: the latest one in its own log, whether committed or not
+//! (§6).
 
 use super::{EntryLookup, Log, PerServer};
 use crate::quorum::{Configuration, ServerSet, Shortfall};
@@ -10,8 +11,8 @@ use tracecheck_schema::{Event, Index, Server, Term};
 pub(crate) struct Members {
     /// The initial configuration, used if the log contains none.
     initial: Configuration,
-    /// The configurations from log entries, keyed by the entry's index and term. A snapshot's configuration is stored
-    /// under the last entry that the snapshot covers.
+    /// The configurations from log entries, keyed by the entry's index and term. A snapshot's
+    /// configuration is stored under the last entry that the snapshot covers.
     entries: SortedMap<(Index, Term), Configuration>,
     /// The terms of the committed configuration entries, by index.
     committed: SortedMap<Index, Term>,
@@ -71,10 +72,12 @@ impl Members {
             return;
         }
         let find_in_snapshot = || {
-            let from_snapshot = self.entries.get(&log.snapshot).map(|members| (log.snapshot.0, members));
+            let from_snapshot =
+                self.entries.get(&log.snapshot).map(|members| (log.snapshot.0, members));
             let find_committed = || self.committed.range(..=log.snapshot.0).next_back();
             from_snapshot.or_else(|| {
-                find_committed().and_then(|(index, term)| Some((*index, self.entries.get(&(*index, *term))?)))
+                find_committed()
+                    .and_then(|(index, term)| Some((*index, self.entries.get(&(*index, *term))?)))
             })
         };
         let now = log
@@ -84,8 +87,8 @@ impl Members {
         self.servers.get_mut(server).current = now;
     }
 
-    /// Whether the last record changed the configuration stored in an existing entry. Configuration entries are
-    /// otherwise indistinguishable.
+    /// Whether the last record changed the configuration stored in an existing entry. Configuration
+    /// entries are otherwise indistinguishable.
     pub(crate) fn replaced_entry(&self) -> bool {
         self.has_replaced_entry
     }
@@ -100,15 +103,15 @@ impl Members {
         &self.initial
     }
 
-    /// Returns the configuration that a server uses and the index of its entry, which is 0 for the initial
-    /// configuration.
+    /// Returns the configuration that a server uses and the index of its entry, which is 0 for the
+    /// initial configuration.
     pub(crate) fn configuration_of(&self, server: Server) -> (Index, &Configuration) {
         let now = self.servers.get(server).and_then(|view| view.current.as_ref());
         now.map_or((0, &self.initial), |(index, configuration)| (*index, configuration))
     }
 
-    /// Returns the entry in this log that began the server's current, uninterrupted period as a learner, or `None` if
-    /// it is not a learner.
+    /// Returns the entry in this log that began the server's current, uninterrupted period as a
+    /// learner, or `None` if it is not a learner.
     pub(crate) fn learner_since(&self, log: &Log, learner: Server) -> Option<(Index, Term)> {
         let is_in_log = |(index, term): &(Index, Term)| match log.at(*index) {
             EntryLookup::Entry(slot) => slot.term == *term,
@@ -127,8 +130,9 @@ impl Members {
         self.configuration_of(server).1.is_voter(voter)
     }
 
-    /// Returns how far `granted` falls short of a quorum in the configuration of `server`. A quorum in the
-    /// configuration from before this step also counts, because the step may have counted the votes first.
+    /// Returns how far `granted` falls short of a quorum in the configuration of `server`. A quorum
+    /// in the configuration from before this step also counts, because the step may have counted
+    /// the votes first.
     pub(crate) fn shortfall(&self, server: Server, granted: &ServerSet) -> Option<Shortfall> {
         let shortfall = self.configuration_of(server).1.shortfall(granted)?;
         let before = self.servers.get(server).and_then(|view| view.at_step_start.as_ref());

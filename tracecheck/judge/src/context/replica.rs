@@ -1,8 +1,8 @@
 //! One server's log and disk, across all its incarnations.
 //!
-//! Tracks what the server wrote, what is known to be on its disk, and when it first stored each entry, which is the
-//! basis for judging commits. The disk always holds a prefix of the writes. If the trace assumes durable disks, every
-//! write is durable immediately.
+//! Tracks what the server wrote, what is known to be on its disk, and when it first stored each
+//! entry, which is the basis for judging commits. The disk always holds a prefix of the writes. If
+//! the trace assumes durable disks, every write is durable immediately.
 //!
 //! Memory grows with the log, the pending writes and the uncommitted entries.
 
@@ -42,7 +42,11 @@ pub(crate) enum Write {
 
 impl Image {
     /// Creates an image from a `Restored` record.
-    pub(crate) fn restored(vote: TermAndVote, snapshot: (Index, Term), entries: &[EntryId]) -> Image {
+    pub(crate) fn restored(
+        vote: TermAndVote,
+        snapshot: (Index, Term),
+        entries: &[EntryId],
+    ) -> Image {
         Image { vote, log: Log::restored(snapshot, entries) }
     }
 
@@ -144,8 +148,8 @@ pub(crate) struct Replica {
     pub(crate) written: Image,
     /// Entries that were overwritten during the current step.
     pub(crate) replaced: Option<ReplacedEntries>,
-    /// The index of the snapshot written during the current step, and whether the log contained the snapshot's last
-    /// entry.
+    /// The index of the snapshot written during the current step, and whether the log contained the
+    /// snapshot's last entry.
     pub(crate) snapshot_fits: Option<(Index, bool)>,
     /// The disk as the previous incarnation left it.
     pub(crate) old_disk: Option<Box<OldDisk>>,
@@ -175,7 +179,8 @@ impl Replica {
         self.is_disk_known && self.durable().log.unknown_upto() == 0
     }
 
-    /// Starts a new incarnation with this state. A later `Restored` record may provide more detail about its log.
+    /// Starts a new incarnation with this state. A later `Restored` record may provide more detail
+    /// about its log.
     pub(crate) fn begin_incarnation(
         &mut self,
         real_disks: bool,
@@ -191,7 +196,8 @@ impl Replica {
             vote: (state.term, state.voted_for),
             log: Log::unknown(state.last_index, state.last_term),
         });
-        (self.has_real_disk, self.is_disk_known, self.disk_at) = (real_disks, state.is_some(), Some(at));
+        (self.has_real_disk, self.is_disk_known, self.disk_at) =
+            (real_disks, state.is_some(), Some(at));
         self.disk = if real_disks { self.written.clone() } else { Image::default() };
         self.replaced = None;
         self.unsent_confirms.clear();
@@ -242,9 +248,15 @@ impl Replica {
         (self.replaced, self.snapshot_fits) = (None, None);
     }
 
-    /// Updates the disk from a `Durable` record by applying the longest prefix of the pending writes that is consistent
-    /// with the record.
-    pub(crate) fn synced(&mut self, vote: TermAndVote, last: (Index, Term), snapshot: Index, now: Moment) {
+    /// Updates the disk from a `Durable` record by applying the longest prefix of the pending
+    /// writes that is consistent with the record.
+    pub(crate) fn synced(
+        &mut self,
+        vote: TermAndVote,
+        last: (Index, Term),
+        snapshot: Index,
+        now: Moment,
+    ) {
         let summary = Summary { vote, last: (last.0, Some(last.1)), snapshot };
         let count = |predicate: &dyn Fn(&Summary) -> bool| {
             let position = self.pending.iter().rposition(|write| predicate(&write.after));
@@ -252,7 +264,8 @@ impl Replica {
         };
         let exact_match = count(&|after| after.vote == vote && after.has_same_log(&summary));
         self.disk_at = Some(now.at);
-        let Some(count) = exact_match.or_else(|| count(&|after| after.has_same_log(&summary))) else {
+        let Some(count) = exact_match.or_else(|| count(&|after| after.has_same_log(&summary)))
+        else {
             self.pending.clear();
             self.disk = Image { vote, log: Log::unknown(last.0, last.1) };
             self.is_disk_known = false;
@@ -276,7 +289,9 @@ impl Replica {
     fn mark_durable(&mut self, write: &Write, now: Moment) {
         match write {
             Write::Entries { from, slots } => {
-                for (index, term) in last_of_each_term(from.saturating_sub(1), slots, |slot| slot.term) {
+                for (index, term) in
+                    last_of_each_term(from.saturating_sub(1), slots, |slot| slot.term)
+                {
                     self.note_entry(term, index, now);
                 }
             }
@@ -301,7 +316,8 @@ impl Replica {
         self.copies.get(&term)?.iter().find(|copy| copy.index >= index).copied()
     }
 
-    /// Forgets entries that a leader of this term has committed, because their replicas never need to be counted again.
+    /// Forgets entries that a leader of this term has committed, because their replicas never need
+    /// to be counted again.
     pub(crate) fn forget_copies(&mut self, term: Term, committed: Index) {
         if let Some(copies) = self.copies.get_mut(&term) {
             while copies.front().is_some_and(|first| first.index < committed) {
@@ -310,8 +326,9 @@ impl Replica {
         }
     }
 
-    /// Records that the server acknowledged its log up to `index`. The request carried this leaderCommit and gave
-    /// `reported_term` as the term of the entry at `index`. The reply is sent later.
+    /// Records that the server acknowledged its log up to `index`. The request carried this
+    /// leaderCommit and gave `reported_term` as the term of the entry at `index`. The reply is sent
+    /// later.
     pub(crate) fn confirm(
         &mut self,
         to: Server,
@@ -332,7 +349,8 @@ impl Replica {
         }
     }
 
-    /// Records that an acknowledgement was sent. Earlier unsent acknowledgements to the same server were discarded.
+    /// Records that an acknowledgement was sent. Earlier unsent acknowledgements to the same server
+    /// were discarded.
     pub(crate) fn note_confirmation_sent(&mut self, to: Server, term: Term, index: Index) {
         let position = self
             .unsent_confirms

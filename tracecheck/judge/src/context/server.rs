@@ -18,9 +18,11 @@ pub(crate) enum Trigger {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Step {
     pub(crate) trigger: Trigger,
-    /// The state before the step, and the record that it came from; `None` if this incarnation has no such record.
+    /// The state before the step, and the record that it came from; `None` if this incarnation has
+    /// no such record.
     pub(crate) before: Option<(State, Stamp)>,
-    /// Whether a sync has completed since `before`. A sync can change the state without leaving a record of the change.
+    /// Whether a sync has completed since `before`. A sync can change the state without leaving a
+    /// record of the change.
     pub(crate) synced: bool,
 }
 
@@ -68,7 +70,8 @@ impl ServerView {
                     let State { term, voted_for, last_index, .. } = state;
                     DiskState { term, voted_for, last_index, at }
                 });
-                self.restored_vote = record.state.and_then(|state| Some((state.term, state.voted_for?)));
+                self.restored_vote =
+                    record.state.and_then(|state| Some((state.term, state.voted_for?)));
             }
             Event::Restored { term, voted_for, snap_index, ref entries, .. } => {
                 let last_index = entries.last().map_or(snap_index, |EntryId(index, _, _)| *index);
@@ -82,7 +85,9 @@ impl ServerView {
             Event::VoteConfirm { .. } | Event::AppendConfirm { .. } => self.answered = Some(at),
             Event::CoordFail { .. } => (self.timeout, self.last_leader_contact) = (Some(at), None),
             Event::Recv { kind: Kind::AppendRequest | Kind::InstallRequest, term, .. }
-                if self.last_leader_contact.is_none_or(|(contact_term, _)| contact_term <= term) =>
+                if self
+                    .last_leader_contact
+                    .is_none_or(|(contact_term, _)| contact_term <= term) =>
             {
                 self.last_leader_contact = Some((term, at));
             }
@@ -94,8 +99,8 @@ impl ServerView {
         begins_step
     }
 
-    /// A step begins with a message, a timeout, a start or a snapshot from the service, or, failing that, with a state
-    /// change.
+    /// A step begins with a message, a timeout, a start or a snapshot from the service, or, failing
+    /// that, with a state change.
     fn begin_step(&mut self, record: &Record) -> bool {
         let trigger = match record.event {
             Event::Recv { kind, from, term, .. } => {

@@ -1,7 +1,7 @@
 //! The groups of a sharded run: what each one serves and holds, and the stored layout.
 //!
-//! The first server to execute an entry defines what its group did. The other servers execute it later, sometimes much
-//! later, so they are only compared with that server (G5).
+//! The first server to execute an entry defines what its group did. The other servers execute it
+//! later, sometimes much later, so they are only compared with that server (G5).
 
 #![allow(missing_docs, reason = "public only for the stories and pages of `tracecheck`")]
 
@@ -10,8 +10,8 @@ use crate::placement::{Placement, placement};
 use raftlab_types::sorted::SortedMap;
 use rustc_hash::FxHashMap;
 use tracecheck_schema::{
-    Event, GroupId, Holding, Index, KvCall, KvOutcome, Layout, Node, Op, Record, SHARDS, Server, Shard,
-    ShardStatus, Stamp,
+    Event, GroupId, Holding, Index, KvCall, KvOutcome, Layout, Node, Op, Record, SHARDS, Server,
+    Shard, ShardStatus, Stamp,
 };
 
 /// A LayoutStored record.
@@ -140,7 +140,10 @@ impl Shards {
                     outcome: outcome.clone(),
                     earlier,
                 };
-                if self.begin_entry(server, group, *index, kind) && outcome.is_ok() && !call.is_get() {
+                if self.begin_entry(server, group, *index, kind)
+                    && outcome.is_ok()
+                    && !call.is_get()
+                {
                     self.executions.entry(*op).or_insert_with(|| Execution {
                         group,
                         at,
@@ -159,7 +162,9 @@ impl Shards {
                 );
             }
             Event::ShardState { index, shard, holding }
-                if self.entry(record).is_some_and(|entry| entry.is_first && entry.index == *index) =>
+                if self
+                    .entry(record)
+                    .is_some_and(|entry| entry.is_first && entry.index == *index) =>
             {
                 self.add_version(group, *shard, *index, *holding, at);
             }
@@ -167,7 +172,9 @@ impl Shards {
                 *self.entries.get_mut(server) = None;
                 *self.restores.get_mut(server) = Some((*index, at)).filter(|_| *index > 0);
                 if *index == 0 && self.latest(group, 0).is_none() {
-                    (0..SHARDS).for_each(|shard| self.add_version(group, shard, 0, find(shards, shard), at));
+                    (0..SHARDS).for_each(|shard| {
+                        self.add_version(group, shard, 0, find(shards, shard), at)
+                    });
                 }
             }
             _ => {}
@@ -175,7 +182,13 @@ impl Shards {
     }
 
     /// Returns whether this is the group's first execution of the entry.
-    fn begin_entry(&mut self, server: Server, group: GroupId, index: Index, kind: EntryKind) -> bool {
+    fn begin_entry(
+        &mut self,
+        server: Server,
+        group: GroupId,
+        index: Index,
+        kind: EntryKind,
+    ) -> bool {
         let executed = &mut self.groups.get_or_default(group).executed;
         let is_first = index > *executed;
         *executed = index.max(*executed);
@@ -183,8 +196,17 @@ impl Shards {
         is_first
     }
 
-    fn add_version(&mut self, group: GroupId, shard: Shard, index: Index, holding: Holding, at: Stamp) {
-        let Some(versions) = self.groups.get_or_default(group).versions.get_mut(shard) else { return };
+    fn add_version(
+        &mut self,
+        group: GroupId,
+        shard: Shard,
+        index: Index,
+        holding: Holding,
+        at: Stamp,
+    ) {
+        let Some(versions) = self.groups.get_or_default(group).versions.get_mut(shard) else {
+            return;
+        };
         let before = versions.last().copied();
         if before.is_none_or(|before| before.holding != holding) {
             let same_status = before.filter(|before| before.holding.status == holding.status);
@@ -204,7 +226,8 @@ impl Shards {
         Some((server, (*self.group_of.get(server)?)?))
     }
 
-    /// Returns the group that this record is about. A fault belongs to the group of the affected server.
+    /// Returns the group that this record is about. A fault belongs to the group of the affected
+    /// server.
     #[inline]
     pub fn group_of(&self, record: &Record) -> Option<GroupId> {
         if self.groups.is_empty() {
@@ -242,13 +265,19 @@ impl Shards {
 
     /// Iterates over the groups that store a shard now.
     pub fn holders(&self, shard: Shard) -> impl Iterator<Item = (GroupId, Version)> {
-        let holdings =
-            self.groups.iter().filter_map(move |(group, _)| Some((*group, self.latest(*group, shard)?)));
+        let holdings = self
+            .groups
+            .iter()
+            .filter_map(move |(group, _)| Some((*group, self.latest(*group, shard)?)));
         holdings.filter(|(_, version)| version.holding.status != ShardStatus::Absent)
     }
 }
 
 /// Looks up a shard in a list that omits absent shards.
 pub fn find(shards: &[(Shard, Holding)], shard: Shard) -> Holding {
-    shards.iter().find(|(other, _)| *other == shard).map(|(_, holding)| *holding).unwrap_or_default()
+    shards
+        .iter()
+        .find(|(other, _)| *other == shard)
+        .map(|(_, holding)| *holding)
+        .unwrap_or_default()
 }

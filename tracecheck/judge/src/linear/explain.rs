@@ -1,4 +1,5 @@
-//! Explains why a history is not linearizable: a few operations, the closest valid order, and one sentence.
+//! Explains why a history is not linearizable: a few operations, the closest valid order, and one
+//! sentence.
 
 use super::history::{History, Operation};
 use super::possible_values;
@@ -18,27 +19,31 @@ pub struct Explanation {
     pub sentence: String,
     /// The smallest conflicting set found, plus other operations for context, in invocation order.
     pub operations: Vec<Operation>,
-    /// Whether each operation belongs to that set. The set has no valid order no matter when the other operations,
-    /// which are all writes, took effect.
+    /// Whether each operation belongs to that set. The set has no valid order no matter when the
+    /// other operations, which are all writes, took effect.
     pub needed: Vec<bool>,
     /// The operations' indexes in the history.
     pub numbers: Vec<usize>,
-    /// Whether the set is minimal, meaning that removing any one operation would allow a valid order. If not, a smaller
-    /// set may exist.
+    /// Whether the set is minimal, meaning that removing any one operation would allow a valid
+    /// order. If not, a smaller set may exist.
     pub minimal: bool,
-    /// The number of writes that are not shown. The set has no valid order no matter when they took effect.
+    /// The number of writes that are not shown. The set has no valid order no matter when they took
+    /// effect.
     pub others: usize,
-    /// Whether the contradiction holds regardless of what happened before the first of these operations was invoked.
+    /// Whether the contradiction holds regardless of what happened before the first of these
+    /// operations was invoked.
     pub is_last_part: bool,
     /// The closest valid order, as indexes in `operations`.
     pub order: Vec<usize>,
     /// The operations that are missing from that order, as indexes in `operations`.
     pub left_out: Vec<usize>,
-    /// If exactly one operation is left out: the values that it could have returned for a valid order to exist.
+    /// If exactly one operation is left out: the values that it could have returned for a valid
+    /// order to exist.
     pub could_find: Vec<String>,
 }
 
-/// If more operations than this remain after shrinking, no order is shown, because it would be unreadable.
+/// If more operations than this remain after shrinking, no order is shown, because it would be
+/// unreadable.
 const MAX_NEEDED: usize = 200;
 /// The maximum number of additional writes to show. If there are more, none are shown.
 const MAX_WRITES: usize = 3;
@@ -76,7 +81,8 @@ pub(super) fn explain(
     let position_of = |index: &u32| relevant.iter().position(|other| other == index);
     let operations: Vec<Operation> = relevant.iter().filter_map(get).collect();
     let sorted_needed = distinct(core.needed.clone());
-    let needed: Vec<bool> = relevant.iter().map(|index| sorted_needed.binary_search(index).is_ok()).collect();
+    let needed: Vec<bool> =
+        relevant.iter().map(|index| sorted_needed.binary_search(index).is_ok()).collect();
     let left: Vec<usize> = left_out.iter().filter_map(position_of).collect();
     let could_find = valid_results(history, &mut shrinker, &core, (&operations, &hidden), &left);
     let case = Case {
@@ -105,7 +111,8 @@ pub(super) fn explain(
 /// A placeholder for a value that no operation observed.
 const UNOBSERVED_VALUE: &str = "\0";
 
-/// Returns the values that could have been observed by the operation omitted from the closest order.
+/// Returns the values that could have been observed by the operation omitted from the closest
+/// order.
 fn valid_results(
     history: &History,
     shrinker: &mut Shrinker<'_>,
@@ -117,7 +124,8 @@ fn valid_results(
         [only_operation] if hidden.is_empty() => {
             let operations: Vec<&Operation> = visible.iter().collect();
             let first = shrinker.initial_values().into_iter();
-            let first = first.map(|first| first.map_or(UNOBSERVED_VALUE, |number| history.value(number)));
+            let first =
+                first.map(|first| first.map_or(UNOBSERVED_VALUE, |number| history.value(number)));
             let values = distinct(
                 first
                     .flat_map(|first| possible_values::values(&operations, *only_operation, first))
@@ -143,17 +151,23 @@ fn valid_results(
 /// The maximum number of steps in a search for the closest order.
 const MAX_STEPS: u64 = 50_000;
 
-/// The maximum number of operations to try leaving out. If the set is minimal, the first attempt succeeds.
+/// The maximum number of operations to try leaving out. If the set is minimal, the first attempt
+/// succeeds.
 const MAX_CANDIDATES: usize = 4;
 
 /// Returns the operations to omit (just one, if possible) and a valid order of the rest.
-fn closest_order(history: &History, shrinker: &Shrinker<'_>, core: &ConflictSet) -> (Vec<u32>, Vec<u32>) {
+fn closest_order(
+    history: &History,
+    shrinker: &Shrinker<'_>,
+    core: &ConflictSet,
+) -> (Vec<u32>, Vec<u32>) {
     let search_from = |first: Option<u32>, subset: &[u32]| {
         let problem = shrinker.problem(subset, first);
         let numbers: Vec<u32> = problem.steps.iter().map(|step| step.index).collect();
         let outcome = search(problem, Strategy::Depth, &mut MAX_STEPS.clone());
-        let to_numbers =
-            |order: Vec<u32>| order.iter().map(|step| numbers[*step as usize]).collect::<Vec<u32>>();
+        let to_numbers = |order: Vec<u32>| {
+            order.iter().map(|step| numbers[*step as usize]).collect::<Vec<u32>>()
+        };
         match outcome {
             Outcome::Found(Some(order)) => Ok(to_numbers(order)),
             Outcome::NoOrder(Some(order), _) => Err(to_numbers(order)),
@@ -168,13 +182,16 @@ fn closest_order(history: &History, shrinker: &Shrinker<'_>, core: &ConflictSet)
     let mut candidates = core.needed.clone();
     candidates.reverse();
     // Try reads first, because a bad read result is a more likely culprit than a bad write.
-    let is_write = |index: u32| history.get(index as usize).is_some_and(|operation| !observes(&operation));
+    let is_write =
+        |index: u32| history.get(index as usize).is_some_and(|operation| !observes(&operation));
     sort_indexes(&mut candidates, &|left, right| is_write(left).cmp(&is_write(right)));
     // If possible, the order should include the outcomes of all writes that are shown.
-    let listed_writes: &[u32] = if core.forgotten.len() <= MAX_WRITES { &core.forgotten } else { &[] };
+    let listed_writes: &[u32] =
+        if core.forgotten.len() <= MAX_WRITES { &core.forgotten } else { &[] };
     for extra_writes in [listed_writes, &[]] {
         for left_out in candidates.iter().take(MAX_CANDIDATES) {
-            let rest = core.needed.iter().chain(extra_writes).copied().filter(|index| index != left_out);
+            let rest =
+                core.needed.iter().chain(extra_writes).copied().filter(|index| index != left_out);
             if let Ok(mut order) = order(&rest.collect::<Vec<u32>>()) {
                 order.retain(|index| index != left_out);
                 return (vec![*left_out], order);
@@ -190,8 +207,8 @@ fn observes(operation: &Operation) -> bool {
     matches!(operation.outcome, KvOutcome::Value { .. } | KvOutcome::Swapped { .. })
 }
 
-/// For a single operation that contradicts the history, returns the first write of the observed value that was invoked
-/// after the operation had returned.
+/// For a single operation that contradicts the history, returns the first write of the observed
+/// value that was invoked after the operation had returned.
 fn find_late_write(history: &History, operations: &[u32], needed: &[u32]) -> Option<u32> {
     let first_needed = needed.first().and_then(|index| history.get(*index as usize))?;
     let value = match (&first_needed.outcome, &first_needed.call) {

@@ -1,8 +1,8 @@
 //! Client operations and their results, in real-time order.
 //!
-//! Keys and values are interned, so a million operations take about 60 MB and a check compares numbers instead of
-//! strings. Invariants: an operation returns after its invocation, its outcome matches its call, and an operation with
-//! an unknown outcome never returns.
+//! Keys and values are interned, so a million operations take about 60 MB and a check compares
+//! numbers instead of strings. Invariants: an operation returns after its invocation, its outcome
+//! matches its call, and an operation with an unknown outcome never returns.
 
 use indexmap::IndexSet;
 use rustc_hash::{FxBuildHasher, FxHashMap};
@@ -21,18 +21,22 @@ pub struct Operation {
     pub invoked: u64,
     /// The return time, or `None` if the operation never returned.
     pub returned: Option<u64>,
-    /// The location of the invocation: a line number, or any other number that the caller can use to find it. 0 means
-    /// none.
+    /// The location of the invocation: a line number, or any other number that the caller can use
+    /// to find it. 0 means none.
     pub invoked_at: u64,
     /// The location of the return.
     pub returned_at: u64,
 }
 
-/// An error for an event that cannot be added to a history, worded to follow a prefix such as `line 7 `.
+/// An error for an event that cannot be added to a history, worded to follow a prefix such as
+/// `line 7 `.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HistoryError {
     /// A return without an invocation.
-    #[error("completes an operation that client {client} never invoked; check whether lines were removed")]
+    #[error(
+        "completes an operation that client {client} never invoked; check whether lines were \
+         removed"
+    )]
     NotInvoked {
         /// The client.
         client: u64,
@@ -81,7 +85,8 @@ pub(crate) enum OutcomeKind {
 pub(crate) struct InternedOperation {
     pub(crate) client: u64,
     pub(crate) invoked: u64,
-    /// `u64::MAX` if the operation never returned or its outcome is unknown, because it can still take effect later.
+    /// `u64::MAX` if the operation never returned or its outcome is unknown, because it can still
+    /// take effect later.
     pub(crate) returned: u64,
     /// The time at which its client received a result or gave up; `u64::MAX` if never.
     pub(crate) ended: u64,
@@ -153,9 +158,9 @@ impl History {
 
     /// Whether any operation succeeded. If none did, the history is trivially linearizable.
     pub fn has_success(&self) -> bool {
-        self.operations
-            .iter()
-            .any(|operation| !matches!(operation.outcome_kind, OutcomeKind::Failed | OutcomeKind::Unknown))
+        self.operations.iter().any(|operation| {
+            !matches!(operation.outcome_kind, OutcomeKind::Failed | OutcomeKind::Unknown)
+        })
     }
 
     /// Returns the number of operations.
@@ -172,9 +177,11 @@ impl History {
     ///
     /// # Errors
     ///
-    /// Returns an error if its outcome does not match its call, or if it returned before it was invoked.
+    /// Returns an error if its outcome does not match its call, or if it returned before it was
+    /// invoked.
     pub fn push(&mut self, operation: &Operation) -> Result<(), HistoryError> {
-        let Operation { client, call, outcome, invoked, returned, invoked_at, returned_at } = operation;
+        let Operation { client, call, outcome, invoked, returned, invoked_at, returned_at } =
+            operation;
         if returned.is_some_and(|returned| returned < *invoked) {
             return Err(HistoryError::Backwards);
         }
@@ -192,7 +199,13 @@ impl History {
     /// # Errors
     ///
     /// Returns an error if the client has a pending operation with that number.
-    pub fn invoke(&mut self, client: u64, op: u64, call: &KvCall, at: u64) -> Result<(), HistoryError> {
+    pub fn invoke(
+        &mut self,
+        client: u64,
+        op: u64,
+        call: &KvCall,
+        at: u64,
+    ) -> Result<(), HistoryError> {
         self.now += 1;
         let compact = self.compact(client, call, self.now, at);
         if self.pending.insert((client, op), self.operations.len()).is_some() {
@@ -206,7 +219,8 @@ impl History {
     ///
     /// # Errors
     ///
-    /// Returns an error if the operation is not pending, or if the outcome is impossible for its call.
+    /// Returns an error if the operation is not pending, or if the outcome is impossible for its
+    /// call.
     pub fn complete(
         &mut self,
         client: u64,
@@ -215,14 +229,16 @@ impl History {
         at: u64,
     ) -> Result<(), HistoryError> {
         self.now += 1;
-        let index = self.pending.remove(&(client, op)).ok_or(HistoryError::NotInvoked { client })?;
+        let index =
+            self.pending.remove(&(client, op)).ok_or(HistoryError::NotInvoked { client })?;
         let mut compact = self.operations[index];
         self.set_outcome(&mut compact, outcome, self.now, at)?;
         self.operations[index] = compact;
         Ok(())
     }
 
-    /// Marks the next event as simultaneous with the previous one. Used when their timestamps are equal.
+    /// Marks the next event as simultaneous with the previous one. Used when their timestamps are
+    /// equal.
     #[doc(hidden)]
     pub fn mark_simultaneous(&mut self) {
         self.now -= 1;
@@ -236,19 +252,22 @@ impl History {
     pub fn observe(&mut self, event: &Event, at: u64) -> Result<(), HistoryError> {
         match event {
             Event::Invoke { op, call } => self.invoke(op.client_id.into(), op.op_id, call, at),
-            Event::Return { op, outcome } => self.complete(op.client_id.into(), op.op_id, outcome, at),
+            Event::Return { op, outcome } => {
+                self.complete(op.client_id.into(), op.op_id, outcome, at)
+            }
             _ => Ok(()),
         }
     }
 
-    /// Returns when the operation at this index ended. Unlike [`Operation::returned`], it is also known if the outcome is
-    /// not.
+    /// Returns when the operation at this index ended. Unlike [`Operation::returned`], it is also
+    /// known if the outcome is not.
     #[doc(hidden)]
     pub fn ended(&self, index: usize) -> u64 {
         self.operations[index].ended
     }
 
-    /// Returns the operation at this index. Operations are stored in the order they were invoked or pushed.
+    /// Returns the operation at this index. Operations are stored in the order they were invoked or
+    /// pushed.
     pub fn get(&self, index: usize) -> Option<Operation> {
         let operation = self.operations.get(index)?;
         let key = self.key(operation.key).to_owned();
@@ -257,13 +276,17 @@ impl History {
             Kind::Get => KvCall::Get { key },
             Kind::Put => KvCall::Put { key, value: value_of(operation.written) },
             Kind::Append => KvCall::Append { key, value: value_of(operation.written) },
-            Kind::Cas => {
-                KvCall::Cas { key, from: value_of(operation.observed), to: value_of(operation.written) }
-            }
+            Kind::Cas => KvCall::Cas {
+                key,
+                from: value_of(operation.observed),
+                to: value_of(operation.written),
+            },
             Kind::Delete => KvCall::Delete { key },
         };
         let outcome = match (operation.outcome_kind, operation.kind) {
-            (OutcomeKind::Done, Kind::Get) => KvOutcome::Value { value: value_of(operation.observed) },
+            (OutcomeKind::Done, Kind::Get) => {
+                KvOutcome::Value { value: value_of(operation.observed) }
+            }
             (OutcomeKind::Done, _) => KvOutcome::Done {},
             (OutcomeKind::Swapped, _) => KvOutcome::Swapped { swapped: true },
             (OutcomeKind::NotSwapped, _) => KvOutcome::Swapped { swapped: false },

@@ -26,12 +26,20 @@ pub(super) enum Action {
 impl KeyOperation {
     fn new(index: u32, operation: &InternedOperation, initial: u32) -> KeyOperation {
         let (action, value) = match (operation.kind, operation.outcome_kind) {
-            (_, OutcomeKind::Failed) | (Kind::Get, OutcomeKind::Unknown) => (Action::Nothing, EMPTY),
+            (_, OutcomeKind::Failed) | (Kind::Get, OutcomeKind::Unknown) => {
+                (Action::Nothing, EMPTY)
+            }
             (Kind::Get, _) => (Action::Get, operation.observed),
             (Kind::Put, _) if operation.written != initial => (Action::Put, operation.written),
             _ => (Action::Other, EMPTY),
         };
-        KeyOperation { invoked: operation.invoked, returned: operation.returned, value, index, action }
+        KeyOperation {
+            invoked: operation.invoked,
+            returned: operation.returned,
+            value,
+            index,
+            action,
+        }
     }
 }
 
@@ -48,13 +56,19 @@ impl Keys {
         for operation in &history.operations {
             end_offsets[operation.key as usize] += 1;
         }
-        // The write position for each key. It starts at the beginning of the key's range and finishes at the end.
+        // The write position for each key. It starts at the beginning of the key's range and
+        // finishes at the end.
         let mut start = 0;
         for end in &mut end_offsets {
             (start, *end) = (start + *end, start);
         }
-        let placeholder =
-            KeyOperation { invoked: 0, returned: 0, value: EMPTY, index: 0, action: Action::Nothing };
+        let placeholder = KeyOperation {
+            invoked: 0,
+            returned: 0,
+            value: EMPTY,
+            index: 0,
+            action: Action::Nothing,
+        };
         let mut operations = vec![placeholder; history.len()];
         for (index, operation) in (0_u32..).zip(&history.operations) {
             let next = &mut end_offsets[operation.key as usize];

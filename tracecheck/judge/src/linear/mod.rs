@@ -1,16 +1,17 @@
-//! Linearizability: checks whether the operations of a history have an order that respects real time and explains all
-//! results.
+//! Linearizability: checks whether the operations of a history have an order that respects real
+//! time and explains all results.
 //!
-//! Each key is judged separately, which is sufficient because linearizability is a local property (Herlihy and Wing,
-//! *Linearizability*, ACM TOPLAS 12, 1990). A key that has only gets and puts of unique values is checked with the zone
-//! algorithm; any other key needs a search.
+//! Each key is judged separately, which is sufficient because linearizability is a local property
+//! (Herlihy and Wing, *Linearizability*, ACM TOPLAS 12, 1990). A key that has only gets and puts of
+//! unique values is checked with the zone algorithm; any other key needs a search.
 //!
-//! - A search is limited by steps rather than by time, so that the verdict does not depend on the machine.
-//! - Depth-first and breadth-first search alternate, because each is hopeless on some histories that the other decides
-//!   quickly.
-//! - A violation is explained by a small set of operations that would have no valid order even if the outcomes of all
-//!   other operations were unknown. It is not enough for the set to have no valid order in isolation, because an
-//!   omitted operation might explain its results.
+//! - A search is limited by steps rather than by time, so that the verdict does not depend on the
+//!   machine.
+//! - Depth-first and breadth-first search alternate, because each is hopeless on some histories
+//!   that the other decides quickly.
+//! - A violation is explained by a small set of operations that would have no valid order even if
+//!   the outcomes of all other operations were unknown. It is not enough for the set to have no
+//!   valid order in isolation, because an omitted operation might explain its results.
 //!
 //! An inconclusive search yields [`Verdict::Unknown`], never a violation.
 
@@ -41,11 +42,12 @@ use zones::{ZoneVerdict, Zones};
 /// The step limits for a check. A time limit would make the verdict depend on the machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Budget {
-    /// The maximum number of steps for each key. A step tries one operation in one configuration. A million steps take
-    /// about a second, and at most 100 MB.
+    /// The maximum number of steps for each key. A step tries one operation in one configuration. A
+    /// million steps take about a second, and at most 100 MB.
     pub steps: u64,
-    /// The number of steps for the first depth-first search, in addition to two steps per operation; `None` for
-    /// breadth-first search only. This only affects how quickly a verdict is reached.
+    /// The number of steps for the first depth-first search, in addition to two steps per
+    /// operation; `None` for breadth-first search only. This only affects how quickly a verdict is
+    /// reached.
     pub depth_first: Option<u64>,
     /// The maximum number of steps spent shrinking a counterexample.
     pub explaining: u64,
@@ -89,7 +91,8 @@ pub fn check(history: &History, budget: Budget) -> Verdict {
         }
         let indexes: Vec<u32> = operations.iter().map(|operation| operation.index).collect();
         let to_violation = |witnesses: &[u32]| {
-            let explanation = explain::explain(history, key, (&indexes, witnesses), budget.explaining);
+            let explanation =
+                explain::explain(history, key, (&indexes, witnesses), budget.explaining);
             Verdict::Violation(Box::new(explanation))
         };
         if let ZoneVerdict::Violation(witnesses) = zone_verdict {
@@ -103,13 +106,14 @@ pub fn check(history: &History, budget: Budget) -> Verdict {
             Outcome::NoOrder(..) => return to_violation(&indexes),
             Outcome::OutOfSteps => {
                 format!(
-                    "the operations on {name} could not be checked within {} steps; increase the limit",
+                    "the operations on {name} could not be checked within {} steps; increase the \
+                     limit",
                     budget.steps
                 )
             }
             Outcome::TooWide(width) => format!(
-                "{width} operations on {name} are pending at once, which is too many for the search; spread them \
-                 across more keys"
+                "{width} operations on {name} are pending at once, which is too many for the \
+                 search; spread them across more keys"
             ),
         };
         unknown_reason.get_or_insert(reason);

@@ -1,7 +1,7 @@
 //! The operations on one key, prepared for a search.
 //!
-//! Irrelevant operations are removed: gets without a result, failed operations, and writes with an unknown outcome
-//! whose value cannot have been observed.
+//! Irrelevant operations are removed: gets without a result, failed operations, and writes with an
+//! unknown outcome whose value cannot have been observed.
 
 use super::history::{EMPTY, History, InternedOperation, Kind, OutcomeKind};
 use super::step::{Effect, NEVER, Step, UNOBSERVABLE};
@@ -21,18 +21,23 @@ pub(crate) struct Problem<'a> {
     /// Sorted by invocation.
     pub(crate) steps: Vec<Step>,
     pub(crate) values: Values<'a>,
-    /// Whether any cas failed its comparison. If so, it can matter that the key does *not* have a value.
+    /// Whether any cas failed its comparison. If so, it can matter that the key does *not* have a
+    /// value.
     pub(crate) has_failed_cas: bool,
 }
 
 impl<'a> Problem<'a> {
-    /// Creates a problem. `indexes` yields the history index of each of the key's operations, and how to treat it.
-    pub(crate) fn new(history: &'a History, indexes: impl Iterator<Item = (u32, Mode)>) -> Problem<'a> {
+    /// Creates a problem. `indexes` yields the history index of each of the key's operations, and
+    /// how to treat it.
+    pub(crate) fn new(
+        history: &'a History,
+        indexes: impl Iterator<Item = (u32, Mode)>,
+    ) -> Problem<'a> {
         Problem::with_initial_value(history, Some(history.initial), indexes)
     }
 
-    /// Creates a problem from a subset of the operations. `initial_value` is the key's initial value, or `None` for a value
-    /// that no operation observes.
+    /// Creates a problem from a subset of the operations. `initial_value` is the key's initial
+    /// value, or `None` for a value that no operation observes.
     pub(crate) fn with_initial_value(
         history: &'a History,
         initial_value: Option<u32>,
@@ -49,9 +54,11 @@ impl<'a> Problem<'a> {
             }
         }
         let has_appends = operations.iter().any(|(_, operation)| operation.kind == Kind::Append);
-        let has_failed_cas =
-            operations.iter().any(|(_, operation)| operation.outcome_kind == OutcomeKind::NotSwapped);
-        let observes = |operation: &InternedOperation| matches!(operation.kind, Kind::Get | Kind::Cas);
+        let has_failed_cas = operations
+            .iter()
+            .any(|(_, operation)| operation.outcome_kind == OutcomeKind::NotSwapped);
+        let observes =
+            |operation: &InternedOperation| matches!(operation.kind, Kind::Get | Kind::Cas);
         let observed = operations.iter().filter(|(_, operation)| observes(operation));
         let mut values = Values::new(
             history,
@@ -70,8 +77,8 @@ impl<'a> Problem<'a> {
         });
         let mut steps = steps(&operations, &values);
         values.prepare(&steps);
-        // A write with an unknown outcome is also irrelevant if its value was only observed before the write was
-        // invoked.
+        // A write with an unknown outcome is also irrelevant if its value was only observed before
+        // the write was invoked.
         steps.retain(|step| match step.effect {
             Effect::Write(to) | Effect::Swap(_, to) if !step.returns() && !has_failed_cas => {
                 values.observed_until(to) > step.invoked
@@ -100,13 +107,15 @@ fn effect(operation: &InternedOperation, values: &Values<'_>) -> Effect {
         (Kind::Put | Kind::Delete, _) => Effect::Write(written_symbol()),
         (Kind::Append, _) => Effect::Append(operation.written),
         (Kind::Cas, OutcomeKind::NotSwapped) => Effect::ReadOther(observed_symbol()),
-        (Kind::Cas, _) if operation.observed == operation.written => Effect::Read(observed_symbol()),
+        (Kind::Cas, _) if operation.observed == operation.written => {
+            Effect::Read(observed_symbol())
+        }
         (Kind::Cas, _) => Effect::Swap(observed_symbol(), written_symbol()),
     }
 }
 
-/// Converts times to ranks. If an invocation and a return have the same time, the two operations are concurrent, so the
-/// invocation comes first.
+/// Converts times to ranks. If an invocation and a return have the same time, the two operations
+/// are concurrent, so the invocation comes first.
 fn steps(operations: &[(u32, InternedOperation)], values: &Values<'_>) -> Vec<Step> {
     let mut events: Vec<(u64, bool, usize)> = Vec::with_capacity(operations.len() * 2);
     for (position, (_, operation)) in operations.iter().enumerate() {

@@ -5,8 +5,9 @@ use super::keys::{KeyOperation, Keys};
 use super::model::{Mode, Problem};
 use super::search::{Outcome, Strategy, search};
 
-/// Returns one valid order for each key, as operation indexes in the history, or `None` if none was found within
-/// `steps` steps. Operations that had no effect, or need not have had one, may be omitted.
+/// Returns one valid order for each key, as operation indexes in the history, or `None` if none was
+/// found within `steps` steps. Operations that had no effect, or need not have had one, may be
+/// omitted.
 pub fn orders(history: &History, steps: u64) -> Vec<Option<Vec<usize>>> {
     let keys = Keys::new(history);
     let find_order = |operations: &[KeyOperation]| {

@@ -1,4 +1,5 @@
-//! Determines which values an operation could have observed, by trying every valid order of a few operations.
+//! Determines which values an operation could have observed, by trying every valid order of a few
+//! operations.
 
 use super::history::Operation;
 use rustc_hash::FxHashMap;
@@ -6,12 +7,13 @@ use tracecheck_schema::{KvCall, KvOutcome};
 
 /// The maximum number of operations to permute.
 const MAX_OPERATIONS: usize = 20;
-/// The maximum number of states to visit. A state is the set of operations that have taken effect, plus the key's
-/// value.
+/// The maximum number of states to visit. A state is the set of operations that have taken effect,
+/// plus the key's value.
 const MAX_STATES: usize = 20_000;
 
-/// Returns the values that the key can have when `target` takes effect, over all valid orders of the other operations.
-/// A value may occur several times. Returns none if there are too many orders to try. `initial` is the key's initial value.
+/// Returns the values that the key can have when `target` takes effect, over all valid orders of
+/// the other operations. A value may occur several times. Returns none if there are too many orders
+/// to try. `initial` is the key's initial value.
 pub(super) fn values(operations: &[&Operation], target: usize, initial: &str) -> Vec<String> {
     if operations.len() > MAX_OPERATIONS {
         return Vec::new();
@@ -37,7 +39,8 @@ impl Orders<'_> {
         if has_outcome { operation.returned.unwrap_or(u64::MAX) } else { u64::MAX }
     }
 
-    /// Whether the remaining operations have a valid order. `done` has a bit for each operation that has taken effect.
+    /// Whether the remaining operations have a valid order. `done` has a bit for each operation
+    /// that has taken effect.
     fn can_complete(&mut self, done: u32, value: &str) -> bool {
         let count = self.operations.len();
         let is_done = |index: usize| done >> index & 1 == 1;
@@ -51,7 +54,8 @@ impl Orders<'_> {
         let mut is_possible = (0..count).all(|index| is_done(index) || !is_required(index));
         for next in 0..count {
             let invoked = self.operations[next].invoked;
-            if is_done(next) || (0..count).any(|other| !is_done(other) && self.end(other) < invoked) {
+            if is_done(next) || (0..count).any(|other| !is_done(other) && self.end(other) < invoked)
+            {
                 continue;
             }
             let after = if next == self.target {
@@ -72,13 +76,16 @@ impl Orders<'_> {
         is_possible
     }
 
-    /// Returns the value after an operation, or `None` if the current value contradicts its outcome.
+    /// Returns the value after an operation, or `None` if the current value contradicts its
+    /// outcome.
     fn effect(&self, index: usize, current: &str) -> Option<String> {
         let operation = self.operations[index];
         let is_legal = match (&operation.call, &operation.outcome) {
             (_, KvOutcome::Failed {}) => false,
             (KvCall::Get { .. }, KvOutcome::Value { value }) => value == current,
-            (KvCall::Cas { from, .. }, KvOutcome::Swapped { swapped }) => *swapped == (from == current),
+            (KvCall::Cas { from, .. }, KvOutcome::Swapped { swapped }) => {
+                *swapped == (from == current)
+            }
             _ => true,
         };
         is_legal.then(|| value_after(operation, current))

@@ -1,6 +1,7 @@
 //! Describes which operations contradict each other, in one sentence for students.
 //!
-//! Each function from [`impossible_result`] to [`double_swap`] recognizes one kind of contradiction, and the first match is used.
+//! Each function from [`impossible_result`] to [`double_swap`] recognizes one kind of
+//! contradiction, and the first match is used.
 
 use super::history::Operation;
 use crate::wording::{join_or, pluralize};
@@ -15,7 +16,8 @@ pub(super) struct Case<'a> {
     pub(super) operations: Vec<(&'a Operation, bool)>,
     /// Writes that are not shown.
     pub(super) hidden: &'a [Operation],
-    /// The operation that must be left out for the others to have a valid order, as an index into `operations`.
+    /// The operation that must be left out for the others to have a valid order, as an index into
+    /// `operations`.
     pub(super) left_out: Option<usize>,
     /// The values that the left-out operation could have observed.
     pub(super) possible_values: &'a [String],
@@ -54,7 +56,9 @@ pub(super) fn operation_name(operation: &Operation) -> String {
         KvCall::Get { .. } => format!("c{client}'s get"),
         KvCall::Put { value, .. } => format!("c{client}'s put of {}", quote(value)),
         KvCall::Append { value, .. } => format!("c{client}'s append of {}", quote(value)),
-        KvCall::Cas { from, to, .. } => format!("c{client}'s cas from {} to {}", quote(from), quote(to)),
+        KvCall::Cas { from, to, .. } => {
+            format!("c{client}'s cas from {} to {}", quote(from), quote(to))
+        }
         KvCall::Delete { .. } => format!("c{client}'s delete"),
     }
 }
@@ -72,11 +76,14 @@ impl Case<'_> {
 
 pub(super) fn summarize(case: &Case<'_>) -> String {
     let general_message = format!(
-        "There is no order of {} on {} that is consistent with both their timing and their results.",
+        "There is no order of {} on {} that is consistent with both their timing and their \
+         results.",
         pluralize(case.needed().count() as u64, "operation"),
         case.key
     );
-    let Some(left_out) = case.left_out.map(|index| case.operations[index].0) else { return general_message };
+    let Some(left_out) = case.left_out.map(|index| case.operations[index].0) else {
+        return general_message;
+    };
     let observed = describe_result(case, left_out);
     let reason = impossible_result(case, left_out)
         .or_else(|| diverging_appends(case))
@@ -88,11 +95,14 @@ pub(super) fn summarize(case: &Case<'_>) -> String {
         (None, []) => general_message,
         (None, values) => {
             let values: Vec<String> = values.iter().take(4).map(|value| quote(value)).collect();
-            let possible_text =
-                if case.possible_values.len() > 4 { "another value".to_owned() } else { join_or(&values) };
+            let possible_text = if case.possible_values.len() > 4 {
+                "another value".to_owned()
+            } else {
+                join_or(&values)
+            };
             format!(
-                "{observed}, but in every valid order of the other operations, the value of {} was {possible_text} at \
-                 that point.",
+                "{observed}, but in every valid order of the other operations, the value of {} was \
+                 {possible_text} at that point.",
                 case.key
             )
         }
@@ -133,7 +143,9 @@ fn observed_value(operation: &Operation) -> Option<&str> {
 fn written_value(operation: &Operation) -> Option<&str> {
     match &operation.call {
         KvCall::Put { value, .. } => Some(value),
-        KvCall::Cas { to, .. } if operation.outcome != (KvOutcome::Swapped { swapped: false }) => Some(to),
+        KvCall::Cas { to, .. } if operation.outcome != (KvOutcome::Swapped { swapped: false }) => {
+            Some(to)
+        }
         KvCall::Delete { .. } => Some(""),
         _ => None,
     }
@@ -159,32 +171,36 @@ fn impossible_result(case: &Case<'_>, operation: &Operation) -> Option<String> {
     })
 }
 
-/// Describes two conflicting results for an append-only key: neither is a prefix of the other, or the later one is
-/// shorter.
+/// Describes two conflicting results for an append-only key: neither is a prefix of the other, or
+/// the later one is shorter.
 fn diverging_appends(case: &Case<'_>) -> Option<String> {
     let needed: Vec<&Operation> = case.needed().collect();
     let [first, second] = needed[..] else { return None };
     let (a, b) = (observed_value(first)?, observed_value(second)?);
-    if let (KvOutcome::Swapped { .. }, _) | (_, KvOutcome::Swapped { .. }) = (&first.outcome, &second.outcome)
+    if let (KvOutcome::Swapped { .. }, _) | (_, KvOutcome::Swapped { .. }) =
+        (&first.outcome, &second.outcome)
     {
         return None;
     }
     let first_claim = describe_result(case, first);
     let subject = operation_name(second);
-    if !a.starts_with(b) && !b.starts_with(a) && case.all().all(|other| written_value(other).is_none()) {
+    if !a.starts_with(b)
+        && !b.starts_with(a)
+        && case.all().all(|other| written_value(other).is_none())
+    {
         let other = quote(b);
         return Some(format!(
-            "{first_claim}, and {subject} returned {other}: the key is only appended to, so one of the two \
-             values must be a prefix of the other."
+            "{first_claim}, and {subject} returned {other}: the key is only appended to, so one of \
+             the two values must be a prefix of the other."
         ));
     }
     (a.starts_with(b) && a != b && precedes(first, second)).then(|| {
         let a = quote(a);
-let claim = describe_result(case, second);
-let first = self::operation_name(first);
+        let claim = describe_result(case, second);
+        let first = self::operation_name(first);
         format!(
-            "{claim}, even though {first} had returned {a} before it was invoked and no operation had shortened \
-             the value."
+            "{claim}, even though {first} had returned {a} before it was invoked and no operation \
+             had shortened the value."
         )
     })
 }
@@ -195,23 +211,29 @@ fn stale_read(case: &Case<'_>, operation: &Operation) -> Option<String> {
     let claim = describe_result(case, operation);
     let appends_suffix = |other: &Operation| matches!(&other.call, KvCall::Append { value: text, .. } if value.ends_with(text.as_str()));
     let has_append = case.all().any(appends_suffix);
-    let writers: Vec<&Operation> = case.all().filter(|other| written_value(other) == Some(value)).collect();
+    let writers: Vec<&Operation> =
+        case.all().filter(|other| written_value(other) == Some(value)).collect();
     let overwriter = case.needed().find(|other| {
         let replaces = written_value(other).is_some_and(|left| left != value);
-        replaces && precedes(other, operation) && writers.iter().all(|writer| precedes(writer, other))
+        replaces
+            && precedes(other, operation)
+            && writers.iter().all(|writer| precedes(writer, other))
     });
     let overwritten = format!("{} had been overwritten", quote(value));
     if let Some(overwriter) = overwriter.filter(|_| !has_append) {
-        let consequence = if value.is_empty() { String::new() } else { format!(", so {overwritten}") };
+        let consequence =
+            if value.is_empty() { String::new() } else { format!(", so {overwritten}") };
         return Some(format!(
             "{claim}, even though {} had returned before it was invoked{consequence}.",
             operation_name(overwriter)
         ));
     }
-    // The time of the overwrite is unknown, but another operation had already observed a newer value.
+    // The time of the overwrite is unknown, but another operation had already observed a newer
+    // value.
     let newer_read = case.needed().find(|other| {
         let is_value_older = || {
-            case.needed().any(|first| observed_value(first) == Some(value) && precedes(first, other))
+            case.needed()
+                .any(|first| observed_value(first) == Some(value) && precedes(first, other))
                 || writers.iter().all(|writer| precedes(writer, other))
         };
         observed_value(other).is_some_and(|seen| seen != value)
@@ -224,7 +246,8 @@ fn stale_read(case: &Case<'_>, operation: &Operation) -> Option<String> {
         let seen = observed_value(newer_read).map(quote).unwrap_or_default();
         let newer_read = operation_name(newer_read);
         format!(
-            "{claim}, even though {newer_read} had found {seen} before it was invoked: by then, {overwritten}."
+            "{claim}, even though {newer_read} had found {seen} before it was invoked: by then, \
+             {overwritten}."
         )
     })
 }
@@ -253,7 +276,8 @@ fn lost_append(case: &Case<'_>, operation: &Operation) -> Option<String> {
     })
 }
 
-/// Describes two successful cas operations that replaced the same value, which was written only once.
+/// Describes two successful cas operations that replaced the same value, which was written only
+/// once.
 fn double_swap(case: &Case<'_>, operation: &Operation) -> Option<String> {
     let swapped_from = |operation: &Operation| match (&operation.call, &operation.outcome) {
         (KvCall::Cas { from, to, .. }, KvOutcome::Swapped { swapped: true }) if from != to => {
@@ -269,8 +293,8 @@ fn double_swap(case: &Case<'_>, operation: &Operation) -> Option<String> {
     let [first, second] = swaps[..] else { return None };
     (writers + usize::from(value == case.initial) == 1 && !has_appends).then(|| {
         format!(
-            "{} and {} both found {} in {}, but the key held that value only once, and whichever ran first would \
-             have replaced it.",
+            "{} and {} both found {} in {}, but the key held that value only once, and whichever \
+             ran first would have replaced it.",
             operation_name(first),
             operation_name(second),
             quote(&value),

@@ -1,14 +1,15 @@
 //! Finds a small set of operations that shows why a key's history has no valid order.
 //!
-//! An operation is removed by ignoring its outcome: a read then has no result, and a write may have taken effect at any
-//! time after its invocation, or never. This preserves any valid order, so if the reduced history has no valid order,
-//! neither does the whole history. For the same reason, an operation that is needed in one set is needed in all of its
-//! subsets, so each operation only has to be tried once.
+//! An operation is removed by ignoring its outcome: a read then has no result, and a write may have
+//! taken effect at any time after its invocation, or never. This preserves any valid order, so if
+//! the reduced history has no valid order, neither does the whole history. For the same reason, an
+//! operation that is needed in one set is needed in all of its subsets, so each operation only has
+//! to be tried once.
 //!
-//! If the same values are written repeatedly, the set would have to include every older write of a value, because a
-//! write with an ignored outcome could have produced that value later. So in a long history, only the operations after
-//! a cutoff are considered: operations that returned before the cutoff are dropped, and the key may have had any value
-//! at that point.
+//! If the same values are written repeatedly, the set would have to include every older write of a
+//! value, because a write with an ignored outcome could have produced that value later. So in a
+//! long history, only the operations after a cutoff are considered: operations that returned before
+//! the cutoff are dropped, and the key may have had any value at that point.
 //!
 //! An inconclusive search never counts as proof that no valid order exists.
 
@@ -27,8 +28,8 @@ pub(super) struct ConflictSet {
     pub(super) forgotten: Vec<u32>,
     /// Whether every operation in `needed` is necessary.
     pub(super) minimal: bool,
-    /// The shortest prefix of the history, in return order, that has no valid order. Dropping its last operation makes
-    /// it valid, unless a search was inconclusive.
+    /// The shortest prefix of the history, in return order, that has no valid order. Dropping its
+    /// last operation makes it valid, unless a search was inconclusive.
     pub(super) prefix: Vec<u32>,
 }
 
@@ -58,15 +59,22 @@ pub(super) struct Shrinker<'a> {
 
 impl<'a> Shrinker<'a> {
     pub(super) fn new(history: &'a History, operations: &'a [u32], steps: u64) -> Shrinker<'a> {
-        Shrinker { history, all: operations, cutoff: 0, steps, is_inconclusive: false, stuck_operation: 0 }
+        Shrinker {
+            history,
+            all: operations,
+            cutoff: 0,
+            steps,
+            is_inconclusive: false,
+            stuck_operation: 0,
+        }
     }
 
     fn operation(&self, index: u32) -> &'a InternedOperation {
         &self.history.operations[index as usize]
     }
 
-    /// Creates a problem from the operations after the cutoff, ignoring all outcomes except those of `subset`. `first`
-    /// is the key's value at the cutoff.
+    /// Creates a problem from the operations after the cutoff, ignoring all outcomes except those
+    /// of `subset`. `first` is the key's value at the cutoff.
     pub(super) fn problem(&self, subset: &[u32], first: Option<u32>) -> Problem<'a> {
         let mut sorted = subset.to_vec();
         sorted.sort_unstable();
@@ -76,7 +84,11 @@ impl<'a> Shrinker<'a> {
             operation.returned > self.cutoff && operation.invoked <= end
         };
         let mode_of = |index: &u32| {
-            if sorted.binary_search(index).is_ok() { Mode::AsRecorded } else { Mode::OutcomeForgotten }
+            if sorted.binary_search(index).is_ok() {
+                Mode::AsRecorded
+            } else {
+                Mode::OutcomeForgotten
+            }
         };
         let selected = self.all.iter().filter(is_relevant).map(|index| (*index, mode_of(index)));
         Problem::with_initial_value(self.history, first, selected)
@@ -89,7 +101,8 @@ impl<'a> Shrinker<'a> {
         }
         let after_cutoff = self.all.iter().map(|index| self.operation(*index));
         let after_cutoff = after_cutoff.filter(|operation| operation.returned > self.cutoff);
-        let observed = after_cutoff.filter(|operation| matches!(operation.kind, Kind::Get | Kind::Cas));
+        let observed =
+            after_cutoff.filter(|operation| matches!(operation.kind, Kind::Get | Kind::Cas));
         let values = distinct(observed.map(|operation| operation.observed).collect());
         std::iter::once(None).chain(values.into_iter().map(Some)).collect()
     }
@@ -111,7 +124,8 @@ impl<'a> Shrinker<'a> {
             problem.steps.iter().partition(|step| step.returns());
         // Each step checks all open operations, and creating the problem also takes time.
         let weight = 1 + open.len() as u64 / 8;
-        let allowed = (STEPS_PER_SET + STEPS_PER_OPERATION * returned.len() as u64).min(self.steps / weight);
+        let allowed =
+            (STEPS_PER_SET + STEPS_PER_OPERATION * returned.len() as u64).min(self.steps / weight);
         let mut steps = allowed;
         let outcome = search(problem, Strategy::Both(500), &mut steps);
         let cost = (allowed - steps) * weight + self.all.len() as u64 / 8;
@@ -123,11 +137,13 @@ impl<'a> Shrinker<'a> {
         matches!(outcome, Outcome::NoOrder(..))
     }
 
-    /// If the last operation in a prefix is a get, returns the values that it could have observed instead. Only written
-    /// values are tried. The result is empty if there are too many of them or if the key has appends.
+    /// If the last operation in a prefix is a get, returns the values that it could have observed
+    /// instead. Only written values are tried. The result is empty if there are too many of them or
+    /// if the key has appends.
     pub(super) fn valid_results(&mut self, prefix: &[u32]) -> Vec<u32> {
         let operation = |index: u32| &self.history.operations[index as usize];
-        let Some(last) = prefix.last().copied().filter(|index| operation(*index).kind == Kind::Get) else {
+        let Some(last) = prefix.last().copied().filter(|index| operation(*index).kind == Kind::Get)
+        else {
             return Vec::new();
         };
         let mut values: Vec<u32> = vec![self.history.initial];
@@ -166,16 +182,22 @@ impl<'a> Shrinker<'a> {
             from.iter().copied().filter(|index| return_key(index).0 != u64::MAX).collect();
         sort_indexes(&mut needed, &|left, right| return_key(&left).cmp(&return_key(&right)));
         if self.steps == 0 {
-            return ConflictSet { needed, forgotten: Vec::new(), minimal: false, prefix: Vec::new() };
+            return ConflictSet {
+                needed,
+                forgotten: Vec::new(),
+                minimal: false,
+                prefix: Vec::new(),
+            };
         }
-        // Remove trailing operations first (in return order), then leading ones, then long runs, and finally single
-        // operations.
+        // Remove trailing operations first (in return order), then leading ones, then long runs,
+        // and finally single operations.
         needed.truncate(self.shortest_prefix(&needed));
         let prefix = needed.clone();
         if let Some(last) = self.find_invalid_suffix(&needed) {
             needed = last;
         }
-        let last = self.min_invalid_count(needed.len(), |count| needed[needed.len() - count..].to_vec());
+        let last =
+            self.min_invalid_count(needed.len(), |count| needed[needed.len() - count..].to_vec());
         needed.drain(..needed.len() - last);
         let mut size = needed.len() / 2;
         while size > 1 {
@@ -191,12 +213,13 @@ impl<'a> Shrinker<'a> {
             self.remove_unneeded(needed, 1, false)
         };
         let steps = self.problem(&needed, None).steps;
-        let forgotten = steps.iter().filter(|step| !step.returns()).map(|step| step.index).collect();
+        let forgotten =
+            steps.iter().filter(|step| !step.returns()).map(|step| step.index).collect();
         ConflictSet { needed, forgotten, minimal: !self.is_inconclusive && self.steps > 0, prefix }
     }
 
-    /// Returns the length of the shortest prefix, in return order, that has no valid order. A search usually gets stuck
-    /// at the last operation of that prefix.
+    /// Returns the length of the shortest prefix, in return order, that has no valid order. A
+    /// search usually gets stuck at the last operation of that prefix.
     fn shortest_prefix(&mut self, returned: &[u32]) -> usize {
         let mut low = 0;
         let mut high = returned.len();
@@ -204,12 +227,17 @@ impl<'a> Shrinker<'a> {
         while low + 1 < high {
             if self.has_no_order(&returned[..probe_len]) {
                 high = probe_len;
-                let stuck = returned.iter().position(|index| *index == self.stuck_operation).unwrap_or(0);
+                let stuck =
+                    returned.iter().position(|index| *index == self.stuck_operation).unwrap_or(0);
                 low = low.max(stuck);
-                probe_len =
-                    if (low + 1..high).contains(&(stuck + 1)) { stuck + 1 } else { low.midpoint(high) };
+                probe_len = if (low + 1..high).contains(&(stuck + 1)) {
+                    stuck + 1
+                } else {
+                    low.midpoint(high)
+                };
             } else {
-                // The complete set is known to have no valid order, even if this search did not prove it.
+                // The complete set is known to have no valid order, even if this search did not
+                // prove it.
                 low = if probe_len < high { low.max(probe_len) } else { low };
                 probe_len = low.midpoint(high);
             }
@@ -217,10 +245,11 @@ impl<'a> Shrinker<'a> {
         high
     }
 
-    /// Looks for a short suffix that has no valid order regardless of the key's previous value, and moves the cutoff to
-    /// its start.
+    /// Looks for a short suffix that has no valid order regardless of the key's previous value, and
+    /// moves the cutoff to its start.
     fn find_invalid_suffix(&mut self, returned: &[u32]) -> Option<Vec<u32>> {
-        let has_appends = || self.all.iter().any(|index| self.operation(*index).kind == Kind::Append);
+        let has_appends =
+            || self.all.iter().any(|index| self.operation(*index).kind == Kind::Append);
         if returned.len() <= SMALL_SET_SIZE || has_appends() {
             return None;
         }
@@ -272,5 +301,6 @@ impl<'a> Shrinker<'a> {
     }
 }
 
-/// For sets up to this size, single operations are removed in two different orders and the smaller result is kept.
+/// For sets up to this size, single operations are removed in two different orders and the smaller
+/// result is kept.
 const SMALL_SET_SIZE: usize = 24;

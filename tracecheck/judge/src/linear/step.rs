@@ -1,6 +1,7 @@
 //! An operation's effect on its key, and its timing.
 
-/// A numeric ID for a value of the key. Strings share an ID if no operation on the key can tell them apart.
+/// A numeric ID for a value of the key. Strings share an ID if no operation on the key can tell
+/// them apart.
 pub(crate) type Symbol = u32;
 
 /// The symbol for every value that can no longer be observed.
@@ -27,8 +28,8 @@ pub(crate) struct Step {
     pub(crate) effect: Effect,
     /// The rank of the invocation among all invocations and returns for the key, starting at 1.
     pub(crate) invoked: u32,
-    /// The rank of the return, or [`NEVER`] if the operation may take effect at any time after its invocation, or not
-    /// at all.
+    /// The rank of the return, or [`NEVER`] if the operation may take effect at any time after its
+    /// invocation, or not at all.
     pub(crate) returned: u32,
     /// Its index in the history.
     pub(crate) index: u32,

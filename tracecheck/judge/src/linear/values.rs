@@ -1,8 +1,10 @@
-//! The relevant values of one key: those that were observed, and those that can become an observed value by appending.
+//! The relevant values of one key: those that were observed, and those that can become an observed
+//! value by appending.
 //!
-//! Each has a [`Symbol`]. Values that were not observed and that no append turns into an observed value are all
-//! `UNOBSERVABLE`. With appends, the prefixes of observed values matter as well. A prefix is represented by its length
-//! and the range of observed values, in sorted order, that start with it, so strings are never concatenated.
+//! Each has a [`Symbol`]. Values that were not observed and that no append turns into an observed
+//! value are all `UNOBSERVABLE`. With appends, the prefixes of observed values matter as well. A
+//! prefix is represented by its length and the range of observed values, in sorted order, that
+//! start with it, so strings are never concatenated.
 
 use super::history::History;
 use super::step::{Effect, NEVER, Step, Symbol, UNOBSERVABLE};
@@ -30,7 +32,8 @@ pub(crate) struct Values<'a> {
     /// The initial value; `None` for a value that no operation observes.
     initial_value: Option<u32>,
     has_appends: bool,
-    /// The numbers of the observed values in the history, sorted by their text. Position `p` has the symbol `p + 1`.
+    /// The numbers of the observed values in the history, sorted by their text. Position `p` has
+    /// the symbol `p + 1`.
     observed: Vec<u32>,
     positions: FxHashMap<u32, u32>,
     /// Indexed by symbol. The first is `UNOBSERVABLE`.
@@ -71,9 +74,12 @@ impl<'a> Values<'a> {
         observed.sort_unstable();
         observed.dedup();
         if has_appends {
-            sort_indexes(&mut observed, &|left, right| history.value(left).cmp(history.value(right)));
+            sort_indexes(&mut observed, &|left, right| {
+                history.value(left).cmp(history.value(right))
+            });
         }
-        let positions = (0..).zip(&observed).map(|(position, number)| (*number, position)).collect();
+        let positions =
+            (0..).zip(&observed).map(|(position, number)| (*number, position)).collect();
         let mut values = Values {
             history,
             initial_value,
@@ -90,8 +96,11 @@ impl<'a> Values<'a> {
         };
         for position in 0..values.len() {
             let text = values.text(position);
-            let range =
-                if has_appends { values.range(0, values.len(), 0, text) } else { (position, position + 1) };
+            let range = if has_appends {
+                values.range(0, values.len(), 0, text)
+            } else {
+                (position, position + 1)
+            };
             values.prefix_symbol(range, text.len());
         }
         values
@@ -123,8 +132,8 @@ impl<'a> Values<'a> {
         (prefix.from, prefix.to)
     }
 
-    /// Returns the last return of an operation that observes a value with this prefix. After that, the value is
-    /// equivalent to `UNOBSERVABLE`.
+    /// Returns the last return of an operation that observes a value with this prefix. After that,
+    /// the value is equivalent to `UNOBSERVABLE`.
     pub(crate) fn observed_until(&self, symbol: Symbol) -> u32 {
         self.prefixes[symbol as usize].until
     }
@@ -175,8 +184,8 @@ impl<'a> Values<'a> {
         result
     }
 
-    /// Collects the appended strings, and the last time at which each value is observed. Must be called once, before
-    /// any search.
+    /// Collects the appended strings, and the last time at which each value is observed. Must be
+    /// called once, before any search.
     pub(crate) fn prepare(&mut self, steps: &[Step]) {
         for step in steps {
             if let Effect::Append(number) = step.effect {
@@ -184,7 +193,8 @@ impl<'a> Values<'a> {
                 self.appends.entry(text).or_insert(number);
                 self.append_lengths.push(text.len());
             }
-            if let Effect::Read(symbol) | Effect::ReadOther(symbol) | Effect::Swap(symbol, _) = step.effect
+            if let Effect::Read(symbol) | Effect::ReadOther(symbol) | Effect::Swap(symbol, _) =
+                step.effect
                 && let Some(position) = self.position(symbol)
             {
                 let until = &mut self.until[position as usize];
@@ -225,18 +235,19 @@ impl<'a> Values<'a> {
         result
     }
 
-    /// For each appended string, returns the last time that a value containing it is observed, or `None` if the values
-    /// are too long to search.
+    /// For each appended string, returns the last time that a value containing it is observed, or
+    /// `None` if the values are too long to search.
     pub(crate) fn appended_until(&self) -> Option<FxHashMap<u32, u32>> {
         let size: usize = (0..self.len()).map(|position| self.text(position).len()).sum();
         if size * self.append_lengths.len() > MAX_SEARCHED_BYTES {
             return None;
         }
-        let mut until: FxHashMap<u32, u32> = self.appends.values().map(|number| (*number, 0)).collect();
+        let mut until: FxHashMap<u32, u32> =
+            self.appends.values().map(|number| (*number, 0)).collect();
         for (position, last) in (0..).zip(&self.until) {
             let text = self.text(position);
-            for (start, length) in
-                (0..text.len()).flat_map(|start| self.append_lengths.iter().map(move |size| (start, size)))
+            for (start, length) in (0..text.len())
+                .flat_map(|start| self.append_lengths.iter().map(move |size| (start, size)))
             {
                 let part = text.get(start..start + length);
                 if let Some(until) = part.and_then(|part| until.get_mut(self.appends.get(part)?)) {
@@ -252,13 +263,14 @@ impl<'a> Values<'a> {
         self.until[from as usize..to as usize].iter().copied().max().unwrap_or(0)
     }
 
-    /// Returns the subrange of the observed values `from..to` that continue with `text` after their common prefix of
-    /// `length` bytes.
+    /// Returns the subrange of the observed values `from..to` that continue with `text` after their
+    /// common prefix of `length` bytes.
     fn range(&self, from: u32, to: u32, length: usize, text: &str) -> (u32, u32) {
         let part = &self.observed[from as usize..to as usize];
         let suffix_of = |number: &u32| &self.history.value(*number).as_bytes()[length..];
         let start = part.partition_point(|number| suffix_of(number) < text.as_bytes());
-        let count = part[start..].partition_point(|number| suffix_of(number).starts_with(text.as_bytes()));
+        let count =
+            part[start..].partition_point(|number| suffix_of(number).starts_with(text.as_bytes()));
         (from + start as u32, from + (start + count) as u32)
     }
 

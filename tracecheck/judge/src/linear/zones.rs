@@ -1,13 +1,14 @@
-//! The zone algorithm: checks gets and puts of unique values in O(n log n) (Gibbons and Korach, *Testing shared
-//! memories*, SIAM J. Comput. 26, 1997).
+//! The zone algorithm: checks gets and puts of unique values in O(n log n) (Gibbons and Korach,
+//! *Testing shared memories*, SIAM J. Comput. 26, 1997).
 //!
-//! A put and the gets that returned its value form a *cluster*: no other write can take effect between them. The
-//! cluster's zone lies between its first return and its last invocation. If the return comes first, the zone is
-//! *forward*, and the key held the value throughout the zone. The history is linearizable if and only if no value is
-//! read before it is put, no two forward zones overlap, and no other zone lies within a forward zone.
+//! A put and the gets that returned its value form a *cluster*: no other write can take effect
+//! between them. The cluster's zone lies between its first return and its last invocation. If the
+//! return comes first, the zone is *forward*, and the key held the value throughout the zone. The
+//! history is linearizable if and only if no value is read before it is put, no two forward zones
+//! overlap, and no other zone lies within a forward zone.
 //!
-//! A put with an unknown outcome must have happened if a get returned its value, and is then treated as never
-//! returning. Otherwise, it is treated as not having happened.
+//! A put with an unknown outcome must have happened if a get returned its value, and is then
+//! treated as never returning. Otherwise, it is treated as not having happened.
 
 use super::history::History;
 use super::keys::{Action, KeyOperation};
@@ -41,8 +42,8 @@ pub(super) enum ZoneVerdict {
 /// The clusters of one key. The memory is reused for the next key.
 #[derive(Debug, Default)]
 pub(super) struct Zones {
-    /// For each value, the round in which it was assigned a cluster, and that cluster's index. There is one round per
-    /// key.
+    /// For each value, the round in which it was assigned a cluster, and that cluster's index.
+    /// There is one round per key.
     cluster_by_value: Vec<(u32, u32)>,
     round: u32,
     clusters: Vec<Cluster>,
@@ -136,12 +137,13 @@ impl Zones {
         for (number, cluster) in (0_u32..).zip(&self.clusters) {
             let (first, last) = (cluster.first_return.0, cluster.last_invocation.0);
             // A put that never returned and whose value was never read may not have happened.
-            let is_unused = cluster.get == NONE && (cluster.put == NONE || cluster.put_times.1 == u64::MAX);
+            let is_unused =
+                cluster.get == NONE && (cluster.put == NONE || cluster.put_times.1 == u64::MAX);
             if first < last || is_unused {
                 continue;
             }
-            // The forward zones do not overlap, so of those that start before this zone, the last to start is also the
-            // last to end.
+            // The forward zones do not overlap, so of those that start before this zone, the last
+            // to start is also the last to end.
             let before = self.forward_zones.partition_point(|(from, _, _)| *from < last);
             let zone = before.checked_sub(1).map(|index| self.forward_zones[index]);
             if let Some((_, to, other)) = zone
@@ -154,7 +156,8 @@ impl Zones {
         None
     }
 
-    /// Returns the operations that show where two clusters begin and end, and the puts of their values.
+    /// Returns the operations that show where two clusters begin and end, and the puts of their
+    /// values.
     fn witnesses(&self, clusters: &[u32]) -> Vec<u32> {
         let mut witnesses: Vec<u32> = clusters
             .iter()

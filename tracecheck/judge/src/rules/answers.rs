@@ -9,11 +9,11 @@ use tracecheck_schema::{Action, Event, Index, KvOutcome, Op, Record, Server, Sta
 pub(crate) const K4: RuleInfo = RuleInfo {
     id: "K4",
     lab: "3A",
-    sentence: "A server responds to a write only when it knows that the write is committed. The same holds for a \
-        get, unless a quorum confirmed the coordinator's leadership after the get was invoked and the response \
-        reflects everything committed by then.",
-    source: "Raft §8; thesis §6.4 (ReadIndex); a common mistake is to serve a get directly from the coordinator's \
-        map",
+    sentence: "A server responds to a write only when it knows that the write is committed. The \
+               same holds for a get, unless a quorum confirmed the coordinator's leadership after \
+               the get was invoked and the response reflects everything committed by then.",
+    source: "Raft §8; thesis §6.4 (ReadIndex); a common mistake is to serve a get directly from \
+             the coordinator's map",
     explanation: "\
 \"ok\" is a promise that cannot be withdrawn, so the operation must be committed first. If the coordinator is
 deposed while it waits, it does not know the outcome and must say so.
@@ -40,8 +40,8 @@ struct SafeResponses {
     reads: Reads,
     /// The responses to gets. This map is never iterated.
     get_responses: FxHashMap<Op, Vec<(Stamp, KvOutcome)>>,
-    /// Whether any disk already held a log when this trace started. The trace does not show which of its entries were
-    /// committed.
+    /// Whether any disk already held a log when this trace started. The trace does not show which
+    /// of its entries were committed.
     has_preexisting_logs: bool,
 }
 
@@ -53,26 +53,32 @@ struct Response<'a> {
     outcome: &'a KvOutcome,
 }
 
-/// Returns a clause that explains why no commit justifies the response, along with any commit that the server could not
-/// have known about.
+/// Returns a clause that explains why no commit justifies the response, along with any commit that
+/// the server could not have known about.
 fn explain_uncommitted(cx: &Context, entries: &[(Index, u64)]) -> (String, Option<Stamp>) {
-    let commit = entries
-        .iter()
-        .find_map(|(index, operation)| cx.commits.at(*index).find(|commit| commit.operation == *operation));
+    let commit = entries.iter().find_map(|(index, operation)| {
+        cx.commits.at(*index).find(|commit| commit.operation == *operation)
+    });
     let reason = match (commit, entries.first()) {
         (Some(commit), _) => {
-            format!("before it could know that {} had committed it as entry {}", commit.server, commit.index)
+            format!(
+                "before it could know that {} had committed it as entry {}",
+                commit.server, commit.index
+            )
         }
         (None, Some((index, _))) => {
             format!("but no coordinator had committed the operation at index {index}")
         }
-        (None, None) => "but no coordinator had committed an entry containing this operation".to_owned(),
+        (None, None) => {
+            "but no coordinator had committed an entry containing this operation".to_owned()
+        }
     };
     (reason, commit.map(|commit| commit.at))
 }
 
 impl Response<'_> {
-    /// Whether an entry with the operation was committed and the server could have known about the commit.
+    /// Whether an entry with the operation was committed and the server could have known about the
+    /// commit.
     fn is_committed(&self, cx: &Context) -> bool {
         cx.clients.entries(self.op).iter().any(|(index, operation)| {
             let mut commits = cx.commits.at(*index).filter(|commit| commit.operation == *operation);
@@ -89,21 +95,23 @@ impl Response<'_> {
         expected: String,
     ) -> Failure {
         let Response { server, at, op, outcome } = self;
-        let call =
-            cx.clients.invocation(*op).map_or(String::new(), |invoked| format!(" (`{}`)", invoked.call));
+        let call = cx
+            .clients
+            .invocation(*op)
+            .map_or(String::new(), |invoked| format!(" (`{}`)", invoked.call));
         let message = format!("{server} responded to {op}{call} with {outcome}, {reason}.");
         Failure::new(message, expected).shown_by_all(witness).shown_by(*at, "the response")
     }
 }
 
 impl SafeResponses {
-    /// Whether another server gave the same response earlier in causal order, in which case this server is only
-    /// relaying it.
+    /// Whether another server gave the same response earlier in causal order, in which case this
+    /// server is only relaying it.
     fn is_relayed(&self, cx: &Context, response: &Response<'_>) -> bool {
         let responses = self.get_responses.get(&response.op).map_or(&[][..], Vec::as_slice);
-        responses
-            .iter()
-            .any(|(at, outcome)| outcome == response.outcome && cx.order.happens_before(*at, response.at))
+        responses.iter().any(|(at, outcome)| {
+            outcome == response.outcome && cx.order.happens_before(*at, response.at)
+        })
     }
 
     fn judge_put(&self, cx: &Context, response: &Response<'_>, tally: &mut Tally) {
@@ -127,8 +135,11 @@ impl SafeResponses {
         tally: &mut Tally,
     ) {
         let is_safe = self.is_relayed(cx, response) || response.is_committed(cx);
-        let failure =
-            if is_safe { None } else { self.reads.judge(cx, response.server, invocation.at, response.at) };
+        let failure = if is_safe {
+            None
+        } else {
+            self.reads.judge(cx, response.server, invocation.at, response.at)
+        };
         match failure {
             None => {
                 self.get_responses
@@ -144,12 +155,14 @@ impl SafeResponses {
         }
     }
 
-    /// Reports the violation, unless the commit or confirmation may simply be missing from the trace.
+    /// Reports the violation, unless the commit or confirmation may simply be missing from the
+    /// trace.
     fn fail(&self, cx: &Context, failure: Failure, tally: &mut Tally) {
         let is_complete = cx.missing().is_none();
         if is_complete && self.has_preexisting_logs {
             return tally.unknown(|| {
-                "the servers' logs predate this trace, so it does not show what was committed".to_owned()
+                "the servers' logs predate this trace, so it does not show what was committed"
+                    .to_owned()
             });
         }
         // A scripted coordinator records nothing.

@@ -71,15 +71,21 @@ impl Rule for ClientStarts {
             (false, false) => {}
             _ if first.seq > 1 || first.inc > 1 => {
                 tally.unknown(|| {
-                    format!("the first records of {node} are missing, possibly including its KvslibStart")
+                    format!(
+                        "the first records of {node} are missing, possibly including its \
+                         KvslibStart"
+                    )
                 });
             }
             (true, false) => {
                 let failure = Failure::new(
                     format!("{node} recorded KvslibStart twice."),
-                    format!("{node} should have recorded it only once. A new client needs a new number."),
+                    format!(
+                        "{node} should have recorded it only once. A new client needs a new number."
+                    ),
                 );
-                tally.fail(failure.shown_by(first, "its first record").shown_by(at, "starts again"));
+                tally
+                    .fail(failure.shown_by(first, "its first record").shown_by(at, "starts again"));
             }
             (false, true) => {
                 let action = record.event.action().name();
@@ -96,8 +102,8 @@ impl Rule for ClientStarts {
 pub(crate) const K2: RuleInfo = RuleInfo {
     id: "K2",
     lab: "1",
-    sentence: "A client records KvslibStop at most once, after all its other events except late responses, \
-        and exactly once if the run completes.",
+    sentence: "A client records KvslibStop at most once, after all its other events except late \
+               responses, and exactly once if the run completes.",
     source: "course design, ktrace",
     explanation: "\
 When a client stops, all its operations have returned, and it sends nothing more. Any request that one of its
@@ -145,7 +151,8 @@ impl Rule for ClientStops {
             true => format!("{node} recorded KvslibStop twice."),
             false => format!("{node} recorded {action} after KvslibStop."),
         };
-        let expected = format!("{node} should have recorded KvslibStop last, after finishing all its work.");
+        let expected =
+            format!("{node} should have recorded KvslibStop last, after finishing all its work.");
         let failure = Failure::new(message, expected).shown_by(first, "stopped");
         tally.fail(failure.shown_by(at, "recorded after the stop"));
     }
@@ -156,7 +163,8 @@ impl Rule for ClientStops {
         }
         for (node, (last, _)) in self.clients.iter().filter(|(_, (_, stopped))| stopped.is_none()) {
             if cx.lost_tails && cx.describe_missing_from(*node).is_none() {
-                return tally.unknown(|| format!("the last records of {node} may not have been written"));
+                return tally
+                    .unknown(|| format!("the last records of {node} may not have been written"));
             }
             let failure = Failure::new(
                 format!("The run completed, but {node} did not record KvslibStop."),

@@ -10,10 +10,10 @@ use tracecheck_schema::{Action, Event, Index, Kind, Record, Says, Server, Stamp}
 pub(crate) const D1: RuleInfo = RuleInfo {
     id: "D1",
     lab: "2C",
-    sentence: "A server sends a reply or a vote request only after the term, vote and entries that it depends on \
-        are on disk. For AppendEntries, only the term must be on disk.",
-    source: "Raft Figure 2 (persistent state, updated on stable storage before responding to RPCs); \
-             thesis §10.2.1 (a leader may write in parallel)",
+    sentence: "A server sends a reply or a vote request only after the term, vote and entries that \
+               it depends on are on disk. For AppendEntries, only the term must be on disk.",
+    source: "Raft Figure 2 (persistent state, updated on stable storage before responding to \
+             RPCs); thesis §10.2.1 (a leader may write in parallel)",
     explanation: "\
 A reply is a promise about the server's term, its vote or its entries, and the receiver relies on it. If the
 server crashes before that data is on disk, it breaks the promise after the restart: it votes a second time
@@ -30,8 +30,8 @@ same requirements as acknowledging the entries it covers.",
 
 #[derive(Default)]
 struct SyncBeforeSend {
-    /// The snapshot index of each chunk that has been received but not yet answered, keyed by server, incarnation and
-    /// leader. Replies are sent in the order the chunks arrived.
+    /// The snapshot index of each chunk that has been received but not yet answered, keyed by
+    /// server, incarnation and leader. Replies are sent in the order the chunks arrived.
     chunks: SortedMap<(Server, u32, Server), VecDeque<Index>>,
 }
 
@@ -46,8 +46,8 @@ struct UnsyncedData {
 }
 
 impl SyncBeforeSend {
-    /// Returns any data that the message depends on but that is not on disk yet. `snapshot` is the last index of the
-    /// snapshot that the message acknowledges.
+    /// Returns any data that the message depends on but that is not on disk yet. `snapshot` is the
+    /// last index of the snapshot that the message acknowledges.
     fn find_unsynced(
         cx: &Context,
         server: Server,
@@ -55,22 +55,28 @@ impl SyncBeforeSend {
         disk: &DiskState,
         snapshot: Option<Index>,
     ) -> Option<UnsyncedData> {
-        let Event::Send { kind, term, votes_for, match_index, .. } = record.event else { return None };
+        let Event::Send { kind, term, votes_for, match_index, .. } = record.event else {
+            return None;
+        };
         let replica = cx.replica(server);
-        let find_pending =
-            |is_match: &dyn Fn(&Write) -> bool| replica.and_then(|replica| replica.pending_write(is_match));
-        // A pre-vote is not binding. A granted pre-vote carries the candidate's term, which the voter does not adopt.
+        let find_pending = |is_match: &dyn Fn(&Write) -> bool| {
+            replica.and_then(|replica| replica.pending_write(is_match))
+        };
+        // A pre-vote is not binding. A granted pre-vote carries the candidate's term, which the
+        // voter does not adopt.
         if disk.term < term && kind != Kind::PreVoteReply {
             let text = format!(
                 "sent {} in term {term} while its disk still had term {}",
                 message_name(kind),
                 disk.term
             );
-            let write = find_pending(&|write| matches!(write, Write::Vote((written, _)) if *written >= term));
+            let write = find_pending(
+                &|write| matches!(write, Write::Vote((written, _)) if *written >= term),
+            );
             return Some(UnsyncedData { text, required: format!("term {term}"), write });
         }
-        // The disk already has a later term. A vote in the earlier term cannot be repeated, and entries acknowledged in
-        // that term may have been replaced since.
+        // The disk already has a later term. A vote in the earlier term cannot be repeated, and
+        // entries acknowledged in that term may have been replaced since.
         if disk.term != term {
             return None;
         }
@@ -78,7 +84,10 @@ impl SyncBeforeSend {
         if let Some(candidate) = vote.filter(|candidate| disk.voted_for != Some(*candidate)) {
             let on_disk = match disk.voted_for {
                 None => "that vote was on disk".to_owned(),
-                other => format!("that vote was on disk; the disk held a vote for {}", server_or_none(other)),
+                other => format!(
+                    "that vote was on disk; the disk held a vote for {}",
+                    server_or_none(other)
+                ),
             };
             let text = if kind == Kind::VoteRequest {
                 format!("requested votes in term {term} before its vote for itself was on disk")
@@ -94,14 +103,17 @@ impl SyncBeforeSend {
         }
         let find_covering_write = |upto: Index| {
             find_pending(&|write| match write {
-                Write::Entries { from, slots } => (*from..from + slots.len() as Index).contains(&upto),
+                Write::Entries { from, slots } => {
+                    (*from..from + slots.len() as Index).contains(&upto)
+                }
                 Write::Snapshot { index, .. } => *index >= upto,
                 Write::Vote(_) | Write::Compact { .. } => false,
             })
         };
         if let Some(upto) = snapshot.filter(|upto| disk.last_index < *upto) {
             let text = format!(
-                "acknowledged the snapshot up to entry {upto} while its disk had entries only up to {}",
+                "acknowledged the snapshot up to entry {upto} while its disk had entries only up \
+                 to {}",
                 disk.last_index
             );
             return Some(UnsyncedData {
@@ -122,14 +134,18 @@ impl SyncBeforeSend {
                 write: find_covering_write(matched),
             });
         }
-        // The disk has enough entries, but the entry at this index must be the acknowledged one, not an older one that
-        // it replaced.
+        // The disk has enough entries, but the entry at this index must be the acknowledged one,
+        // not an older one that it replaced.
         let replica = replica.filter(|replica| replica.is_known())?;
         let confirmed = replica.confirmed_term?;
-        let durable_term =
-            replica.durable().log.term_at(matched).filter(|durable_term| *durable_term != confirmed)?;
+        let durable_term = replica
+            .durable()
+            .log
+            .term_at(matched)
+            .filter(|durable_term| *durable_term != confirmed)?;
         let text = format!(
-            "acknowledged entries up to {matched} while entry {matched} on its disk had term {durable_term}"
+            "acknowledged entries up to {matched} while entry {matched} on its disk had term \
+             {durable_term}"
         );
         Some(UnsyncedData {
             text,
@@ -142,7 +158,10 @@ impl SyncBeforeSend {
     fn confirmed_snapshot(&mut self, server: Server, record: &Record) -> Option<Index> {
         match record.event {
             Event::Recv {
-                kind: Kind::InstallRequest, from, says: Some(Says::Chunk { upto, .. }), ..
+                kind: Kind::InstallRequest,
+                from,
+                says: Some(Says::Chunk { upto, .. }),
+                ..
             } => {
                 self.chunks.get_or_default((server, record.at.inc, from)).push_back(upto);
                 None
@@ -179,14 +198,19 @@ impl Rule for SyncBeforeSend {
         let late_write = write.filter(|write| answered.is_some_and(|answered| *write > answered));
         let expected = match (write, late_write) {
             (_, Some(_)) => format!(
-                "{server} should have written {required} before replying: a reply waits only for the writes that \
-                 precede it."
+                "{server} should have written {required} before replying: a reply waits only for \
+                 the writes that precede it."
             ),
             (Some(_), None) => {
-                format!("{server} should have delayed the message until {required} had been synced to disk.")
+                format!(
+                    "{server} should have delayed the message until {required} had been synced to \
+                     disk."
+                )
             }
             (None, _) => {
-                format!("{server} should have written and synced {required} before sending the message.")
+                format!(
+                    "{server} should have written and synced {required} before sending the message."
+                )
             }
         };
         let failure = Failure::new(format!("{server} {text}."), expected)

@@ -5,14 +5,18 @@ use crate::context::{Context, PerServer};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{contrast, ellipsize};
 use std::collections::{BTreeMap, VecDeque};
-use tracecheck_schema::{Action, Event, Index, KvCall, KvOutcome, Op, Record, Server, Stamp, state_digest};
+use tracecheck_schema::{
+    Action, Event, Index, KvCall, KvOutcome, Op, Record, Server, Stamp, state_digest,
+};
 
 pub(crate) const K5: RuleInfo = RuleInfo {
     id: "K5",
     lab: "1",
-    sentence: "A service executes what Raft applied, in the same order. An operation takes effect at most \
-        once and returns the same result each time, and a restored state matches the log.",
-    source: "Raft §8 (the state machine tracks the latest serial number processed for each client, with its response)",
+    sentence: "A service executes what Raft applied, in the same order. An operation takes effect \
+               at most once and returns the same result each time, and a restored state matches \
+               the log.",
+    source: "Raft §8 (the state machine tracks the latest serial number processed for each client, \
+             with its response)",
     explanation: "\
 A retry may put an operation into the log twice. The second time, the service returns the first result again and
 changes nothing. To do this, it remembers each client's last operation and its result. This table is
@@ -33,7 +37,8 @@ recomputing the result for a duplicate; a state machine that uses the clock or r
     make: || Box::new(Executions::default()),
 };
 
-/// The maximum number of applied entries retained before any service has executed one. Some runs have no service.
+/// The maximum number of applied entries retained before any service has executed one. Some runs
+/// have no service.
 const MAX_UNEXECUTED: usize = 1024;
 
 /// Formats an operation for a message, shortening it if necessary.
@@ -53,7 +58,8 @@ struct Executions {
 #[derive(Default)]
 struct Progress {
     inc: u32,
-    /// Entries that Raft has applied but the service has not yet executed: index, digest and Apply record.
+    /// Entries that Raft has applied but the service has not yet executed: index, digest and Apply
+    /// record.
     pending: VecDeque<(Index, u64, Stamp)>,
     /// Whether any applied entries were dropped because of the limit.
     overflowed: bool,
@@ -63,8 +69,8 @@ struct Progress {
     restored: Option<Index>,
 }
 
-/// Reports an execution that does not match the next entry that Raft applied. A service without Raft may execute
-/// anything.
+/// Reports an execution that does not match the next entry that Raft applied. A service without
+/// Raft may execute anything.
 fn check_apply_order(
     cx: &Context,
     progress: &mut Progress,
@@ -81,9 +87,13 @@ fn check_apply_order(
         Some((applied, _, at)) if applied == index => {
             let failure = Failure::new(
                 format!(
-                    "{server} executed a different operation at index {index} from the one that Raft had applied."
+                    "{server} executed a different operation at index {index} from the one that \
+                     Raft had applied."
                 ),
-                format!("{server} should have executed the operation that Raft applied at index {index}."),
+                format!(
+                    "{server} should have executed the operation that Raft applied at index \
+                     {index}."
+                ),
             );
             Some(failure.shown_by(at, "applied"))
         }
@@ -124,10 +134,14 @@ impl Execution<'_> {
         }
         let failure = Failure::new(
             format!(
-                "{server} executed {op} (`{call}`) as entry {index}, but {} had executed {} (`{}`) there.",
+                "{server} executed {op} (`{call}`) as entry {index}, but {} had executed {} (`{}`) \
+                 there.",
                 entry.at.node, entry.op, entry.call
             ),
-            format!("{server} should have executed {} there: all services execute the same log.", entry.op),
+            format!(
+                "{server} should have executed {} there: all services execute the same log.",
+                entry.op
+            ),
         );
         Some(failure.shown_by(entry.at, "executed first"))
     }
@@ -142,49 +156,71 @@ impl Execution<'_> {
             ExpectedOutcome::Either(first, second) => {
                 let (actual, first_text) = contrast(outcome, first);
                 let other = contrast(outcome, second).1;
-                (actual, if first_text == other { first_text } else { format!("{first_text} or {other}") })
+                (
+                    actual,
+                    if first_text == other {
+                        first_text
+                    } else {
+                        format!("{first_text} or {other}")
+                    },
+                )
             }
         };
         let call_text = format_call(call);
-        let action = format!("{server} executed entry {index}, {op} (`{call_text}`), and returned {actual}");
+        let action =
+            format!("{server} executed entry {index}, {op} (`{call_text}`), and returned {actual}");
         if entry.first != index && !call.is_get() {
             let first = entry.first;
-            let after = restored.filter(|(upto, _)| (first..index).contains(upto)).map(describe_restore);
+            let after =
+                restored.filter(|(upto, _)| (first..index).contains(upto)).map(describe_restore);
             let (since, reason) = after.unwrap_or_default();
             let failure = Failure::new(
                 format!(
-                    "{server} executed {op} (`{call_text}`) again{since}, as entry {index}, and returned \
-                     {actual}; the first time, as entry {first}, the result was {expected}."
+                    "{server} executed {op} (`{call_text}`) again{since}, as entry {index}, and \
+                     returned {actual}; the first time, as entry {first}, the result was \
+                     {expected}."
                 ),
-                format!("{server} should have returned {expected} again without changing any data{reason}."),
+                format!(
+                    "{server} should have returned {expected} again without changing any \
+                     data{reason}."
+                ),
             );
             let first = replay.entry(first).map(|first| (first.at, "executed first"));
-            // The write is known to have taken effect again only if a swap that failed the first time now succeeds, or
-            // if a later result reveals it.
+            // The write is known to have taken effect again only if a swap that failed the first
+            // time now succeeds, or if a later result reveals it.
             let has_effect = *outcome == (KvOutcome::Swapped { swapped: true });
             return Some(failure.shown_by_all(first).with_data_loss(has_effect));
         }
         if let Some(repeated_at) = replay.find_reexecuted_write(index - 1, call, outcome) {
-            let consequence = format!("{op} (`{call_text}`) then returned {actual} instead of {expected}");
-            return Some(repeated_write_failure(server, restored, repeated_at, replay, &consequence));
+            let consequence =
+                format!("{op} (`{call_text}`) then returned {actual} instead of {expected}");
+            return Some(repeated_write_failure(
+                server,
+                restored,
+                repeated_at,
+                replay,
+                &consequence,
+            ));
         }
-        let message = format!("{action}, but the correct result at that point in the log is {expected}.");
+        let message =
+            format!("{action}, but the correct result at that point in the log is {expected}.");
         let failure = Failure::new(message, format!("{server} should have returned {expected}."));
-        // A result of the wrong type, such as "ok" instead of a value, does not show the value of the key.
+        // A result of the wrong type, such as "ok" instead of a value, does not show the value of
+        // the key.
         let reveals_state = matches!(outcome, KvOutcome::Value { .. } | KvOutcome::Swapped { .. });
         Some(failure.with_data_loss(reveals_state))
     }
 }
 
-/// Describes how the server obtained the snapshot up to this index, and what the snapshot should have contained. `inc`
-/// is the server's incarnation.
+/// Describes how the server obtained the snapshot up to this index, and what the snapshot should
+/// have contained. `inc` is the server's incarnation.
 fn describe_restore((upto, inc): (Index, u32)) -> (&'static str, String) {
     let since = if inc > 1 { " after the restart" } else { " after it had installed a snapshot" };
     (since, format!(": the snapshot up to entry {upto} should contain each client's last result"))
 }
 
-/// Reports a server that executed a write twice. `consequence` describes the later result that reveals this, and
-/// `restored` is the snapshot that the server's state came from.
+/// Reports a server that executed a write twice. `consequence` describes the later result that
+/// reveals this, and `restored` is the snapshot that the server's state came from.
 fn repeated_write_failure(
     server: Server,
     restored: Option<(Index, u32)>,
@@ -194,43 +230,50 @@ fn repeated_write_failure(
 ) -> Failure {
     let op = write.op;
     let call = format_call(&write.call);
-    let newer_op = replay.entry(write.first).map(|entry| entry.op).filter(|newer_op| *newer_op != op);
+    let newer_op =
+        replay.entry(write.first).map(|entry| entry.op).filter(|newer_op| *newer_op != op);
     let first = replay.first_execution(op).filter(|(first, _)| *first != repeated_at);
-    let restored =
-        restored.filter(|(upto, _)| first.is_some_and(|(first, _)| (first..repeated_at).contains(upto)));
+    let restored = restored
+        .filter(|(upto, _)| first.is_some_and(|(first, _)| (first..repeated_at).contains(upto)));
     let (since, reason) = restored.map(describe_restore).unwrap_or_default();
     let message = match first {
         Some((first, _)) if restored.is_some() => format!(
-            "{server} executed {op} (`{call}`) again{since}, as entry {repeated_at}, even though it had already been \
-             executed as entry {first}: {consequence}."
+            "{server} executed {op} (`{call}`) again{since}, as entry {repeated_at}, even though \
+             it had already been executed as entry {first}: {consequence}."
         ),
         Some((first, _)) => {
             format!(
-                "{server} executed {op} (`{call}`) twice, as entries {first} and {repeated_at}: {consequence}."
+                "{server} executed {op} (`{call}`) twice, as entries {first} and {repeated_at}: \
+                 {consequence}."
             )
         }
         None => format!(
-            "{server} executed {op} (`{call}`) as entry {repeated_at}, after a newer operation from the same client: \
-             {consequence}."
+            "{server} executed {op} (`{call}`) as entry {repeated_at}, after a newer operation \
+             from the same client: {consequence}."
         ),
     };
     let expected = match newer_op {
         Some(newer_op) if restored.is_none() => format!(
-            "{server} should have changed nothing at entry {repeated_at}: it had already executed {newer_op}, a newer \
-             operation from the same client."
+            "{server} should have changed nothing at entry {repeated_at}: it had already executed \
+             {newer_op}, a newer operation from the same client."
         ),
         _ => format!(
-            "{server} should have returned the first result again at entry {repeated_at} without changing any \
-             data{reason}."
+            "{server} should have returned the first result again at entry {repeated_at} without \
+             changing any data{reason}."
         ),
     };
     // Whatever overwrote the client's session was executed in between.
-    let gap_indexes = first.filter(|_| restored.is_none()).map_or(0..0, |(first, _)| first + 1..repeated_at);
+    let gap_indexes =
+        first.filter(|_| restored.is_none()).map_or(0..0, |(first, _)| first + 1..repeated_at);
     let others = gap_indexes.filter_map(|index| replay.entry(index)).filter(|entry| entry.op != op);
-    let suspect =
-        others.max_by_key(|entry| (entry.op.client_id == op.client_id, !entry.call.is_get())).map(|entry| {
-            let client =
-                if entry.op.client_id == op.client_id { "the same client" } else { "another client" };
+    let suspect = others
+        .max_by_key(|entry| (entry.op.client_id == op.client_id, !entry.call.is_get()))
+        .map(|entry| {
+            let client = if entry.op.client_id == op.client_id {
+                "the same client"
+            } else {
+                "another client"
+            };
             (entry.at, format!("in between: `{}` from {client}", format_call(&entry.call)))
         });
     Failure::new(message, expected)
@@ -243,19 +286,25 @@ impl Executions {
     fn judge_execution(&mut self, cx: &Context, execution: &Execution<'_>, tally: &mut Tally) {
         let progress = self.servers.get_mut(execution.server);
         let last_executed = std::mem::replace(&mut progress.last_executed, execution.index);
-        let failure =
-            check_apply_order(cx, progress, execution.server, (execution.index, execution.operation));
+        let failure = check_apply_order(
+            cx,
+            progress,
+            execution.server,
+            (execution.index, execution.operation),
+        );
         self.has_service = true;
         let index = execution.index;
         if failure.is_none() && self.replay.entry(index).is_none() {
-            // A service executes its entries in order, so nothing lies between two consecutive executions. Before its
-            // first execution, only the commits can show that nothing is missing.
+            // A service executes its entries in order, so nothing lies between two consecutive
+            // executions. Before its first execution, only the commits can show that nothing is
+            // missing.
             let can_skip_gap = last_executed > 0 || cx.has_scripted_server();
             let is_known = self.replay.catch_up_to(cx, index.saturating_sub(1))
                 || (can_skip_gap && self.replay.catch_up_to(cx, last_executed));
             if !is_known || self.replay.upto() >= index {
-                return tally
-                    .unknown(|| format!("the trace does not show what was executed before entry {index}"));
+                return tally.unknown(|| {
+                    format!("the trace does not show what was executed before entry {index}")
+                });
             }
             self.replay.replay_entry(
                 index,
@@ -277,8 +326,8 @@ impl Executions {
         );
     }
 
-    /// Judges a get that a server served from its local state. The trace does not show which state that was, but it
-    /// must be a state produced by the log.
+    /// Judges a get that a server served from its local state. The trace does not show which state
+    /// that was, but it must be a state produced by the log.
     fn judge_read(
         &mut self,
         cx: &Context,
@@ -311,19 +360,21 @@ impl Executions {
             }
             None => Failure::new(
                 format!(
-                    "{server} responded to {op} (`{call_text}`) with {actual}, a value that {} has never \
-                     had.",
+                    "{server} responded to {op} (`{call_text}`) with {actual}, a value that {} has \
+                     never had.",
                     call.key()
                 ),
                 format!(
-                    "{server} should have returned the value produced by the operations in the log: {expected}."
+                    "{server} should have returned the value produced by the operations in the \
+                     log: {expected}."
                 ),
             ),
         };
         report(cx, server, Some(failure.shown_by(at, "the response")), tally);
     }
 
-    /// Judges a snapshot that a service created. Its data must match the state after the entry at the snapshot's index.
+    /// Judges a snapshot that a service created. Its data must match the state after the entry at
+    /// the snapshot's index.
     fn judge_snapshot(
         &mut self,
         cx: &Context,
@@ -339,7 +390,9 @@ impl Executions {
         }
         let failure = (self.replay.digest(index) != digest).then(|| {
             let candidates = [last_executed, index + 1, index.saturating_sub(1)];
-            let actual_index = candidates.into_iter().find(|other| *other <= last_executed && self.replay.digest(*other) == digest);
+            let actual_index = candidates
+                .into_iter()
+                .find(|other| *other <= last_executed && self.replay.digest(*other) == digest);
             let contents_text = match actual_index {
                 Some(other) => format!("but it contains the state after entry {other}"),
                 None if digest == state_digest(&BTreeMap::new()) => {
@@ -350,14 +403,19 @@ impl Executions {
             let expected = match actual_index {
                 Some(other) => {
                     format!(
-                        "{server} should have used index {other}, the index of the last entry that the snapshot \
-                         includes."
+                        "{server} should have used index {other}, the index of the last entry that \
+                         the snapshot includes."
                     )
                 }
-                None => format!("Restoring the snapshot should yield the state after entry {index}."),
+                None => {
+                    format!("Restoring the snapshot should yield the state after entry {index}.")
+                }
             };
-            Failure::new(format!("{server} created a snapshot with index {index}, {contents_text}."), expected)
-                .shown_by(at, format!("a snapshot with index {index}"))
+            Failure::new(
+                format!("{server} created a snapshot with index {index}, {contents_text}."),
+                expected,
+            )
+            .shown_by(at, format!("a snapshot with index {index}"))
         });
         report(cx, server, failure, tally);
     }
@@ -383,8 +441,8 @@ impl Executions {
         let failure = (self.replay.digest(index) != digest).then(|| {
             let failure = Failure::new(
                 format!(
-                    "{server} restored a snapshot with index {index}, but the restored data is not the \
-                     state after entry {index}."
+                    "{server} restored a snapshot with index {index}, but the restored data is not \
+                     the state after entry {index}."
                 ),
                 format!("The snapshot should contain exactly the state after entry {index}."),
             );
@@ -426,7 +484,8 @@ impl Rule for Executions {
             }
             &Event::Executed { index, operation, op, ref call, ref outcome } => {
                 let restored = progress.restored.map(|index| (index, at.inc));
-                let execution = Execution { server, at, index, operation, op, call, outcome, restored };
+                let execution =
+                    Execution { server, at, index, operation, op, call, outcome, restored };
                 self.judge_execution(cx, &execution, tally);
             }
             Event::StoreExecuted { index, operation } => {

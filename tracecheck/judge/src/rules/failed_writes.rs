@@ -1,7 +1,7 @@
 //! Operations that were reported as failed but took effect (for K6).
 //!
-//! A client or server that does not know an operation's outcome must report it as unknown. If several nodes reported a
-//! failure, the message blames one that could not have known the outcome.
+//! A client or server that does not know an operation's outcome must report it as unknown. If
+//! several nodes reported a failure, the message blames one that could not have known the outcome.
 
 use crate::context::{Context, is_client, op_of};
 use crate::rule::Failure;
@@ -53,7 +53,8 @@ struct OutcomeReport {
 }
 
 impl FailedWrites {
-    /// Processes a record. Flags an operation as soon as it has both taken effect and been reported as failed.
+    /// Processes a record. Flags an operation as soon as it has both taken effect and been reported
+    /// as failed.
     pub(super) fn observe(&mut self, cx: &Context, record: &Record) -> Option<Failure> {
         self.record_count += 1;
         let reporter = record.at.node;
@@ -64,7 +65,13 @@ impl FailedWrites {
                 let call = KvCall::clone(call);
                 self.open_writes.insert(
                     op,
-                    Write { call, executed: None, requests: vec![], coordinators: vec![], reports: vec![] },
+                    Write {
+                        call,
+                        executed: None,
+                        requests: vec![],
+                        coordinators: vec![],
+                        reports: vec![],
+                    },
                 );
             }
             return None;
@@ -100,22 +107,27 @@ impl FailedWrites {
                 }
             }
             Event::KvSend { kind: KvKind::Request | KvKind::Forward, to, .. } => {
-                requests.push(SentRequest { from: reporter, to: *to, at, answered: false, unknown: false });
+                requests.push(SentRequest {
+                    from: reporter,
+                    to: *to,
+                    at,
+                    answered: false,
+                    unknown: false,
+                });
             }
             Event::KvSend { to, .. } => {
                 let last = write.reports.iter().rfind(|report| report.reporter == reporter);
-                let open_request = requests
-                    .iter_mut()
-                    .find(|request| (request.from, request.to) == (*to, reporter) && !request.answered);
+                let open_request = requests.iter_mut().find(|request| {
+                    (request.from, request.to) == (*to, reporter) && !request.answered
+                });
                 if let (Some(request), Some(report)) = (open_request, last) {
                     request.unknown = !report.failed;
                 }
             }
             Event::KvRecv { kind: KvKind::Reply | KvKind::ForwardReply, from, .. } => {
-                if let Some(request) = requests
-                    .iter_mut()
-                    .find(|request| (request.from, request.to) == (reporter, *from) && !request.answered)
-                {
+                if let Some(request) = requests.iter_mut().find(|request| {
+                    (request.from, request.to) == (reporter, *from) && !request.answered
+                }) {
                     request.answered = true;
                 }
             }
@@ -129,17 +141,19 @@ impl Write {
     fn judge(&self, op: Op) -> Option<Failure> {
         let (index, executed) = self.executed?;
         let returned = self.reports.iter().find(|report| is_client(report.reporter, op))?;
-        // Check the client first: regardless of what the servers reported, the client must not report a failure if any
-        // server may have accepted the operation.
+        // Check the client first: regardless of what the servers reported, the client must not
+        // report a failure if any server may have accepted the operation.
         let failure_reports =
             || std::iter::once(returned).chain(self.reports.iter().filter(|report| report.failed));
-        let unresolved =
-            failure_reports().find_map(|report| Some((report, Some(self.unresolved_request(report)?))));
+        let unresolved = failure_reports()
+            .find_map(|report| Some((report, Some(self.unresolved_request(report)?))));
         let find_coordinator_report =
             || failure_reports().find(|report| report.was_coordinator).map(|report| (report, None));
         // A node may report a failure if every server that it contacted reported a failure.
         let find_server_report = || {
-            failure_reports().find(|report| report.reporter.server().is_some()).map(|report| (report, None))
+            failure_reports()
+                .find(|report| report.reporter.server().is_some())
+                .map(|report| (report, None))
         };
         let (report, request) = unresolved
             .or_else(find_coordinator_report)
@@ -149,9 +163,12 @@ impl Write {
             Some(SentRequest { to, answered: true, .. }) => {
                 format!("{to} had responded that the outcome is unknown")
             }
-            Some(SentRequest { to, .. }) => format!("it had sent a request to {to} and received no response"),
+            Some(SentRequest { to, .. }) => {
+                format!("it had sent a request to {to} and received no response")
+            }
             None if report.was_coordinator => {
-                "it had proposed the operation, and the entry could still be committed later".to_owned()
+                "it had proposed the operation, and the entry could still be committed later"
+                    .to_owned()
             }
             None => "a server had accepted the operation".to_owned(),
         };
@@ -161,8 +178,8 @@ impl Write {
             if executed.1.node == reporter { "it".to_owned() } else { executed.1.node.to_string() };
         let failure = Failure::new(
             format!(
-                "{reporter} reported that {op} (`{call}`) failed without effect, but {executor} executed it as \
-                 entry {index}."
+                "{reporter} reported that {op} (`{call}`) failed without effect, but {executor} \
+                 executed it as entry {index}."
             ),
             format!("{reporter} should have reported that the outcome is unknown: {reason}."),
         );
@@ -172,10 +189,13 @@ impl Write {
         Some(failure.shown_by_all(witnesses.into_iter().map(|((_, at), note)| (at, note))))
     }
 
-    /// Returns a request whose outcome the sender could not have known when it reported the failure.
+    /// Returns a request whose outcome the sender could not have known when it reported the
+    /// failure.
     fn unresolved_request(&self, report: &OutcomeReport) -> Option<&SentRequest> {
-        let mut request =
-            self.requests.iter().filter(|request| request.from == report.reporter && request.at < report.at);
+        let mut request = self
+            .requests
+            .iter()
+            .filter(|request| request.from == report.reporter && request.at < report.at);
         request.find(|request| !request.answered || request.unknown)
     }
 }

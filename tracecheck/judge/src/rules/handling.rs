@@ -4,13 +4,16 @@ use crate::context::{Context, PerServer, is_from_real_cluster, op_of};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::{contrast, pluralize};
 use rustc_hash::FxHashMap;
-use tracecheck_schema::{Action, Event, KvKind, KvOutcome, Node, Op, Record, Server, Stamp, client_ids};
+use tracecheck_schema::{
+    Action, Event, KvKind, KvOutcome, Node, Op, Record, Server, Stamp, client_ids,
+};
 
 pub(crate) const K3: RuleInfo = RuleInfo {
     id: "K3",
     lab: "1",
-    sentence: "A server records the arrival of each request once, before recording or doing anything else with it, \
-        such as forwarding or answering it. The response it records is the one it sends.",
+    sentence: "A server records the arrival of each request once, before recording or doing \
+               anything else with it, such as forwarding or answering it. The response it records \
+               is the one it sends.",
     source: "course design, ktrace",
     explanation: "\
 A server records what it does with each request: that it received it from a client, or from a server that
@@ -42,8 +45,8 @@ struct RequestHandling {
     /// Whether the records of arrivals and forwarded requests go unchecked.
     only_results: bool,
     servers: PerServer<Incarnation>,
-    /// The distinct responses recorded for each operation since it was invoked, or since it returned. Late responses
-    /// stay in the map unused. The map is never iterated.
+    /// The distinct responses recorded for each operation since it was invoked, or since it
+    /// returned. Late responses stay in the map unused. The map is never iterated.
     responses: FxHashMap<Op, Vec<(Stamp, KvOutcome)>>,
 }
 
@@ -70,7 +73,8 @@ struct OperationState {
     has_result: bool,
 }
 
-/// One sender's requests for one operation: how many arrived, how many were recorded and how many were answered.
+/// One sender's requests for one operation: how many arrived, how many were recorded and how many
+/// were answered.
 #[derive(Clone, Copy, Default)]
 struct Requests {
     arrived: u32,
@@ -81,10 +85,11 @@ struct Requests {
 
 impl OperationState {
     fn requests(&mut self, sender: Node) -> &mut Requests {
-        let index = self.senders.iter().position(|(other, _)| *other == sender).unwrap_or_else(|| {
-            self.senders.push((sender, Requests::default()));
-            self.senders.len() - 1
-        });
+        let index =
+            self.senders.iter().position(|(other, _)| *other == sender).unwrap_or_else(|| {
+                self.senders.push((sender, Requests::default()));
+                self.senders.len() - 1
+            });
         &mut self.senders[index].1
     }
 
@@ -104,7 +109,8 @@ struct Step<'a> {
 }
 
 impl Step<'_> {
-    /// Judges a Recvd or FwdRecvd: at least as many requests must have arrived from the sender as were recorded.
+    /// Judges a Recvd or FwdRecvd: at least as many requests must have arrived from the sender as
+    /// were recorded.
     fn check_arrival(&self, state: &mut OperationState, sender: Node) -> Option<Failure> {
         let Step { server, op, action, .. } = self;
         let requests = state.requests(sender);
@@ -114,7 +120,8 @@ impl Step<'_> {
         }
         let message = match requests.arrived {
             0 => format!(
-                "{server} recorded {action} for {op}, but no request for it had arrived from {sender}."
+                "{server} recorded {action} for {op}, but no request for it had arrived from \
+                 {sender}."
             ),
             arrived => format!(
                 "{server} recorded {action} for {op} {} times, but only {} for it had arrived from \
@@ -123,7 +130,8 @@ impl Step<'_> {
                 pluralize(u64::from(arrived), "request")
             ),
         };
-        let expected = format!("{server} should record {action} once for each request that arrives.");
+        let expected =
+            format!("{server} should record {action} once for each request that arrives.");
         let last = requests.last_arrival.map(|at| (at, "the last request that arrived"));
         Some(Failure::new(message, expected).shown_by_all(last))
     }
@@ -139,9 +147,12 @@ impl Step<'_> {
             let suffix = if requests.recorded == 0 { "" } else { " again" };
             let failure = Failure::new(
                 format!(
-                    "{server} responded to {to} for {op}{suffix} without recording {name}{receive_suffix}{suffix}."
+                    "{server} responded to {to} for {op}{suffix} without recording \
+                     {name}{receive_suffix}{suffix}."
                 ),
-                format!("{server} should have recorded {name}{receive_suffix} when the request arrived."),
+                format!(
+                    "{server} should have recorded {name}{receive_suffix} when the request arrived."
+                ),
             );
             return Some(failure.shown_by_all(arrival));
         }
@@ -167,15 +178,16 @@ impl Step<'_> {
         (!state.was_received()).then(|| {
             Failure::new(
                 format!(
-                    "{server} recorded {action} for {op}, but had not recorded the arrival of a request \
-                    for it."
+                    "{server} recorded {action} for {op}, but had not recorded the arrival of a \
+                     request for it."
                 ),
                 format!("{server} should have recorded the arrival of {op} first."),
             )
         })
     }
 
-    /// Judges a message that forwards the operation: the server must have recorded a Fwd to that receiver.
+    /// Judges a message that forwards the operation: the server must have recorded a Fwd to that
+    /// receiver.
     fn check_forward(&self, state: &OperationState, to: Node) -> Option<Failure> {
         let Step { server, op, name, .. } = self;
         let recorded = to.server().is_some_and(|to| state.forwarded.contains(&to));
@@ -188,15 +200,16 @@ impl Step<'_> {
     }
 }
 
-/// Whether a real server is acting as the client for this operation, on behalf of a program that has no session. In
-/// that case, no message delivers the request.
+/// Whether a real server is acting as the client for this operation, on behalf of a program that
+/// has no session. In that case, no message delivers the request.
 fn is_own_operation(server: Server, op: Op) -> bool {
     let [_, own_client] = client_ids(server.0);
     own_client.contains(&op.client_id)
 }
 
 impl RequestHandling {
-    /// Processes a server's record. Returns whether the rule applies to it, and the violation, if any.
+    /// Processes a server's record. Returns whether the rule applies to it, and the violation, if
+    /// any.
     fn judge_step(&mut self, step: &Step<'_>) -> (bool, Option<Failure>) {
         let Step { server, op, record, .. } = *step;
         let incarnation = self.servers.get_mut(server);
@@ -252,10 +265,17 @@ impl RequestHandling {
     }
 
     /// Judges the result that a client returned: a server must have recorded it as its response.
-    fn judge_return(&mut self, cx: &Context, op: Op, outcome: &KvOutcome, at: Stamp, tally: &mut Tally) {
+    fn judge_return(
+        &mut self,
+        cx: &Context,
+        op: Op,
+        outcome: &KvOutcome,
+        at: Stamp,
+        tally: &mut Tally,
+    ) {
         let answers = self.responses.remove(&op).unwrap_or_default();
-        // If no server recorded a response, the message that delivered it has already been judged. A scripted server
-        // may respond without recording anything.
+        // If no server recorded a response, the message that delivered it has already been judged.
+        // A scripted server may respond without recording anything.
         let Some((recorded, other)) = answers.last() else { return };
         if !outcome.is_ok() || cx.has_scripted_server() {
             return;
@@ -267,12 +287,12 @@ impl RequestHandling {
         let (actual, other) = contrast(outcome, other);
         let failure = Failure::new(
             format!(
-                "{client} returned from {op} with {actual}, but {server} had recorded {other} as its \
-                 response."
+                "{client} returned from {op} with {actual}, but {server} had recorded {other} as \
+                 its response."
             ),
             format!(
-                "{server} should record exactly the response that it sends, and {client} should return \
-                that response."
+                "{server} should record exactly the response that it sends, and {client} should \
+                 return that response."
             ),
         );
         let failure = failure.shown_by(*recorded, "recorded").shown_by(at, "returned");
@@ -280,7 +300,8 @@ impl RequestHandling {
     }
 }
 
-/// Whether the event's name identifies its operation as a get; `None` if the name does not indicate the type.
+/// Whether the event's name identifies its operation as a get; `None` if the name does not indicate
+/// the type.
 fn is_get_event(event: &Event) -> Option<bool> {
     match event {
         Event::PutRecvd { .. }
@@ -298,7 +319,9 @@ fn is_get_event(event: &Event) -> Option<bool> {
 impl Rule for RequestHandling {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         match &record.event {
-            Event::Return { op, outcome } => return self.judge_return(cx, *op, outcome, record.at, tally),
+            Event::Return { op, outcome } => {
+                return self.judge_return(cx, *op, outcome, record.at, tally);
+            }
             Event::PutResult { op, outcome } | Event::GetResult { op, outcome } => {
                 self.note_response(*op, outcome, record.at);
             }
@@ -314,10 +337,13 @@ impl Rule for RequestHandling {
             None => "Put/Get",
         };
         let action = record.event.action().name();
-        let (is_applicable, mut problem) = self.judge_step(&Step { server, op, action, name, record });
-        let is_misnamed = named_get.zip(is_get).is_some_and(|(is_named_get, is_get)| is_named_get != is_get);
+        let (is_applicable, mut problem) =
+            self.judge_step(&Step { server, op, action, name, record });
+        let is_misnamed =
+            named_get.zip(is_get).is_some_and(|(is_named_get, is_get)| is_named_get != is_get);
         if let Some(invocation) = invocation.filter(|_| is_misnamed) {
-            let expected_action = action.replacen(if name == "Get" { "Put" } else { "Get" }, name, 1);
+            let expected_action =
+                action.replacen(if name == "Get" { "Put" } else { "Get" }, name, 1);
             let failure = Failure::new(
                 format!("{server} recorded {action} for {op}, which is `{}`.", invocation.call),
                 format!("{server} should have recorded {expected_action}."),
@@ -328,7 +354,11 @@ impl Rule for RequestHandling {
             Some(failure) => {
                 let failure = failure.shown_by(record.at, format!("the record for {op}"));
                 let missing = cx.describe_missing_from(server);
-                tally.fail_unless_missing(missing, format_args!("an event on {server} for {op}"), failure);
+                tally.fail_unless_missing(
+                    missing,
+                    format_args!("an event on {server} for {op}"),
+                    failure,
+                );
             }
             None if is_applicable => tally.met(),
             None => {}

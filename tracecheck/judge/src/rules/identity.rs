@@ -9,9 +9,11 @@ use tracecheck_schema::{Action, Event, KvCall, KvKind, Node, Op, Record, Stamp};
 pub(crate) const K7: RuleInfo = RuleInfo {
     id: "K7",
     lab: "1",
-    sentence: "Every operation that a server or message refers to was invoked on its client with that number. A \
-        retry reuses the number, and the operation that is executed is the one that was invoked.",
-    source: "Raft §8 (clients assign unique serial numbers to every command); course design, ktrace",
+    sentence: "Every operation that a server or message refers to was invoked on its client with \
+               that number. A retry reuses the number, and the operation that is executed is the \
+               one that was invoked.",
+    source: "Raft §8 (clients assign unique serial numbers to every command); course design, \
+             ktrace",
     explanation: "\
 A client numbers its operations and resends a request with the same number if it receives no response. This is the
 only way for servers to recognize an operation they have already executed; a new number makes it a new
@@ -64,9 +66,10 @@ impl OperationIds {
                 } else {
                     format!("{op} was invoked on {node} after {last}, which has a higher number.")
                 };
-                let expected = format!("The new operation should have a higher number than {last}.");
-                let failure =
-                    Failure::new(message, expected).shown_by(invoked_at, format!("{last} is invoked"));
+                let expected =
+                    format!("The new operation should have a higher number than {last}.");
+                let failure = Failure::new(message, expected)
+                    .shown_by(invoked_at, format!("{last} is invoked"));
                 tally.fail(failure.shown_by(at, "the next Invoke"));
             }
             _ => tally.met(),
@@ -74,20 +77,29 @@ impl OperationIds {
     }
 }
 
-/// Judges a client's request or return, which must refer to its current operation. `action` is the verb phrase for the
-/// message.
-fn judge_client(cx: &Context, op: Op, client: u32, action: impl Display, record: &Record, tally: &mut Tally) {
+/// Judges a client's request or return, which must refer to its current operation. `action` is the
+/// verb phrase for the message.
+fn judge_client(
+    cx: &Context,
+    op: Op,
+    client: u32,
+    action: impl Display,
+    record: &Record,
+    tally: &mut Tally,
+) {
     let node = record.at.node;
     let at = record.at;
     let last_op = cx.clients.last_operation(client);
     // The context already includes the Return that is being judged.
-    let is_in_progress =
-        |last_op: &LastOperation| last_op.op == op && last_op.returned.is_none_or(|returned| returned == at);
+    let is_in_progress = |last_op: &LastOperation| {
+        last_op.op == op && last_op.returned.is_none_or(|returned| returned == at)
+    };
     if last_op.as_ref().is_some_and(is_in_progress) {
         return tally.met();
     }
-    let expected_message =
-        |op: Op| format!("{node} should not have sent anything more for {op} after the operation returned.");
+    let expected_message = |op: Op| {
+        format!("{node} should not have sent anything more for {op} after the operation returned.")
+    };
     let failure = match last_op {
         None => Failure::new(
             format!("{node} {action} {op} before any operation had been invoked on it."),
@@ -97,30 +109,44 @@ fn judge_client(cx: &Context, op: Op, client: u32, action: impl Display, record:
             let message = if last == op {
                 format!("{node} {action} {op}, which had already returned.")
             } else {
-                format!("{node} {action} {op}, but {last}, its last operation, had already returned.")
+                format!(
+                    "{node} {action} {op}, but {last}, its last operation, had already returned."
+                )
             };
             Failure::new(message, expected_message(last)).shown_by(returned, "returned")
         }
         Some(LastOperation { op: now, invoked_at, .. }) => Failure::new(
             format!("{node} {action} {op} while its current operation was {now}."),
             format!(
-                "{node} should have used the number {now}: a retry reuses the original operation number."
+                "{node} should have used the number {now}: a retry reuses the original operation \
+                 number."
             ),
         )
         .shown_by(invoked_at, format!("{now} is invoked")),
     };
     let failure = failure.shown_by(at, format!("the record for {op}"));
-    tally.fail_unless_missing(cx.describe_missing_from(node), format_args!("the Invoke of {op}"), failure);
+    tally.fail_unless_missing(
+        cx.describe_missing_from(node),
+        format_args!("the Invoke of {op}"),
+        failure,
+    );
 }
 
 /// Judges an operation that a server or message refers to: it must have been invoked on its client.
-fn judge_reference(cx: &Context, op: Op, executed: Option<&KvCall>, record: &Record, tally: &mut Tally) {
+fn judge_reference(
+    cx: &Context,
+    op: Op,
+    executed: Option<&KvCall>,
+    record: &Record,
+    tally: &mut Tally,
+) {
     let node = record.at.node;
     let at = record.at;
     let Some(invocation) = cx.clients.invocation(op) else {
-        // A scripted peer can refer to any operation, and other servers will pass it on. Programs that use a real
-        // cluster are not required to write a trace.
-        let is_untraced = is_from_real_cluster(record) && cx.clients.last_operation(op.client_id).is_none();
+        // A scripted peer can refer to any operation, and other servers will pass it on. Programs
+        // that use a real cluster are not required to write a trace.
+        let is_untraced =
+            is_from_real_cluster(record) && cx.clients.last_operation(op.client_id).is_none();
         if cx.has_scripted_server() || is_untraced {
             return;
         }
@@ -132,9 +158,13 @@ fn judge_reference(cx: &Context, op: Op, executed: Option<&KvCall>, record: &Rec
         }
         let action = record.event.action().name();
         let failure = Failure::new(
-            format!("{node} recorded {action} for {op}, but no such operation had been invoked on {client}."),
             format!(
-                "{node} should have copied the client and operation number from a request that it received."
+                "{node} recorded {action} for {op}, but no such operation had been invoked on \
+                 {client}."
+            ),
+            format!(
+                "{node} should have copied the client and operation number from a request that it \
+                 received."
             ),
         );
         let failure = failure.shown_by(at, format!("names {op}"));
@@ -146,11 +176,15 @@ fn judge_reference(cx: &Context, op: Op, executed: Option<&KvCall>, record: &Rec
     };
     if let Some(call) = executed.filter(|call| **call != invocation.call) {
         let failure = Failure::new(
-            format!("{node} executed {op} as `{call}`, but the client had sent `{}`.", invocation.call),
+            format!(
+                "{node} executed {op} as `{call}`, but the client had sent `{}`.",
+                invocation.call
+            ),
             format!("{node} should have executed `{}`.", invocation.call),
         );
-        return tally
-            .fail(failure.shown_by(invocation.at, "the operation is invoked").shown_by(at, "executed"));
+        return tally.fail(
+            failure.shown_by(invocation.at, "the operation is invoked").shown_by(at, "executed"),
+        );
     }
     tally.met();
 }
@@ -168,7 +202,14 @@ impl Rule for OperationIds {
             }
             (Event::Return { .. }, _) => {}
             (Event::KvSend { kind: KvKind::Request, to, .. }, Node::Client(client)) => {
-                judge_client(cx, op, client, format_args!("sent {to} a request for"), record, tally);
+                judge_client(
+                    cx,
+                    op,
+                    client,
+                    format_args!("sent {to} a request for"),
+                    record,
+                    tally,
+                );
             }
             (Event::Executed { call, .. }, _) => judge_reference(cx, op, Some(call), record, tally),
             _ => judge_reference(cx, op, None, record, tally),

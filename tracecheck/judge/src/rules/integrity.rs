@@ -8,8 +8,8 @@ use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::pluralize;
 use tracecheck_schema::{Event, Node, Record, Stamp};
 
-const EXPECTED: &str = "The trace should be complete and consistent. The recorder or the file is at fault, not the Raft \
-     implementation.";
+const EXPECTED: &str = "The trace should be complete and consistent. The recorder or the file is \
+                        at fault, not the Raft implementation.";
 
 pub(crate) const T1: RuleInfo = RuleInfo {
     id: "T1",
@@ -54,7 +54,10 @@ impl Rule for SequenceNumbers {
                 format!("{} skips from incarnation {after} to incarnation {}.", at.node, at.inc)
             }
             Some(StampError::Repeated) => {
-                format!("{} recorded {at} after a record with the same or a higher number.", at.node)
+                format!(
+                    "{} recorded {at} after a record with the same or a higher number.",
+                    at.node
+                )
             }
         };
         tally.fail(Failure::new(message, EXPECTED).shown_by(at, "out of sequence"));
@@ -72,7 +75,8 @@ impl Rule for SequenceNumbers {
             pluralize(declared_count, "record"),
             cx.records
         );
-        let killed = cx.order.nodes().into_iter().any(|node| cx.was_killed(Stamp { node, inc: 1, seq: 1 }));
+        let killed =
+            cx.order.nodes().into_iter().any(|node| cx.was_killed(Stamp { node, inc: 1, seq: 1 }));
         if declared_count > cx.records && killed {
             // The killed process may not have written its last records.
             tally.unknown(|| message);
@@ -109,8 +113,11 @@ struct Causes {
 
 impl Causes {
     fn fail(at: Stamp, cause: Stamp, tally: &mut Tally) {
-        let message = format!("{at} names {cause} as its cause, but there is no such record in the trace.");
-        tally.fail(Failure::new(message, EXPECTED).shown_by(at, format!("its cause, {cause}, is missing")));
+        let message =
+            format!("{at} names {cause} as its cause, but there is no such record in the trace.");
+        tally.fail(
+            Failure::new(message, EXPECTED).shown_by(at, format!("its cause, {cause}, is missing")),
+        );
     }
 }
 
@@ -129,7 +136,9 @@ impl Rule for Causes {
                     _ => return,
                 };
                 if record.server().is_none_or(|server| cx.is_judged(server)) {
-                    tally.unknown(|| format!("{} received a message from {from} without a cause", record.at));
+                    tally.unknown(|| {
+                        format!("{} received a message from {from} without a cause", record.at)
+                    });
                 }
             }
         }
@@ -138,13 +147,16 @@ impl Rule for Causes {
     fn finish(&mut self, cx: &Context, end: End, tally: &mut Tally) {
         for &(at, cause) in &self.missing {
             if cx.order.contains(cause) {
-                let message =
-                    format!("{at} names {cause} as its cause, but {cause} did not happen before it.");
+                let message = format!(
+                    "{at} names {cause} as its cause, but {cause} did not happen before it."
+                );
                 let failure = Failure::new(message, EXPECTED);
                 tally.fail(failure.shown_by(cause, "the cause").shown_by(at, "the effect"));
             } else if end == End::Truncated || cx.may_be_lost(cause) {
                 let reason = match cx.order.last(cause.node) {
-                    Some(_) => "its process was killed and may not have written the record".to_owned(),
+                    Some(_) => {
+                        "its process was killed and may not have written the record".to_owned()
+                    }
                     None => format!("the trace has no records from {}", cause.node),
                 };
                 tally.unknown(|| format!("{cause}, the cause of {at}, is missing: {reason}"));
@@ -192,17 +204,21 @@ impl Rule for Clocks {
         let computed_count = clock_entry(&computed_clock, node);
         if let Some(missing) = cx.missing() {
             return tally.unknown(|| {
-                format!("the vector clocks cannot be recomputed because the trace is incomplete ({missing})")
+                format!(
+                    "the vector clocks cannot be recomputed because the trace is incomplete \
+                     ({missing})"
+                )
             });
         }
         // The recorder counted records that the killed process never wrote.
         if recorded_count > computed_count && cx.order.incarnations(node) > 1 {
             return tally.unknown(|| format!("{} may have lost records when it was killed", node));
         }
-        let note = if cx.order.last(node).is_none() { ", which had no earlier records" } else { "" };
+        let note =
+            if cx.order.last(node).is_none() { ", which had no earlier records" } else { "" };
         let message = format!(
-            "The vector clock of {} contains {recorded_count} for {node}{note}, but the correct value is \
-             {computed_count}.",
+            "The vector clock of {} contains {recorded_count} for {node}{note}, but the correct \
+             value is {computed_count}.",
             record.at
         );
         tally.fail(Failure::new(message, EXPECTED).shown_by(record.at, "the wrong clock"));

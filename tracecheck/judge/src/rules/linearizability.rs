@@ -12,8 +12,9 @@ use tracecheck_schema::{Action, Event, Record, Stamp};
 pub(crate) const K6: RuleInfo = RuleInfo {
     id: "K6",
     lab: "1",
-    sentence: "Linearizability: all operations on a key fit into one order that respects real time and in \
-        which each result follows from the operations before it. Operations that failed have no effect.",
+    sentence: "Linearizability: all operations on a key fit into one order that respects real time \
+               and in which each result follows from the operations before it. Operations that \
+               failed have no effect.",
     source: "Herlihy and Wing 1990; Raft §8 (linearizable semantics)",
     explanation: "\
 To its clients, the service looks like a single map, however many servers there are: each operation appears to
@@ -83,11 +84,17 @@ fn expected(explanation: &Explanation) -> String {
 impl Rule for Linearizability {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         if let Some(failure) = self.failed_writes.observe(cx, record) {
-            tally.fail_unless_missing(cx.missing(), "a report about the outcome of an operation", failure);
+            tally.fail_unless_missing(
+                cx.missing(),
+                "a report about the outcome of an operation",
+                failure,
+            );
         }
         let (Event::Invoke { op, .. } | Event::Return { op, .. }) = record.event else { return };
         if !is_client(record.at.node, op) {
-            return tally.unknown(|| format!("{} recorded another client's operation, {op}", record.at.node));
+            return tally.unknown(|| {
+                format!("{} recorded another client's operation, {op}", record.at.node)
+            });
         }
         self.records.push(record.at);
         self.clients.insert(op.client_id);
@@ -96,7 +103,8 @@ impl Rule for Linearizability {
             Err(HistoryError::Mismatch { call, outcome }) => {
                 let failure = Failure::new(
                     format!(
-                        "{op} (`{call}`) returned {outcome}, which is not a valid result for this operation."
+                        "{op} (`{call}`) returned {outcome}, which is not a valid result for this \
+                         operation."
                     ),
                     "An operation should return the response that its client received.",
                 );
@@ -111,7 +119,8 @@ impl Rule for Linearizability {
             return;
         }
         if cx.lost_tails && self.clients.len() > 1 {
-            // Records from different processes are ordered only by messages, and clients do not exchange messages.
+            // Records from different processes are ordered only by messages, and clients do not
+            // exchange messages.
             return tally.unknown(|| {
                 "several processes wrote this trace, so it has no common real-time order".to_owned()
             });

@@ -1,5 +1,6 @@
-//! Membership changes use a joint configuration or change one server at a time (M1), never overlap (M2), and take
-//! effect as soon as they are in the log (M3). A learner is promoted only after it has caught up (M4).
+//! Membership changes use a joint configuration or change one server at a time (M1), never overlap
+//! (M2), and take effect as soon as they are in the log (M3). A learner is promoted only after it
+//! has caught up (M4).
 
 use crate::context::{Context, EntryLookup, Log, PerServer};
 use crate::quorum::{Configuration, ServerSet};
@@ -7,12 +8,15 @@ use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use crate::wording::join_and;
 use raftlab_types::sorted::SortedMap;
 use std::collections::VecDeque;
-use tracecheck_schema::{Action, EntryId, Event, Index, Kind, Record, Role, Server, Stamp, State, Term};
+use tracecheck_schema::{
+    Action, EntryId, Event, Index, Kind, Record, Role, Server, Stamp, State, Term,
+};
 
 pub(crate) const M1: RuleInfo = RuleInfo {
     id: "M1",
     lab: "4A",
-    sentence: "The set of voters changes either through a joint configuration or by one server at a time.",
+    sentence: "The set of voters changes either through a joint configuration or by one server at \
+               a time.",
     source: "Raft §6 (joint consensus); thesis §4.1 (safety of single-server changes)",
     explanation: "\
 Servers learn of a new configuration at different times. If a cluster changes from three voters to five in one
@@ -40,7 +44,10 @@ struct AppendedConfiguration<'a> {
     old: &'a Configuration,
 }
 
-fn appended_configuration<'a>(cx: &'a Context, record: &Record) -> Option<AppendedConfiguration<'a>> {
+fn appended_configuration<'a>(
+    cx: &'a Context,
+    record: &Record,
+) -> Option<AppendedConfiguration<'a>> {
     let leader = cx.judged(record)?;
     let Event::ConfigEntry { index, entry_term, ref voters, ref voters_outgoing, ref learners } =
         record.event
@@ -52,7 +59,9 @@ fn appended_configuration<'a>(cx: &'a Context, record: &Record) -> Option<Append
     // A leader may rewrite entries that are already in its log, and each rewrite is recorded again.
     let log = cx.log(leader)?;
     match log.at(index) {
-        EntryLookup::Entry(slot) if slot.term == entry_term && !cx.members.replaced_entry() => return None,
+        EntryLookup::Entry(slot) if slot.term == entry_term && !cx.members.replaced_entry() => {
+            return None;
+        }
         EntryLookup::Covered | EntryLookup::Unknown => return None,
         EntryLookup::Entry(_) | EntryLookup::PastEnd => {}
     }
@@ -75,7 +84,8 @@ impl Rule for SafeTransitions {
         };
         let allowed = match (old.is_joint(), new.is_joint()) {
             (false, true) => new.outgoing == old.voters,
-            // Switching to either set is safe: a majority of either set overlaps every joint quorum.
+            // Switching to either set is safe: a majority of either set overlaps every joint
+            // quorum.
             (true, false) => new.voters == old.voters || new.voters == old.outgoing,
             (true, true) => new == *old,
             (false, false) => new.voters.count_differences(&old.voters) <= 1,
@@ -87,8 +97,8 @@ impl Rule for SafeTransitions {
         let failure = if new.is_joint() {
             Failure::new(
                 format!(
-                    "{server} appended a joint configuration with the old voters {}, but the voters were \
-                     {from}.",
+                    "{server} appended a joint configuration with the old voters {}, but the \
+                     voters were {from}.",
                     format_servers(&new.outgoing)
                 ),
                 format!("The joint configuration should have {from} as its old voters."),
@@ -96,7 +106,8 @@ impl Rule for SafeTransitions {
         } else {
             Failure::new(
                 format!("{server} replaced the voters {from} with {to} in a single step."),
-                "It should have used a joint configuration first, which needs majorities of both sets.",
+                "It should have used a joint configuration first, which needs majorities of both \
+                 sets.",
             )
         };
         let failure = failure.shown_by(record.at, format!("entry {index}: the voters are {to}"));
@@ -107,8 +118,8 @@ impl Rule for SafeTransitions {
 pub(crate) const M2: RuleInfo = RuleInfo {
     id: "M2",
     lab: "4A",
-    sentence: "A leader changes the configuration only after both the previous change and an entry from its own \
-        term are committed.",
+    sentence: "A leader changes the configuration only after both the previous change and an entry \
+               from its own term are committed.",
     source: "Thesis §4.1 and its 2015 erratum: a leader first commits an entry from its own term",
     explanation: "\
 Two overlapping changes can lead to disjoint majorities, even if each change is safe by itself. A
@@ -137,23 +148,27 @@ impl Rule for OneChangeAtATime {
         let failure = if before > committed {
             Failure::new(
                 format!(
-                    "{server} changed the configuration before the previous change, entry {before}, was \
-                     committed."
+                    "{server} changed the configuration before the previous change, entry \
+                     {before}, was committed."
                 ),
                 format!("{server} should have waited until entry {before} was committed."),
             )
         } else if own_term.is_some_and(|own_term| own_term < term) {
             Failure::new(
                 format!(
-                    "{server} changed the configuration before it had committed an entry from its current term \
-                     {term}."
+                    "{server} changed the configuration before it had committed an entry from its \
+                     current term {term}."
                 ),
-                format!("{server} should have waited until its first entry of term {term} was committed."),
+                format!(
+                    "{server} should have waited until its first entry of term {term} was \
+                     committed."
+                ),
             )
         } else {
             return tally.met();
         };
-        let note = format!("entry {index} changes the configuration; the commit index is {committed}");
+        let note =
+            format!("entry {index} changes the configuration; the commit index is {committed}");
         tally.fail_unless_missing(
             cx.describe_missing_from(server),
             "a configuration",
@@ -165,9 +180,10 @@ impl Rule for OneChangeAtATime {
 pub(crate) const M3: RuleInfo = RuleInfo {
     id: "M3",
     lab: "4A",
-    sentence: "A server uses a configuration from the moment the entry is in its log, and stops using it \
-        when the entry is removed.",
-    source: "Raft §6 (a server always uses the latest configuration in its log, regardless of whether it is committed)",
+    sentence: "A server uses a configuration from the moment the entry is in its log, and stops \
+               using it when the entry is removed.",
+    source: "Raft §6 (a server always uses the latest configuration in its log, regardless of \
+             whether it is committed)",
     explanation: "\
 If servers used a configuration only once it was committed, they could not count the votes and replicas that the
 commit needs. And a server that continues to use a configuration whose entry another leader has removed counts
@@ -193,7 +209,8 @@ struct UsesLatestConfiguration {
 /// What a server has reported in its current incarnation.
 #[derive(Default)]
 struct ReportedConfiguration {
-    /// The configuration that it uses, and the record that shows it; `None` for the initial configuration.
+    /// The configuration that it uses, and the record that shows it; `None` for the initial
+    /// configuration.
     last: Option<(Configuration, Stamp)>,
     /// The index of the configuration that it last used correctly; 0 for the initial one.
     index: u64,
@@ -215,7 +232,8 @@ impl Rule for UsesLatestConfiguration {
                     Some((Configuration::from_sets(voters, voters_outgoing, learners), record.at));
                 true
             }
-            // A new step is starting, so the configuration written by the previous step must be in use by now.
+            // A new step is starting, so the configuration written by the previous step must be in
+            // use by now.
             _ if !std::mem::replace(&mut reported.has_completed_step, true) => return,
             _ => false,
         };
@@ -223,7 +241,8 @@ impl Rule for UsesLatestConfiguration {
             return;
         }
         let (index, latest) = cx.members.configuration_of(server);
-        let active = reported.last.as_ref().map_or(cx.members.initial(), |(configuration, _)| configuration);
+        let active =
+            reported.last.as_ref().map_or(cx.members.initial(), |(configuration, _)| configuration);
         if active == latest {
             reported.index = index;
             if is_config_change {
@@ -233,38 +252,42 @@ impl Rule for UsesLatestConfiguration {
         }
         // If the voters are the same, the configurations differ in some other way.
         let has_other_voters = active.voters != latest.voters;
-        let describe = |configuration: &Configuration| match (has_other_voters, configuration.is_joint()) {
-            (true, _) => format_servers(&configuration.voters),
-            (false, false) => {
-                format!(
-                    "{} (learners: {})",
-                    format_servers(&configuration.voters),
-                    format_servers(&configuration.learners)
-                )
-            }
-            (false, true) => {
-                format!(
-                    "{} (old voters: {}; learners: {})",
-                    format_servers(&configuration.voters),
-                    format_servers(&configuration.outgoing),
-                    format_servers(&configuration.learners)
-                )
-            }
-        };
-        let origin = if index == 0 { "the initial one".to_owned() } else { format!("entry {index}") };
+        let describe =
+            |configuration: &Configuration| match (has_other_voters, configuration.is_joint()) {
+                (true, _) => format_servers(&configuration.voters),
+                (false, false) => {
+                    format!(
+                        "{} (learners: {})",
+                        format_servers(&configuration.voters),
+                        format_servers(&configuration.learners)
+                    )
+                }
+                (false, true) => {
+                    format!(
+                        "{} (old voters: {}; learners: {})",
+                        format_servers(&configuration.voters),
+                        format_servers(&configuration.outgoing),
+                        format_servers(&configuration.learners)
+                    )
+                }
+            };
+        let origin =
+            if index == 0 { "the initial one".to_owned() } else { format!("entry {index}") };
         let expected = match reported.last {
             Some(_) if !is_config_change && index < reported.index => format!(
-                "Entry {} has been removed from its log, so {server} should have returned to the previous configuration.",
+                "Entry {} has been removed from its log, so {server} should have returned to the \
+                 previous configuration.",
                 reported.index
             ),
             _ => format!(
-                "{server} should have used the latest configuration in its log, whether committed or not."
+                "{server} should have used the latest configuration in its log, whether committed \
+                 or not."
             ),
         };
         let failure = Failure::new(
             format!(
-                "{server} uses a configuration with the voters {}, but the latest one in its log is \
-                 {origin}, with the voters {}.",
+                "{server} uses a configuration with the voters {}, but the latest one in its log \
+                 is {origin}, with the voters {}.",
                 describe(active),
                 describe(latest)
             ),
@@ -277,7 +300,8 @@ impl Rule for UsesLatestConfiguration {
                 .filter(|_| !is_config_change)
                 .map(|(_, at)| (*at, "the configuration in use")),
         );
-        let note = if is_config_change { "the configuration it is now using" } else { "the next step" };
+        let note =
+            if is_config_change { "the configuration it is now using" } else { "the next step" };
         tally.fail_unless_missing(
             cx.describe_missing_from(server),
             "a configuration",
@@ -289,8 +313,8 @@ impl Rule for UsesLatestConfiguration {
 pub(crate) const M4: RuleInfo = RuleInfo {
     id: "M4",
     lab: "4A",
-    sentence: "A learner becomes a voter only when it has every entry that was committed before it became a \
-        learner.",
+    sentence: "A learner becomes a voter only when it has every entry that was committed before it \
+               became a learner.",
     source: "Raft §6 (new servers join as non-voting members); thesis §4.2.1",
     explanation: "\
 A voter with an empty log counts towards every majority but cannot acknowledge anything. Until it has caught up, it
@@ -310,7 +334,8 @@ little if the log has ten million entries.",
     make: || Box::new(LearnersCatchUp::default()),
 };
 
-/// The maximum number of acknowledgements retained per server. Each one reaches the leader within a few messages.
+/// The maximum number of acknowledgements retained per server. Each one reaches the leader within a
+/// few messages.
 const MAX_ACKS_PER_SERVER: usize = 1024;
 
 #[derive(Default)]
@@ -332,7 +357,8 @@ struct LogEnd {
 }
 
 impl LogEnd {
-    /// Whether the server had this leader's entries up to `index`. `now` is the server's current log.
+    /// Whether the server had this leader's entries up to `index`. `now` is the server's current
+    /// log.
     fn matches_leader(&self, leader: &Log, now: Option<&Log>, index: Index) -> bool {
         let is_same_entry = match leader.at(self.index) {
             EntryLookup::Entry(slot) => self.term.is_none_or(|term| term == slot.term),
@@ -342,7 +368,9 @@ impl LogEnd {
         // The two logs may match up to `index` and differ after it.
         is_same_entry
             || now.is_some_and(|now| match now.at(index) {
-                EntryLookup::Entry(slot) => leader.term_at(index).is_none_or(|term| term == slot.term),
+                EntryLookup::Entry(slot) => {
+                    leader.term_at(index).is_none_or(|term| term == slot.term)
+                }
                 EntryLookup::Covered | EntryLookup::Unknown => true,
                 EntryLookup::PastEnd => false,
             })
@@ -353,7 +381,8 @@ impl LearnersCatchUp {
     /// Records the end of a server's log, if this record reveals it.
     fn note_log_end(&mut self, cx: &Context, server: Server, record: &Record) {
         let index = match record.event {
-            Event::AppendConfirm { match_index: index, .. } | Event::SnapshotInstalled { index, .. } => index,
+            Event::AppendConfirm { match_index: index, .. }
+            | Event::SnapshotInstalled { index, .. } => index,
             Event::Restored { snap_index, ref entries, .. } => {
                 entries.last().map_or(snap_index, |EntryId(index, ..)| *index)
             }
@@ -367,7 +396,9 @@ impl LearnersCatchUp {
         };
         let term = cx.log(server).and_then(|log| log.term_at(index));
         let log_ends = self.servers.get_mut(server);
-        if index == 0 || log_ends.back().is_some_and(|last| (last.index, last.term) == (index, term)) {
+        if index == 0
+            || log_ends.back().is_some_and(|last| (last.index, last.term) == (index, term))
+        {
             return;
         }
         if log_ends.len() == MAX_ACKS_PER_SERVER {
@@ -388,17 +419,20 @@ impl Rule for LearnersCatchUp {
             return;
         };
         self.committed.insert((index, state.term), state.commit_index.min(index.saturating_sub(1)));
-        // A voter that is becoming a learner still votes while the configuration is joint, and the change can be undone.
-        let is_learner = |server: &Server| old.learners.contains(*server) && !old.outgoing.contains(*server);
+        // A voter that is becoming a learner still votes while the configuration is joint, and the
+        // change can be undone.
+        let is_learner =
+            |server: &Server| old.learners.contains(*server) && !old.outgoing.contains(*server);
         for promoted in new.voters.servers().filter(is_learner) {
             let since = cx.members.learner_since(log, promoted);
             let Some(&before) = since.and_then(|since| self.committed.get(&since)) else {
-                // A scripted server may have added the learner, in which case the commit index at that time is unknown.
+                // A scripted server may have added the learner, in which case the commit index at
+                // that time is unknown.
                 if let Some(missing) = cx.missing() {
                     tally.unknown(|| {
                         format!(
-                            "the trace is incomplete ({missing}); the missing records may show when \
-                            {promoted} became a learner"
+                            "the trace is incomplete ({missing}); the missing records may show \
+                             when {promoted} became a learner"
                         )
                     });
                 }
@@ -412,9 +446,9 @@ impl Rule for LearnersCatchUp {
                 continue;
             }
             let now = cx.log(promoted);
-            let log_ends = log_ends
-                .iter()
-                .filter(|log_end| log_end.position <= seen && log_end.matches_leader(log, now, before));
+            let log_ends = log_ends.iter().filter(|log_end| {
+                log_end.position <= seen && log_end.matches_leader(log, now, before)
+            });
             let highest = log_ends.max_by_key(|log_end| log_end.index);
             let upto = highest.map_or(0, |log_end| log_end.index);
             if upto >= before {
@@ -428,13 +462,16 @@ impl Rule for LearnersCatchUp {
             };
             let failure = Failure::new(
                 format!(
-                    "{leader} promoted {promoted} to voter when {promoted} was known to have {actual}, even though \
-                     entry {before} had been committed before it became a learner."
+                    "{leader} promoted {promoted} to voter when {promoted} was known to have \
+                     {actual}, even though entry {before} had been committed before it became a \
+                     learner."
                 ),
                 format!("{leader} should have waited until {promoted} had entry {before}."),
             );
-            let failure = failure.shown_by_all(highest.map(|highest| (highest.at, format!("has {actual}"))));
-            let failure = failure.shown_by(record.at, format!("entry {index}: {promoted} becomes a voter"));
+            let failure =
+                failure.shown_by_all(highest.map(|highest| (highest.at, format!("has {actual}"))));
+            let failure =
+                failure.shown_by(record.at, format!("entry {index}: {promoted} becomes a voter"));
             tally.fail_unless_missing(
                 cx.missing(),
                 format_args!("an acknowledgement from {promoted}"),

@@ -100,7 +100,8 @@ impl UnknownRule {
         let mut similar_ids = Vec::new();
         for distance in 0..=1 {
             let ids = rules().iter().map(|info| info.id);
-            similar_ids.extend(ids.filter(|id| strsim::damerau_levenshtein(&upper_id, id) == distance));
+            similar_ids
+                .extend(ids.filter(|id| strsim::damerau_levenshtein(&upper_id, id) == distance));
         }
         similar_ids.truncate(4);
         similar_ids

@@ -1,12 +1,13 @@
 //! Confirmed reads: when a get may be served without being written to the log (for K4).
 //!
 //! A coordinator's ReadPoint record makes a get safe if all of these conditions hold:
-//! - After the get was invoked, a quorum of voters was still in the coordinator's term, so no other server can have
-//!   been elected and committed anything before the get was invoked. The evidence is an AppendReply in that term that
-//!   was sent after the Invoke.
-//! - The coordinator had committed an entry from its own term, so it knows what its predecessors committed.
-//! - The ReadPoint's index is at least the commit index that the coordinator had when it could first have known about
-//!   the get.
+//! - After the get was invoked, a quorum of voters was still in the coordinator's term, so no other
+//!   server can have been elected and committed anything before the get was invoked. The evidence
+//!   is an AppendReply in that term that was sent after the Invoke.
+//! - The coordinator had committed an entry from its own term, so it knows what its predecessors
+//!   committed.
+//! - The ReadPoint's index is at least the commit index that the coordinator had when it could
+//!   first have known about the get.
 //! - The server that responds has applied the log up to that index.
 
 use crate::context::{Context, PerServer};
@@ -49,7 +50,8 @@ pub(super) enum UnsafeRead {
     Undecided(String),
 }
 
-/// For each server, the position of its first record after the get's Invoke, in the happened-before order.
+/// For each server, the position of its first record after the get's Invoke, in the happened-before
+/// order.
 struct InvokePositions(Vec<(Server, Position)>);
 
 impl InvokePositions {
@@ -94,7 +96,8 @@ impl Reads {
             }
             Event::ReadPoint { index, .. } => {
                 let state = cx.server(server).and_then(|view| view.state);
-                let Some(term) = record.state.or(state.map(|(state, _)| state)).map(|state| state.term)
+                let Some(term) =
+                    record.state.or(state.map(|(state, _)| state)).map(|state| state.term)
                 else {
                     return;
                 };
@@ -119,8 +122,9 @@ impl Reads {
         }
     }
 
-    /// Explains why the get invoked at `invoked_at` and answered by `server` at `at` is not safe; returns `None` if it
-    /// is safe. If there are several ReadPoints, the explanation describes the one that meets the most conditions.
+    /// Explains why the get invoked at `invoked_at` and answered by `server` at `at` is not safe;
+    /// returns `None` if it is safe. If there are several ReadPoints, the explanation describes the
+    /// one that meets the most conditions.
     pub(super) fn judge(
         &self,
         cx: &Context,
@@ -128,7 +132,8 @@ impl Reads {
         invoked_at: Stamp,
         at: Stamp,
     ) -> Option<UnsafeRead> {
-        let position_of = |server: Server| Some((server, cx.order.first_after(invoked_at, server.into())?));
+        let position_of =
+            |server: Server| Some((server, cx.order.first_after(invoked_at, server.into())?));
         let invoked = InvokePositions(cx.servers_seen().filter_map(position_of).collect());
         let mut closest_attempt: Option<(u32, UnsafeRead)> = None;
         for coordinator in cx.servers_seen() {
@@ -136,8 +141,11 @@ impl Reads {
             let seen = cx.order.seen(at, coordinator.into());
             let count = history.points.partition_point(|point| point.position <= seen);
             let Some(first) = invoked.position(coordinator) else { continue };
-            // A ReadPoint recorded before the coordinator could have known about the get belongs to a different get.
-            for point in history.points[..count].iter().rev().take_while(|point| point.position >= first) {
+            // A ReadPoint recorded before the coordinator could have known about the get belongs to
+            // a different get.
+            for point in
+                history.points[..count].iter().rev().take_while(|point| point.position >= first)
+            {
                 let (conditions, unsafe_read) =
                     history.judge(cx, coordinator, point, &invoked, (server, seen))?;
                 if closest_attempt.as_ref().is_none_or(|(best, _)| *best < conditions) {
@@ -146,13 +154,13 @@ impl Reads {
             }
         }
         let no_quorum_violation = || UnsafeRead::Violation {
-            reason: "but no entry containing this operation was committed, and no quorum had confirmed the \
-                coordinator's leadership since the get was invoked"
+            reason: "but no entry containing this operation was committed, and no quorum had \
+                     confirmed the coordinator's leadership since the get was invoked"
                 .to_owned(),
             witness: None,
             expected: format!(
-                "{server} should have responded only after a quorum had confirmed the coordinator's leadership, or \
-                 after the get was committed as a log entry."
+                "{server} should have responded only after a quorum had confirmed the \
+                 coordinator's leadership, or after the get was committed as a log entry."
             ),
         };
         Some(closest_attempt.map_or_else(no_quorum_violation, |(_, unsafe_read)| unsafe_read))
@@ -172,9 +180,10 @@ impl Coordinator {
         }
     }
 
-    /// Checks whether a ReadPoint of the coordinator `me` makes the response safe. Returns the number of the first
-    /// condition that fails, and the reason. The last argument holds the responding server and the number of the
-    /// coordinator's records that it could have known about.
+    /// Checks whether a ReadPoint of the coordinator `me` makes the response safe. Returns the
+    /// number of the first condition that fails, and the reason. The last argument holds the
+    /// responding server and the number of the coordinator's records that it could have known
+    /// about.
     fn judge(
         &self,
         cx: &Context,
@@ -183,9 +192,13 @@ impl Coordinator {
         invoked: &InvokePositions,
         (server, seen): (Server, u64),
     ) -> Option<(u32, UnsafeRead)> {
-        let unmet_condition = |condition: u32, reason: String, note: &'static str, expected: String| {
-            Some((condition, UnsafeRead::Violation { reason, witness: Some((point.at, note)), expected }))
-        };
+        let unmet_condition =
+            |condition: u32, reason: String, note: &'static str, expected: String| {
+                Some((
+                    condition,
+                    UnsafeRead::Violation { reason, witness: Some((point.at, note)), expected },
+                ))
+            };
         if let Some((reason, expected)) = explain_unconfirmed(cx, me, point, invoked) {
             return unmet_condition(1, reason, "treats its leadership as confirmed", expected);
         }
@@ -193,12 +206,16 @@ impl Coordinator {
             .first_own_commits
             .iter()
             .find(|(term, _, position)| *term == point.term && *position <= seen);
-        let Some((_, own_index, _)) = own_commit.filter(|(_, own_index, _)| *own_index <= point.index) else {
-            let reason =
-                format!("but {me} had not yet committed an entry from its current term {}", point.term);
+        let Some((_, own_index, _)) =
+            own_commit.filter(|(_, own_index, _)| *own_index <= point.index)
+        else {
+            let reason = format!(
+                "but {me} had not yet committed an entry from its current term {}",
+                point.term
+            );
             let expected = format!(
-                "{me} should have committed an entry from term {} first, because only then does it know what is \
-                 committed.",
+                "{me} should have committed an entry from term {} first, because only then does it \
+                 know what is committed.",
                 point.term
             );
             return unmet_condition(2, reason, "confirms the read too early", expected);
@@ -209,8 +226,8 @@ impl Coordinator {
             self.commits[..before].last().map_or(*own_index, |(_, index)| (*index).max(*own_index));
         if point.index < committed {
             let reason = format!(
-                "but {me} confirmed the read only up to entry {}, even though it had committed entries up to \
-                 {committed} when the get was invoked",
+                "but {me} confirmed the read only up to entry {}, even though it had committed \
+                 entries up to {committed} when the get was invoked",
                 point.index
             );
             let expected = format!("{me} should have confirmed the read up to entry {committed}.");
@@ -220,32 +237,38 @@ impl Coordinator {
             Some(applied) if applied >= point.index => None,
             Some(applied) => {
                 let reason = format!(
-                    "but it had applied entries only up to {applied}, even though entries up to {} were committed",
+                    "but it had applied entries only up to {applied}, even though entries up to {} \
+                     were committed",
                     point.index
                 );
-                let expected =
-                    format!("{server} should have waited until it had applied entry {}.", point.index);
+                let expected = format!(
+                    "{server} should have waited until it had applied entry {}.",
+                    point.index
+                );
                 unmet_condition(4, reason, "confirms the read up to this index", expected)
             }
             None => {
-                let reason =
-                    format!("the trace does not show what {server} had applied up to entry {}", point.index);
+                let reason = format!(
+                    "the trace does not show what {server} had applied up to entry {}",
+                    point.index
+                );
                 Some((5, UnsafeRead::Undecided(reason)))
             }
         }
     }
 }
 
-/// Checks whether a quorum confirmed the leadership of `me` after the get was invoked. If not, returns the reason and
-/// what should have happened.
+/// Checks whether a quorum confirmed the leadership of `me` after the get was invoked. If not,
+/// returns the reason and what should have happened.
 fn explain_unconfirmed(
     cx: &Context,
     me: Server,
     point: &ReadPoint,
     invoked: &InvokePositions,
 ) -> Option<(String, String)> {
-    let is_confirmation =
-        |(from, sent): &&(Server, Position)| invoked.position(*from).is_some_and(|first| *sent >= first);
+    let is_confirmation = |(from, sent): &&(Server, Position)| {
+        invoked.position(*from).is_some_and(|first| *sent >= first)
+    };
     let confirming_servers = || point.replies.iter().filter(is_confirmation).map(|(from, _)| *from);
     let mut followers = ServerSet::from_slice(&[me]);
     confirming_servers().for_each(|from| followers.insert(from));
@@ -258,21 +281,23 @@ fn explain_unconfirmed(
         .map(|from| from.to_string())
         .collect();
     let reason = format!(
-        "but since the get was invoked, only {} ({}) had confirmed that {me} is the coordinator of term {}; a \
-         quorum is {}",
+        "but since the get was invoked, only {} ({}) had confirmed that {me} is the coordinator of \
+         term {}; a quorum is {}",
         shortfall.format_count("server", "servers"),
         join_and(&names),
         point.term,
         shortfall.required
     );
     let expected = format!(
-        "{me} should have waited until a quorum had replied to messages that it sent after the get arrived."
+        "{me} should have waited until a quorum had replied to messages that it sent after the get \
+         arrived."
     );
     Some((reason, expected))
 }
 
-/// Returns the index up to which a server has applied the log. Leaders' no-ops up to `index` count as applied, because
-/// they are never passed to a service. Returns `None` if the trace does not show which entries are in between.
+/// Returns the index up to which a server has applied the log. Leaders' no-ops up to `index` count
+/// as applied, because they are never passed to a service. Returns `None` if the trace does not
+/// show which entries are in between.
 fn applied_index(cx: &Context, server: Server, index: Index) -> Option<Index> {
     let mut applied = cx.server(server).map_or(0, |view| view.applied);
     while applied < index {

@@ -1,7 +1,7 @@
 //! Replays the operations in the log to determine the correct results.
 //!
-//! The operations come from the servers' `Executed` records. They are replayed in index order, without gaps, and each
-//! takes effect at most once. The values in their results are not used.
+//! The operations come from the servers' `Executed` records. They are replayed in index order,
+//! without gaps, and each takes effect at most once. The values in their results are not used.
 
 mod repeated_writes;
 
@@ -41,7 +41,8 @@ pub(super) struct Entry {
     /// The record of the first execution.
     pub(super) at: Stamp,
     pub(super) answer: ExpectedOutcome,
-    /// The index of the first entry with the same operation. For an entry that takes effect, this is its own index.
+    /// The index of the first entry with the same operation. For an entry that takes effect, this
+    /// is its own index.
     pub(super) first: Index,
 }
 
@@ -75,7 +76,9 @@ pub(super) struct Replay {
 pub(super) fn perform(keys: &mut BTreeMap<String, String>, call: &KvCall) -> KvOutcome {
     let done = || KvOutcome::Done {};
     match call {
-        KvCall::Get { key } => KvOutcome::Value { value: keys.get(key).cloned().unwrap_or_default() },
+        KvCall::Get { key } => {
+            KvOutcome::Value { value: keys.get(key).cloned().unwrap_or_default() }
+        }
         KvCall::Put { key, value } => {
             set(keys, key, value);
             done()
@@ -143,7 +146,8 @@ impl Replay {
         value.is_empty() || self.seen_pairs.contains(&pair_digest(key, value))
     }
 
-    /// Whether everything up to an index was replayed. Skips leaders' no-ops, which no service executes.
+    /// Whether everything up to an index was replayed. Skips leaders' no-ops, which no service
+    /// executes.
     pub(super) fn catch_up_to(&mut self, cx: &Context, index: Index) -> bool {
         while self.upto < index
             && cx.commits.at(self.upto + 1).next().is_some_and(|commit| commit.operation == 0)
@@ -162,8 +166,8 @@ impl Replay {
 
     /// Replays the next entry. `index` must follow the last replayed index.
     ///
-    /// A write that its client has given up on can arrive after that client's later gets. A service may execute it or not,
-    /// depending on whether it remembers gets, so `has_result` decides.
+    /// A write that its client has given up on can arrive after that client's later gets. A service
+    /// may execute it or not, depending on whether it remembers gets, so `has_result` decides.
     pub(super) fn replay_entry(
         &mut self,
         index: Index,
@@ -175,30 +179,32 @@ impl Replay {
     ) {
         let last_write = self.sessions.get(&op.client_id).map_or(0, |session| session.last_write);
         let is_new_write = !call.is_get() && op.op_id > last_write;
-        let (answer, first) = match self.sessions.get(&op.client_id).filter(|_| !(is_new_write && has_result))
-        {
-            Some(session) if session.op_id > op.op_id => (ExpectedOutcome::Any, session.index),
-            Some(session) if session.op_id == op.op_id && call.is_get() => (
-                ExpectedOutcome::Either(session.answer.clone(), perform(&mut self.keys, call)),
-                session.index,
-            ),
-            Some(session) if session.op_id == op.op_id => {
-                (ExpectedOutcome::Exactly(session.answer.clone()), session.index)
-            }
-            _ => {
-                let answer = perform(&mut self.keys, call);
-                self.seen_pairs.insert(pair_digest(call.key(), self.value(call.key())));
-                let last_write = if call.is_get() { last_write } else { op.op_id };
-                let session = Session { op_id: op.op_id, answer: answer.clone(), index, last_write };
-                self.sessions.insert(op.client_id, session);
-                (ExpectedOutcome::Exactly(answer), index)
-            }
-        };
+        let (answer, first) =
+            match self.sessions.get(&op.client_id).filter(|_| !(is_new_write && has_result)) {
+                Some(session) if session.op_id > op.op_id => (ExpectedOutcome::Any, session.index),
+                Some(session) if session.op_id == op.op_id && call.is_get() => (
+                    ExpectedOutcome::Either(session.answer.clone(), perform(&mut self.keys, call)),
+                    session.index,
+                ),
+                Some(session) if session.op_id == op.op_id => {
+                    (ExpectedOutcome::Exactly(session.answer.clone()), session.index)
+                }
+                _ => {
+                    let answer = perform(&mut self.keys, call);
+                    self.seen_pairs.insert(pair_digest(call.key(), self.value(call.key())));
+                    let last_write = if call.is_get() { last_write } else { op.op_id };
+                    let session =
+                        Session { op_id: op.op_id, answer: answer.clone(), index, last_write };
+                    self.sessions.insert(op.client_id, session);
+                    (ExpectedOutcome::Exactly(answer), index)
+                }
+            };
         self.upto = index;
         self.entries.insert(index, Entry { operation, op, call: call.clone(), at, answer, first });
     }
 
-    /// Returns the digest of the keys and values after the entry at `index`, which must have been replayed.
+    /// Returns the digest of the keys and values after the entry at `index`, which must have been
+    /// replayed.
     pub(super) fn digest(&mut self, index: Index) -> u64 {
         if let Some(digest) = self.digests.get(&index) {
             return *digest;

@@ -8,10 +8,10 @@ use tracecheck_schema::{Action, Event, Index, Record, Server, Stamp, State};
 pub(crate) const L9: RuleInfo = RuleInfo {
     id: "L9",
     lab: "2C",
-    sentence: "After a restart, a server has exactly the data covered by its last sync, plus possibly a prefix of \
-        the writes issued after that sync.",
-    source: "Raft Figure 2 (persistent state on all servers); §5.1; trace contract (writes reach the disk \
-        in order)",
+    sentence: "After a restart, a server has exactly the data covered by its last sync, plus \
+               possibly a prefix of the writes issued after that sync.",
+    source: "Raft Figure 2 (persistent state on all servers); §5.1; trace contract (writes reach \
+             the disk in order)",
     explanation: "\
 A server that crashes loses everything that was only in memory. Everything that a sync covered is still there
 afterwards. Because a disk writes in order, the first few writes after that sync may be there too. A restarted
@@ -43,8 +43,9 @@ struct Restarts {
 /// Compares two disks and returns the first difference, as a description of each side.
 fn difference(before: &Image, actual: &Image) -> Option<(String, String)> {
     if before.vote != actual.vote {
-        let describe_vote =
-            |image: &Image| format!("term {} and votedFor {}", image.vote.0, server_or_none(image.vote.1));
+        let describe_vote = |image: &Image| {
+            format!("term {} and votedFor {}", image.vote.0, server_or_none(image.vote.1))
+        };
         return Some((describe_vote(before), describe_vote(actual)));
     }
     if before.log.snapshot != actual.log.snapshot {
@@ -62,7 +63,8 @@ fn difference(before: &Image, actual: &Image) -> Option<(String, String)> {
     if old == new && (from == actual_from || old.is_empty()) {
         return None;
     }
-    let common_len = old.iter().zip(new).take_while(|(a, b)| a == b && from == actual_from).count() as Index;
+    let common_len =
+        old.iter().zip(new).take_while(|(a, b)| a == b && from == actual_from).count() as Index;
     let index = from.min(actual_from).saturating_add(common_len).saturating_add(1);
     let describe_entry = |image: &Image| match image.log.term_at(index) {
         Some(term) if index <= image.log.last() => format!("entry {index} of term {term}"),
@@ -71,8 +73,9 @@ fn difference(before: &Image, actual: &Image) -> Option<(String, String)> {
     Some((describe_entry(before), describe_entry(actual)))
 }
 
-/// Checks that a disk could have these contents after a restart: everything up to its last sync, possibly followed by a
-/// prefix of the later writes. If not, returns how the contents differ from the last sync.
+/// Checks that a disk could have these contents after a restart: everything up to its last sync,
+/// possibly followed by a prefix of the later writes. If not, returns how the contents differ from
+/// the last sync.
 fn compare(old: &OldDisk, restored: &Image) -> Result<(), (String, String)> {
     let Some(description) = difference(&old.image, restored) else { return Ok(()) };
     let mut image = old.image.clone();
@@ -96,27 +99,42 @@ impl Restarts {
         tally: &mut Tally,
     ) {
         let Some((start, state)) = self.started.get_mut(server).take() else { return };
-        let Some(old) = cx.replica(server).and_then(|replica| replica.old_disk.as_deref()) else { return };
+        let Some(old) = cx.replica(server).and_then(|replica| replica.old_disk.as_deref()) else {
+            return;
+        };
         if !old.is_known || old.image.log.unknown_upto() > 0 {
             return tally.unknown(|| {
                 let missing = old.image.log.describe_missing();
-                format!("the trace does not show what {server} had on its disk before {start}: {missing}")
+                format!(
+                    "the trace does not show what {server} had on its disk before {start}: \
+                     {missing}"
+                )
             });
         }
         if let Err((before, actual)) = compare(old, restored) {
             if cx.lost_tails && cx.describe_missing_from(server).is_none() {
                 return tally.unknown(|| {
-                    format!("{server} may have lost its last records when it was killed before {start}")
+                    format!(
+                        "{server} may have lost its last records when it was killed before {start}"
+                    )
                 });
             }
             let failure = Failure::new(
-                format!("{server} restarted with {actual} on its disk, but the disk had contained {before}."),
-                format!("{server} should have restarted with {before}, or with a state that it wrote later."),
+                format!(
+                    "{server} restarted with {actual} on its disk, but the disk had contained \
+                     {before}."
+                ),
+                format!(
+                    "{server} should have restarted with {before}, or with a state that it wrote \
+                     later."
+                ),
             );
             let failure = failure
                 .shown_by_all(old.at.map(|at| (at, "the last known state of its disk")))
                 .shown_by_all(
-                    old.pending.iter().map(|write| (write.at, "a write that may have reached the disk")),
+                    old.pending
+                        .iter()
+                        .map(|write| (write.at, "a write that may have reached the disk")),
                 )
                 .shown_by(at, "the disk after the restart");
             return tally.fail_unless_missing(
@@ -166,7 +184,8 @@ impl Rule for Restarts {
                 }
             }
             Event::Restored { term, voted_for, snap_index, snap_term, entries } => {
-                let restored = Image::restored((*term, *voted_for), (*snap_index, *snap_term), entries);
+                let restored =
+                    Image::restored((*term, *voted_for), (*snap_index, *snap_term), entries);
                 self.judge_restore(cx, server, &restored, record.at, tally);
             }
             _ if self.started.get_mut(server).is_some_and(|(at, _)| at.inc == record.at.inc) => {

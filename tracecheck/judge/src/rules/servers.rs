@@ -37,11 +37,16 @@ impl Rule for ServerStarts {
             );
             tally.fail(failure.shown_by(record.at, "the second start"));
         } else if record.at.seq > 1 {
-            tally.unknown(|| format!("the first records of incarnation {inc} of {server} are missing"));
+            tally.unknown(|| {
+                format!("the first records of incarnation {inc} of {server} are missing")
+            });
         } else {
             let action = record.event.action().name();
             let failure = Failure::new(
-                format!("The first record of incarnation {inc} of {server} is {action}, not ServerStart."),
+                format!(
+                    "The first record of incarnation {inc} of {server} is {action}, not \
+                     ServerStart."
+                ),
                 format!("{server} should have recorded ServerStart first."),
             );
             tally.fail(failure.shown_by(record.at, "its first record"));
@@ -52,7 +57,8 @@ impl Rule for ServerStarts {
 pub(crate) const S2: RuleInfo = RuleInfo {
     id: "S2",
     lab: "2A",
-    sentence: "In each incarnation, ServerJoining and ServerJoined each occur at most once, in that order.",
+    sentence: "In each incarnation, ServerJoining and ServerJoined each occur at most once, in \
+               that order.",
     source: "course design, strace",
     explanation: "\
 A server is joining once it has read its disk. It has joined when, in this incarnation, it first reaches the
@@ -90,7 +96,10 @@ impl Rule for ServerJoins {
             return tally.met();
         }
         let failure = Failure::new(
-            format!("{server} recorded ServerJoined in incarnation {inc} without a preceding ServerJoining."),
+            format!(
+                "{server} recorded ServerJoined in incarnation {inc} without a preceding \
+                 ServerJoining."
+            ),
             format!("{server} should have recorded ServerJoining first."),
         );
         let failure = failure.shown_by(record.at, "joined");
@@ -101,9 +110,11 @@ impl Rule for ServerJoins {
 pub(crate) const S3: RuleInfo = RuleInfo {
     id: "S3",
     lab: "2A",
-    sentence: "After an election timeout, a server requests pre-votes or becomes a candidate, unless it crashes, \
-        the run ends, it hears from a leader, sees a higher term, grants a vote, or is not a voter.",
-    source: "Raft §5.2 (a follower that receives no communication over the election timeout begins an election)",
+    sentence: "After an election timeout, a server requests pre-votes or becomes a candidate, \
+               unless it crashes, the run ends, it hears from a leader, sees a higher term, grants \
+               a vote, or is not a voter.",
+    source: "Raft §5.2 (a follower that receives no communication over the election timeout begins \
+             an election)",
     explanation: "\
 A server must react to an election timeout: it requests pre-votes, or becomes a candidate in a new term. If it
 does nothing, and all other servers do the same, the cluster never elects a leader again.
@@ -136,9 +147,13 @@ impl Candidacies {
         let before = pending.replace((record.at, record.state.map(|state| state.term)));
         let Some((first, _)) = before.filter(|(at, _)| at.inc == record.at.inc) else { return };
         let failure = Failure::new(
-            format!("{server} had two election timeouts in a row without starting an election in between."),
             format!(
-                "{server} should have requested pre-votes or become a candidate after the first timeout."
+                "{server} had two election timeouts in a row without starting an election in \
+                 between."
+            ),
+            format!(
+                "{server} should have requested pre-votes or become a candidate after the first \
+                 timeout."
             ),
         )
         .shown_by(first, "no election follows this timeout")
@@ -174,9 +189,8 @@ impl Rule for Candidacies {
             Event::Recv { kind: Kind::AppendRequest | Kind::InstallRequest, term, .. } => {
                 own_term.is_none_or(|own_term| term >= own_term)
             }
-            Event::Recv { .. } => {
-                timeout_term.is_none_or(|fired_term| own_term.is_none_or(|own_term| own_term > fired_term))
-            }
+            Event::Recv { .. } => timeout_term
+                .is_none_or(|fired_term| own_term.is_none_or(|own_term| own_term > fired_term)),
             _ => false,
         };
         if done {

@@ -8,9 +8,11 @@ use tracecheck_schema::{Action, Event, Index, Node, Record, Server, Stamp, Term}
 pub(crate) const L10: RuleInfo = RuleInfo {
     id: "L10",
     lab: "2D",
-    sentence: "A snapshot covers only committed entries and is written before the log is compacted. Installing a \
-        snapshot never rolls a server back, and keeps later entries if the log matches the snapshot.",
-    source: "Raft §7; Figure 13, InstallSnapshot RPC, Receiver implementation 6 (retain log entries following it)",
+    sentence: "A snapshot covers only committed entries and is written before the log is \
+               compacted. Installing a snapshot never rolls a server back, and keeps later entries \
+               if the log matches the snapshot.",
+    source: "Raft §7; Figure 13, InstallSnapshot RPC, Receiver implementation 6 (retain log \
+             entries following it)",
     explanation: "\
 A snapshot permanently replaces all entries up to its index, so all of them must be committed. The log may be
 compacted only after the snapshot has been written; otherwise, a crash in between would lose both.
@@ -35,7 +37,8 @@ log in one write and storing the snapshot in a later one.",
 #[derive(Default)]
 struct ValidSnapshots {
     servers: PerServer<SnapshotProgress>,
-    /// Entries up to this index were committed before the trace started, so their commits are not recorded.
+    /// Entries up to this index were committed before the trace started, so their commits are not
+    /// recorded.
     initial_commit_index: Index,
 }
 
@@ -50,18 +53,31 @@ struct SnapshotProgress {
 
 impl ValidSnapshots {
     /// Checks that a snapshot covers only committed entries.
-    fn check_committed(&self, cx: &Context, server: Server, index: Index, at: Stamp) -> Option<Failure> {
+    fn check_committed(
+        &self,
+        cx: &Context,
+        server: Server,
+        index: Index,
+        at: Stamp,
+    ) -> Option<Failure> {
         let is_scripted =
             matches!(cx.step(server).trigger, Trigger::Message { from, .. } if !cx.is_judged(from));
         let committed = cx.commits.committed_before(index, at, &cx.order);
-        if committed || index <= self.initial_commit_index || is_scripted || cx.has_scripted_server() {
+        if committed
+            || index <= self.initial_commit_index
+            || is_scripted
+            || cx.has_scripted_server()
+        {
             return None;
         }
         let failure = Failure::new(
             format!(
-                "{server} has a snapshot up to entry {index}, but no leader had committed entry {index}."
+                "{server} has a snapshot up to entry {index}, but no leader had committed entry \
+                 {index}."
             ),
-            format!("{server} should have ended the snapshot at the last entry that it had applied."),
+            format!(
+                "{server} should have ended the snapshot at the last entry that it had applied."
+            ),
         );
         Some(failure.shown_by(at, format!("a snapshot up to entry {index}")))
     }
@@ -86,8 +102,8 @@ impl ValidSnapshots {
         let last = before.last_index;
         let failure = Failure::new(
             format!(
-                "{server} installed a snapshot up to entry {index}, which matches its own entry {index}, \
-                 but removed its entries {from} to {last}."
+                "{server} installed a snapshot up to entry {index}, which matches its own entry \
+                 {index}, but removed its entries {from} to {last}."
             ),
             format!("{server} should have kept the entries after {index}."),
         );
@@ -101,10 +117,12 @@ impl ValidSnapshots {
         let (applied, cause) = before.filter(|(applied, _)| *applied > index)?;
         let failure = Failure::new(
             format!(
-                "{server} installed a snapshot up to entry {index}, even though it had already applied entries up \
-                 to {applied}."
+                "{server} installed a snapshot up to entry {index}, even though it had already \
+                 applied entries up to {applied}."
             ),
-            format!("{server} should have ignored a snapshot that is older than its applied state."),
+            format!(
+                "{server} should have ignored a snapshot that is older than its applied state."
+            ),
         );
         let failure = failure.shown_by(cause, format!("applied up to {applied}"));
         Some(failure.shown_by(at, format!("back to entry {index}")))
@@ -124,8 +142,9 @@ impl ValidSnapshots {
             format!("{server} compacted its log up to entry {upto}, but {actual}."),
             format!("{server} should have written a snapshot up to entry {upto} first."),
         );
-        let failure =
-            failure.shown_by_all(written.map(|(index, at)| (at, format!("a snapshot up to entry {index}"))));
+        let failure = failure.shown_by_all(
+            written.map(|(index, at)| (at, format!("a snapshot up to entry {index}"))),
+        );
         Some(failure.shown_by(at, format!("removes the entries up to {upto}")))
     }
 }
@@ -139,15 +158,17 @@ impl Rule for ValidSnapshots {
         }
         let failure = match record.event {
             Event::ServerStart { .. } if at.inc == 1 => {
-                self.initial_commit_index =
-                    self.initial_commit_index.max(record.state.map_or(0, |state| state.commit_index));
+                self.initial_commit_index = self
+                    .initial_commit_index
+                    .max(record.state.map_or(0, |state| state.commit_index));
                 return;
             }
             Event::Restored { snap_index, .. } => {
                 if at.inc == 1 {
                     self.initial_commit_index = self.initial_commit_index.max(snap_index);
                 }
-                self.servers.get_mut(server).written = Some((snap_index, at)).filter(|_| snap_index > 0);
+                self.servers.get_mut(server).written =
+                    Some((snap_index, at)).filter(|_| snap_index > 0);
                 return;
             }
             Event::Apply { index, .. } => {
@@ -160,10 +181,12 @@ impl Rule for ValidSnapshots {
                 (index > commit_index).then(|| {
                     let failure = Failure::new(
                         format!(
-                            "{server} took a snapshot up to entry {index}, even though its commit index was only \
-                             {commit_index}."
+                            "{server} took a snapshot up to entry {index}, even though its commit \
+                             index was only {commit_index}."
                         ),
-                        format!("{server} should not have taken a snapshot beyond entry {commit_index}."),
+                        format!(
+                            "{server} should not have taken a snapshot beyond entry {commit_index}."
+                        ),
                     );
                     failure.shown_by(at, "taken")
                 })
@@ -182,15 +205,19 @@ impl Rule for ValidSnapshots {
             _ => return,
         };
         let Some(failure) = failure else { return tally.met() };
-        tally.fail_unless_missing(cx.missing(), format_args!("a commit that {server} knew about"), failure);
+        tally.fail_unless_missing(
+            cx.missing(),
+            format_args!("a commit that {server} knew about"),
+            failure,
+        );
     }
 }
 
 pub(crate) const L12: RuleInfo = RuleInfo {
     id: "L12",
     lab: "2D",
-    sentence: "Snapshots with the same index have the same term and data on all servers, and match the \
-        committed log.",
+    sentence: "Snapshots with the same index have the same term and data on all servers, and match \
+               the committed log.",
     source: "Raft §7 (the snapshot replaces the entries up to its last included index); Figure 13",
     explanation: "\
 A snapshot is the state after a certain entry, and contains the index and term of that entry. Every server that
@@ -234,7 +261,8 @@ impl IdenticalSnapshots {
             .copied();
         let wrong_term_failure = |message: String, expected_term: Term, at: Stamp, note: String| {
             let expected = format!(
-                "{server} should have used term {expected_term}, the term of entry {index}, for the snapshot."
+                "{server} should have used term {expected_term}, the term of entry {index}, for \
+                 the snapshot."
             );
             Some(Failure::new(message, expected).shown_by(at, note))
         };
@@ -243,7 +271,8 @@ impl IdenticalSnapshots {
                 Some(origin) => wrong_index_failure(server, index, origin),
                 None => Failure::new(
                     format!(
-                        "{server} has a snapshot up to entry {index} whose data differs from the snapshot on {}.",
+                        "{server} has a snapshot up to entry {index} whose data differs from the \
+                         snapshot on {}.",
                         at.node
                     ),
                     format!("Both should contain the state after entry {index}."),
@@ -252,8 +281,8 @@ impl IdenticalSnapshots {
             }),
             Some(&(first_term, _, at)) if first_term != term => {
                 let message = format!(
-                    "{server} has a snapshot up to entry {index} with term {term}, but the one on {} has \
-                     term {first_term}.",
+                    "{server} has a snapshot up to entry {index} with term {term}, but the one on \
+                     {} has term {first_term}.",
                     at.node
                 );
                 wrong_term_failure(message, first_term, at, format!("has term {first_term}"))
@@ -267,22 +296,35 @@ impl IdenticalSnapshots {
                 let commit = cx.commits.at(index).find(|commit| commit.entry_term != term)?;
                 let expected = commit.entry_term;
                 let message = format!(
-                    "{server} has a snapshot up to entry {index} with term {term}, but entry {index} was \
-                     committed with term {expected}."
+                    "{server} has a snapshot up to entry {index} with term {term}, but entry \
+                     {index} was committed with term {expected}."
                 );
-                wrong_term_failure(message, expected, commit.at, format!("entry {index} of term {expected}"))
+                wrong_term_failure(
+                    message,
+                    expected,
+                    commit.at,
+                    format!("entry {index} of term {expected}"),
+                )
             }
         }
     }
 }
 
 /// Reports a snapshot whose data does not correspond to its index.
-fn wrong_index_failure(server: Node, index: Index, (snapshot_index, at): (Index, Stamp)) -> Failure {
+fn wrong_index_failure(
+    server: Node,
+    index: Index,
+    (snapshot_index, at): (Index, Stamp),
+) -> Failure {
     let failure = Failure::new(
         format!(
-            "{server} has a snapshot with index {index}, but its data is the state after entry {snapshot_index}."
+            "{server} has a snapshot with index {index}, but its data is the state after entry \
+             {snapshot_index}."
         ),
-        format!("{server} should have used index {snapshot_index}, the index of the last entry in the data."),
+        format!(
+            "{server} should have used index {snapshot_index}, the index of the last entry in the \
+             data."
+        ),
     );
     failure.shown_by(at, format!("the state after entry {snapshot_index}"))
 }
@@ -303,12 +345,13 @@ impl Rule for IdenticalSnapshots {
                 }
                 let failure = Failure::new(
                     format!(
-                        "{} committed entry {index} with term {entry_term}, but {} has a snapshot up to \
-                         entry {index} with term {term}.",
+                        "{} committed entry {index} with term {entry_term}, but {} has a snapshot \
+                         up to entry {index} with term {term}.",
                         record.at.node, at.node
                     ),
                     format!(
-                        "{} should have used term {entry_term}, the term of entry {index}, for the snapshot.",
+                        "{} should have used term {entry_term}, the term of entry {index}, for the \
+                         snapshot.",
                         at.node
                     ),
                 );

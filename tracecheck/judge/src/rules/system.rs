@@ -9,8 +9,9 @@ use tracecheck_schema::{Action, Event, Node, Record, Role, Server, Stamp};
 pub(crate) const C1: RuleInfo = RuleInfo {
     id: "C1",
     lab: "3A",
-    sentence: "The run's controller records SystemReady once, after every server has reported that it has \
-        joined and one has reported a coordinator. No client operation is invoked before that.",
+    sentence: "The run's controller records SystemReady once, after every server has reported that \
+               it has joined and one has reported a coordinator. No client operation is invoked \
+               before that.",
     source: "course design, ctrace",
     explanation: "\
 Clients start when every server has joined and there is a coordinator. The controller knows this because the
@@ -58,15 +59,18 @@ impl Readiness {
             let joined = self.joined.get(server).copied().flatten();
             let Some(report) = self.join_reports.get(server).copied().flatten() else {
                 let message = format!(
-                    "The controller recorded SystemReady, but {server} had not reported that it had joined."
+                    "The controller recorded SystemReady, but {server} had not reported that it \
+                     had joined."
                 );
                 let failure = Failure::new(message, expected);
-                return Some(failure.shown_by_all(joined.map(|at| (at, "not reported to the controller"))));
+                return Some(
+                    failure.shown_by_all(joined.map(|at| (at, "not reported to the controller"))),
+                );
             };
             if joined.is_none_or(|joined| !cx.order.happens_before(joined, report)) {
                 let message = format!(
-                    "The controller recorded SystemReady, but {server} had reported joining before it actually \
-                     joined."
+                    "The controller recorded SystemReady, but {server} had reported joining before \
+                     it actually joined."
                 );
                 return Some(Failure::new(message, expected).shown_by(report, "the report"));
             }
@@ -78,12 +82,16 @@ impl Readiness {
     fn check_ready(&self, cx: &Context, at: Stamp) -> Option<Failure> {
         if at.node != Node::Run {
             let message = format!("{} recorded SystemReady.", at.node);
-            return Some(Failure::new(message, "Only the run's controller should record SystemReady."));
+            return Some(Failure::new(
+                message,
+                "Only the run's controller should record SystemReady.",
+            ));
         }
         if let Some(first) = self.ready {
             let expected = "The controller should have recorded it only once.";
             return Some(
-                Failure::new("The controller recorded SystemReady twice.", expected).shown_by(first, "first"),
+                Failure::new("The controller recorded SystemReady twice.", expected)
+                    .shown_by(first, "first"),
             );
         }
         // If several processes wrote the trace, their records are ordered only by messages.
@@ -91,9 +99,12 @@ impl Readiness {
             .early_invoke
             .filter(|early_invoke| !cx.lost_tails || cx.order.happens_before(*early_invoke, at))
         {
-            let message = format!("An operation was invoked on {} before SystemReady.", early_invoke.node);
+            let message =
+                format!("An operation was invoked on {} before SystemReady.", early_invoke.node);
             let expected = "No operation should be invoked before SystemReady.";
-            return Some(Failure::new(message, expected).shown_by(early_invoke, "the operation is invoked"));
+            return Some(
+                Failure::new(message, expected).shown_by(early_invoke, "the operation is invoked"),
+            );
         }
         if let Some(failure) = self.check_all_joined(cx) {
             return Some(failure);
@@ -108,7 +119,7 @@ impl Readiness {
             None => "The controller recorded SystemReady, but no coordinator had been elected.",
             Some(_) => {
                 "The controller recorded SystemReady before it could know that a coordinator had \
-                been elected."
+                 been elected."
             }
         };
         let expected = "The controller should have waited until a server reported a coordinator.";

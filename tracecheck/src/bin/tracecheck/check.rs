@@ -8,8 +8,8 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use tracecheck::schema::{Event, Header, Node, Record, Stamp};
 use tracecheck::{
-    ColumnOptions, LocatedViolation, Offline, Overall, Verdict, Verdicts, Violation, explain_violation_with,
-    is_from_real_cluster,
+    ColumnOptions, LocatedViolation, Offline, Overall, Verdict, Verdicts, Violation,
+    explain_violation_with, is_from_real_cluster,
 };
 
 #[derive(clap::Args)]
@@ -17,8 +17,8 @@ pub(crate) struct Args {
     /// Traces to judge; `-` is standard input.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<String>,
-    /// Judge all files as one run, with one file per process. The headers must match. If a process was killed, only the
-    /// verdicts that depend on its missing records are reported as unknown.
+    /// Judge all files as one run, with one file per process. The headers must match. If a process
+    /// was killed, only the verdicts that depend on its missing records are reported as unknown.
     #[arg(long)]
     merge: bool,
     /// Print one line per file.
@@ -63,8 +63,8 @@ struct Judgement {
     records: u64,
     verdicts: Verdicts,
     violations: Vec<LocatedViolation>,
-    /// The records that demonstrate violations, with their locations. Empty for standard input, which cannot be read
-    /// twice.
+    /// The records that demonstrate violations, with their locations. Empty for standard input,
+    /// which cannot be read twice.
     witnesses: BTreeMap<Stamp, (Location, Record)>,
 }
 
@@ -79,7 +79,8 @@ impl Judgement {
 
 pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     let mut status = Status::Pass;
-    let runs: Vec<&[String]> = if args.merge { vec![&args.files] } else { args.files.chunks(1).collect() };
+    let runs: Vec<&[String]> =
+        if args.merge { vec![&args.files] } else { args.files.chunks(1).collect() };
     for paths in runs {
         let report = judge(paths, args.merge);
         status = status.worst(report.status);
@@ -97,7 +98,11 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
 }
 
 fn open(paths: &[String], merge: bool) -> Result<(Header, Files), (String, Status)> {
-    if merge { Files::merged(paths) } else { Files::single(paths.first().map_or("-", String::as_str)) }
+    if merge {
+        Files::merged(paths)
+    } else {
+        Files::single(paths.first().map_or("-", String::as_str))
+    }
 }
 
 fn judge(paths: &[String], merge: bool) -> Report {
@@ -126,7 +131,8 @@ fn judge(paths: &[String], merge: bool) -> Report {
         match next {
             Ok((location, record)) => {
                 let has_ended = matches!(record.event, Event::RunEnd { .. });
-                last = Some((location, record.t_ns)).filter(|_| !has_ended && is_from_real_cluster(&record));
+                last = Some((location, record.t_ns))
+                    .filter(|_| !has_ended && is_from_real_cluster(&record));
                 offline_judge.push(location, record);
             }
             Err(input_error) => {
@@ -137,16 +143,19 @@ fn judge(paths: &[String], merge: bool) -> Report {
         records += 1;
     }
     if records == 0 && problem.is_none() {
-        let reason = "the file contains only a header: the run recorded no events or was killed at startup";
-        (report.problem, report.status) = (Some(format!("{}: {reason}", report.path)), Status::Unknown);
+        let reason =
+            "the file contains only a header: the run recorded no events or was killed at startup";
+        (report.problem, report.status) =
+            (Some(format!("{}: {reason}", report.path)), Status::Unknown);
         return report;
     }
-    // Real servers do not all stop at the same time. Each server writes a record before performing the action it
-    // describes, so even a killed server's trace contains everything that matters.
+    // Real servers do not all stop at the same time. Each server writes a record before performing
+    // the action it describes, so even a killed server's trace contains everything that matters.
     if let (true, None, Some((location, t_ns))) = (merge, &problem, last) {
         let at = Stamp { node: Node::Run, inc: 1, seq: 1 };
         let event = Event::RunEnd { records, completed: false };
-        offline_judge.push(location + 1, Record { at, t_ns, event, state: None, cause: None, clock: None });
+        offline_judge
+            .push(location + 1, Record { at, t_ns, event, state: None, cause: None, clock: None });
     }
     let (verdicts, violations) = offline_judge.finish(problem.is_some());
     report.status = match (verdicts.overall(), &problem) {
@@ -163,7 +172,11 @@ fn judge(paths: &[String], merge: bool) -> Report {
 }
 
 /// Rereads the files to find the witness records, because the judge does not store records.
-fn find_witnesses(paths: &[String], merge: bool, verdicts: &Verdicts) -> BTreeMap<Stamp, (Location, Record)> {
+fn find_witnesses(
+    paths: &[String],
+    merge: bool,
+    verdicts: &Verdicts,
+) -> BTreeMap<Stamp, (Location, Record)> {
     let witnesses = verdicts.failed().flat_map(|violation| &violation.witnesses);
     let stamps: std::collections::BTreeSet<Stamp> = witnesses.map(|witness| witness.at).collect();
     let mut witnesses = BTreeMap::new();
@@ -230,9 +243,11 @@ fn print_table(report: &Report, out: &mut Output) -> anyhow::Result<()> {
     }
     for violation in judgement.verdicts.failed() {
         let location = judgement.location(violation).map(|location| report.file_and_line(location));
-        let location = location.map_or(report.path.clone(), |(path, line)| format!("{path}, line {line}"));
+        let location =
+            location.map_or(report.path.clone(), |(path, line)| format!("{path}, line {line}"));
         out.line(&format!("\n{location}:"))?;
-        let options = ColumnOptions { color: out.color, width: out.width, ..ColumnOptions::default() };
+        let options =
+            ColumnOptions { color: out.color, width: out.width, ..ColumnOptions::default() };
         let lookup = |at: Stamp| judgement.witnesses.get(&at).map(|(_, record)| record);
         out.text(&explain_violation_with(violation, lookup, &options))?;
     }
@@ -252,15 +267,21 @@ fn as_json(report: &Report) -> serde_json::Value {
     let mut value = json!({ "file": report.path, "overall": report.status.label(), "problem": report.problem, "notes": report.notes });
     let Some(judgement) = &report.judgement else { return value };
     let witness = |witness: &tracecheck::Witness| {
-        let location =
-            judgement.witnesses.get(&witness.at).map(|(location, _)| report.file_and_line(*location));
+        let location = judgement
+            .witnesses
+            .get(&witness.at)
+            .map(|(location, _)| report.file_and_line(*location));
         let (file, line) = location.unzip();
         json!({ "at": witness.at, "file": file, "line": line, "note": witness.note })
     };
     let rule_json = |(info, verdict): (&tracecheck::RuleInfo, &Verdict)| match verdict {
-        Verdict::Pass(met_count) => json!({ "rule": info.id, "verdict": "pass", "obligations": met_count }),
+        Verdict::Pass(met_count) => {
+            json!({ "rule": info.id, "verdict": "pass", "obligations": met_count })
+        }
         Verdict::Vacuous => json!({ "rule": info.id, "verdict": "vacuous", "obligations": 0 }),
-        Verdict::Unknown(reason) => json!({ "rule": info.id, "verdict": "unknown", "sentence": reason }),
+        Verdict::Unknown(reason) => {
+            json!({ "rule": info.id, "verdict": "unknown", "sentence": reason })
+        }
         Verdict::Fail(violation) => json!({
             "rule": info.id,
             "verdict": "fail",

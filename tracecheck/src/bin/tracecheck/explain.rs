@@ -29,7 +29,10 @@ pub(crate) fn run(id: &str, out: &mut Output) -> anyhow::Result<Status> {
     let violation = match verdicts.get(info.id) {
         Some(Verdict::Fail(violation)) => violation,
         other => {
-            anyhow::bail!("the example for {} should violate the rule, but the verdict is {other:?}", info.id)
+            anyhow::bail!(
+                "the example for {} should violate the rule, but the verdict is {other:?}",
+                info.id
+            )
         }
     };
     out.text(&format_example(info.example, violation, out)?)?;
@@ -49,7 +52,8 @@ fn format_example(text: &str, violation: &Violation, out: &Output) -> anyhow::Re
     }
     let notes: BTreeMap<Stamp, String> =
         violation.witnesses.iter().map(|witness| (witness.at, witness.note.clone())).collect();
-    let clients = records.iter().map(|record| record.at.node).filter(|node| matches!(node, Node::Client(_)));
+    let clients =
+        records.iter().map(|record| record.at.node).filter(|node| matches!(node, Node::Client(_)));
     let mut nodes: Vec<Node> = clients.collect::<BTreeSet<_>>().into_iter().collect();
     nodes.extend(header.servers.iter().map(|server| Node::from(*server)));
     let options = ColumnOptions { color: out.color, width: out.width, nodes: Some(nodes), notes };

@@ -1,8 +1,9 @@
 //! Reads records from one file, or from several files that belong to the same run.
 //!
-//! Each real process writes a separate file. Records are merged in timestamp order, so that few records have to wait
-//! for their causes. The processes do not share a clock, but this is harmless because the sequencer orders records only
-//! by their causes. After a restart, a process's new file is read after its earlier files.
+//! Each real process writes a separate file. Records are merged in timestamp order, so that few
+//! records have to wait for their causes. The processes do not share a clock, but this is harmless
+//! because the sequencer orders records only by their causes. After a restart, a process's new file
+//! is read after its earlier files.
 
 use crate::Status;
 use crate::input;
@@ -18,7 +19,10 @@ const LINE_BITS: u32 = 40;
 
 /// Splits a location into its file number (zero-based) and line number (one-based).
 pub(crate) fn split_location(location: Location) -> (usize, u64) {
-    (usize::try_from(location >> LINE_BITS).unwrap_or(usize::MAX), location & ((1 << LINE_BITS) - 1))
+    (
+        usize::try_from(location >> LINE_BITS).unwrap_or(usize::MAX),
+        location & ((1 << LINE_BITS) - 1),
+    )
 }
 
 struct File {
@@ -62,11 +66,15 @@ impl Files {
                     if let Some(field) = header_mismatch(first_header, &header) {
                         let name = input::name(path);
                         let reason = format!(
-                            "{name}: the {field} does not match {first}; only files from the same run can be merged"
+                            "{name}: the {field} does not match {first}; only files from the same \
+                             run can be merged"
                         );
                         return Err((reason, Status::Unreadable));
                     }
-                    let new = header.scripted.iter().filter(|server| !first_header.scripted.contains(server));
+                    let new = header
+                        .scripted
+                        .iter()
+                        .filter(|server| !first_header.scripted.contains(server));
                     let new: Vec<_> = new.copied().collect();
                     first_header.scripted.extend(new);
                 }
@@ -79,7 +87,10 @@ impl Files {
             files.notes.extend(note);
         }
         let no_header_error = || {
-            ("none of the files has a complete header, so nothing can be judged".to_owned(), Status::Unknown)
+            (
+                "none of the files has a complete header, so nothing can be judged".to_owned(),
+                Status::Unknown,
+            )
         };
         Ok((merged.ok_or_else(no_header_error)?.1, files))
     }
@@ -93,15 +104,20 @@ impl Files {
                 self.files.push(File { name, number, reader, next: None, first: None });
                 Ok(Some(header))
             }
-            Err(error) if self.merged && (error.is_cut() || matches!(error.problem, Problem::Empty)) => {
-                self.notes.push(format!("{name} has no complete header: its process was killed at startup"));
+            Err(error)
+                if self.merged && (error.is_cut() || matches!(error.problem, Problem::Empty)) =>
+            {
+                self.notes.push(format!(
+                    "{name} has no complete header: its process was killed at startup"
+                ));
                 Ok(None)
             }
             Err(error) => Err(input_error(&name, &error)),
         }
     }
 
-    /// Returns the next record and its location, or `None` at the end. Reading cannot continue after an error.
+    /// Returns the next record and its location, or `None` at the end. Reading cannot continue
+    /// after an error.
     pub(crate) fn next_record(&mut self) -> Option<Result<(Location, Record), InputError>> {
         if !self.merged {
             let file = self.files.first_mut()?;
@@ -110,9 +126,10 @@ impl Files {
                 Err(input_error) => Err(input_error),
             });
         }
-        let next_file = (0..self.files.len()).filter(|index| self.is_ready(*index)).min_by_key(|index| {
-            self.files[*index].next.as_ref().map_or(u64::MAX, |(_, record)| record.t_ns)
-        })?;
+        let next_file =
+            (0..self.files.len()).filter(|index| self.is_ready(*index)).min_by_key(|index| {
+                self.files[*index].next.as_ref().map_or(u64::MAX, |(_, record)| record.t_ns)
+            })?;
         let file = &mut self.files[next_file];
         let (line, record) = file.next.take()?;
         let location = file.number << LINE_BITS | line;
@@ -126,7 +143,8 @@ impl Files {
         }
     }
 
-    /// Whether this file has records left and the files from its node's earlier incarnations are exhausted.
+    /// Whether this file has records left and the files from its node's earlier incarnations are
+    /// exhausted.
     fn is_ready(&self, index: usize) -> bool {
         let file = &self.files[index];
         let is_earlier = |other: &File| match (other.first, file.first) {
@@ -142,16 +160,18 @@ impl Files {
 /// The next record and its line number, if any, and an optional note.
 type NextRecord = (Option<(u64, Record)>, Option<String>);
 
-/// Reads the next record from a file. When merging, an incomplete last line is treated as the end of the file and
-/// produces a note.
+/// Reads the next record from a file. When merging, an incomplete last line is treated as the end
+/// of the file and produces a note.
 fn read(file: &mut File, merged: bool) -> Result<NextRecord, InputError> {
     match file.reader.next_record() {
         None => Ok((None, None)),
         Some(Ok(next)) => Ok((Some(next), None)),
         Some(Err(error)) if merged && error.is_cut() => {
             let line = error.line;
-            let note =
-                format!("{}: line {line} is incomplete: its process was killed while writing it", file.name);
+            let note = format!(
+                "{}: line {line} is incomplete: its process was killed while writing it",
+                file.name
+            );
             Ok((None, Some(note)))
         }
         Some(Err(error)) => Err(input_error(&file.name, &error)),
@@ -164,7 +184,8 @@ pub(crate) fn input_error(name: &str, error: &ReadError) -> InputError {
     (format!("{name}: {error}"), status)
 }
 
-/// Returns the name of the first header field that differs between the files but must be the same throughout a run.
+/// Returns the name of the first header field that differs between the files but must be the same
+/// throughout a run.
 fn header_mismatch(first: &Header, second: &Header) -> Option<&'static str> {
     if first.run != second.run {
         Some("run")

@@ -6,12 +6,14 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, ErrorKind};
 use std::path::{Path, PathBuf};
 
-/// Expands a glob such as `traces/*.jsonl`, because not every shell does. An argument that is not a glob, or matches no
-/// file, is returned unchanged.
+/// Expands a glob such as `traces/*.jsonl`, because not every shell does. An argument that is not a
+/// glob, or matches no file, is returned unchanged.
 pub(crate) fn expand(argument: OsString) -> Vec<OsString> {
-    let pattern = argument.to_str().filter(|text| !text.starts_with('-') && !Path::new(text).exists());
+    let pattern =
+        argument.to_str().filter(|text| !text.starts_with('-') && !Path::new(text).exists());
     let pattern = pattern.filter(|text| text.contains(['*', '?', '[']));
-    let files = pattern.and_then(|pattern| glob::glob(pattern).ok()).into_iter().flatten().flatten();
+    let files =
+        pattern.and_then(|pattern| glob::glob(pattern).ok()).into_iter().flatten().flatten();
     let files: Vec<OsString> = files.map(PathBuf::into_os_string).collect();
     if files.is_empty() { vec![argument] } else { files }
 }

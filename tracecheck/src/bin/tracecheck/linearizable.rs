@@ -1,5 +1,5 @@
-//! `tracecheck linearizable`: judges whether a history is linearizable, and shows the operations that prove a
-//! violation.
+//! `tracecheck linearizable`: judges whether a history is linearizable, and shows the operations
+//! that prove a violation.
 
 use crate::Status;
 use crate::check::Format as Style;
@@ -22,8 +22,8 @@ pub(crate) struct Args {
     /// Initial value of every key, for example 0; empty by default.
     #[arg(long, value_name = "VALUE", allow_hyphen_values = true)]
     initial: Option<String>,
-    /// Maximum number of search steps per key; if the limit is reached, the verdict is unknown. A million steps take
-    /// about a second and use 100 MB.
+    /// Maximum number of search steps per key; if the limit is reached, the verdict is unknown. A
+    /// million steps take about a second and use 100 MB.
     #[arg(long, value_name = "STEPS", default_value_t = Budget::default().steps)]
     budget: u64,
     /// Print one line per file, and skip the search for a counterexample.
@@ -102,7 +102,9 @@ fn judge<'a>(path: &'a str, args: &Args) -> Report<'a> {
         notes: Vec::new(),
     };
     let loaded = match input::open(path) {
-        Ok(input) => load(input, args.format.map(Format::from)).map_err(|error| format!("{name}: {error}")),
+        Ok(input) => {
+            load(input, args.format.map(Format::from)).map_err(|error| format!("{name}: {error}"))
+        }
         Err(error) => Err(error.to_string()),
     };
     let mut loaded = match loaded {
@@ -120,8 +122,8 @@ fn judge<'a>(path: &'a str, args: &Args) -> Report<'a> {
         report.notes.push("The lines were out of order, so they were sorted by :time.".to_owned());
     }
     let budget = Budget { steps: args.budget, ..Budget::default() };
-    // Vector clocks give only a partial order, and the last line may be incomplete. In both cases, the verdict depends
-    // on which operations are involved in the violation.
+    // Vector clocks give only a partial order, and the last line may be incomplete. In both cases,
+    // the verdict depends on which operations are involved in the violation.
     let needs_explanation = !args.quiet || loaded.causality.is_some() || loaded.open_line.is_some();
     if needs_explanation && loaded.history.len() > LONG_HISTORY_OPERATIONS {
         print_early_verdict(&loaded, budget, name);
@@ -133,13 +135,14 @@ fn judge<'a>(path: &'a str, args: &Args) -> Report<'a> {
     (report.status, report.sentence) = match (verdict, &loaded.cut) {
         (Verdict::Violation(explanation), _) if !holds_in_causal_order(&explanation, loaded.causality.as_ref()) => (
             Status::Unknown,
-            "the history is not linearizable in file order, but the vector clocks do not confirm that order"
+            "the history is not linearizable in file order, but the vector clocks do not confirm \
+             that order"
                 .to_owned(),
         ),
         (Verdict::Violation(explanation), _) if depends_on_line(&explanation, loaded.open_line) => (
             Status::Unknown,
-            "the history is not linearizable if its last line is complete, but that line has no newline; \
-             add one if nothing is missing"
+            "the history is not linearizable if its last line is complete, but that line has no \
+             newline; add one if nothing is missing"
                 .to_owned(),
         ),
         (Verdict::Violation(explanation), _) => {
@@ -163,7 +166,8 @@ fn judge<'a>(path: &'a str, args: &Args) -> Report<'a> {
             (
                 Status::Pass,
                 format!(
-                    "linearizable: {operations} operations on {keys} {noun}, {by_zones} decided by zones"
+                    "linearizable: {operations} operations on {keys} {noun}, {by_zones} decided by \
+                     zones"
                 ),
             )
         }
@@ -171,12 +175,15 @@ fn judge<'a>(path: &'a str, args: &Args) -> Report<'a> {
     report
 }
 
-/// Reports that a history is not linearizable before starting the search for an explanation, which can take several
-/// seconds. Prints nothing if the verdict depends on the explanation.
+/// Reports that a history is not linearizable before starting the search for an explanation, which
+/// can take several seconds. Prints nothing if the verdict depends on the explanation.
 fn print_early_verdict(loaded: &Loaded, budget: Budget, name: &str) {
     let is_certain = loaded.causality.is_none() && loaded.open_line.is_none();
     if is_certain
-        && matches!(check(&loaded.history, Budget { explaining: 0, ..budget }), Verdict::Violation(_))
+        && matches!(
+            check(&loaded.history, Budget { explaining: 0, ..budget }),
+            Verdict::Violation(_)
+        )
     {
         print_error(&format!("{name} is not linearizable; searching for a small counterexample"));
     }
@@ -184,23 +191,31 @@ fn print_early_verdict(loaded: &Loaded, budget: Budget, name: &str) {
 
 /// Maps the client numbers that this tool assigned back to the clients' original names.
 fn client_names_note(explanation: &Explanation, loaded: &Loaded) -> Option<String> {
-    let clients: BTreeSet<u64> = explanation.operations.iter().map(|operation| operation.client).collect();
-    let names =
-        clients.iter().filter_map(|client| Some(format!("c{client} is {:?}", loaded.names.get(client)?)));
+    let clients: BTreeSet<u64> =
+        explanation.operations.iter().map(|operation| operation.client).collect();
+    let names = clients
+        .iter()
+        .filter_map(|client| Some(format!("c{client} is {:?}", loaded.names.get(client)?)));
     let names: Vec<String> = names.collect();
     (!names.is_empty()).then(|| format!("{}.", names.join(", ")))
 }
 
-/// Suggests where an unexpected value came from: a failed operation, or an initial value that would make the history
-/// linearizable.
-fn value_origin_note(explanation: &Explanation, loaded: &mut Loaded, args: &Args) -> Option<String> {
+/// Suggests where an unexpected value came from: a failed operation, or an initial value that would
+/// make the history linearizable.
+fn value_origin_note(
+    explanation: &Explanation,
+    loaded: &mut Loaded,
+    args: &Args,
+) -> Option<String> {
     let observed_value = |operation: &Operation| match (&operation.call, &operation.outcome) {
         (_, KvOutcome::Value { value }) => Some(value.clone()),
         (KvCall::Cas { from, .. }, KvOutcome::Swapped { swapped: true }) => Some(from.clone()),
         _ => None,
     };
-    let needed = explanation.operations.iter().zip(&explanation.needed).filter(|(_, needed)| **needed);
-    let values: BTreeSet<String> = needed.filter_map(|(operation, _)| observed_value(operation)).collect();
+    let needed =
+        explanation.operations.iter().zip(&explanation.needed).filter(|(_, needed)| **needed);
+    let values: BTreeSet<String> =
+        needed.filter_map(|(operation, _)| observed_value(operation)).collect();
     let budget = Budget { steps: args.budget, explaining: 0, ..Budget::default() };
     // Each value requires another check of the whole history.
     if args.initial.is_some() || !explanation.minimal || values.len() > 3 {
@@ -214,10 +229,12 @@ fn value_origin_note(explanation: &Explanation, loaded: &mut Loaded, args: &Args
     });
     let (failed, others): (Vec<&Operation>, Vec<&Operation>) =
         writes.partition(|operation| operation.outcome == KvOutcome::Failed {});
-    if let ([Operation { client, invoked_at, returned_at, .. }, ..], []) = (&failed[..], &others[..]) {
+    if let ([Operation { client, invoked_at, returned_at, .. }, ..], []) =
+        (&failed[..], &others[..])
+    {
         return Some(format!(
-            "c{client} tried to write that value (lines {invoked_at}-{returned_at}), but the operation was reported \
-             as failed; a failed operation must not take effect."
+            "c{client} tried to write that value (lines {invoked_at}-{returned_at}), but the \
+             operation was reported as failed; a failed operation must not take effect."
         ));
     }
     let value = values.into_iter().filter(|value| !value.is_empty()).find(|value| {
@@ -225,8 +242,8 @@ fn value_origin_note(explanation: &Explanation, loaded: &mut Loaded, args: &Args
         matches!(check(&loaded.history, budget), Verdict::Linearizable { .. })
     })?;
     Some(format!(
-        "The history would be linearizable if every key had the initial value {value:?}. If that is the case, use \
-         --initial {value:?}."
+        "The history would be linearizable if every key had the initial value {value:?}. If that \
+         is the case, use --initial {value:?}."
     ))
 }
 
@@ -237,7 +254,8 @@ fn depends_on_line(explanation: &Explanation, line: Option<u64>) -> bool {
     line.is_some() && operations.any(|(operation, _)| line == Some(operation.returned_at))
 }
 
-/// Whether a violation still holds when events are ordered only by the vector clocks in `causality`.
+/// Whether a violation still holds when events are ordered only by the vector clocks in
+/// `causality`.
 fn holds_in_causal_order(explanation: &Explanation, causality: Option<&Causality>) -> bool {
     let Some(causality) = causality else { return true };
     let is_consistent = |first: &Operation, second: &Operation| {
@@ -254,7 +272,8 @@ fn print_report(report: &Report<'_>, quiet: bool, out: &mut Output) -> anyhow::R
         print_error(sentence);
     }
     if quiet || *status == Status::Unreadable {
-        let reason = if *status == Status::Unreadable { String::new() } else { format!(": {sentence}") };
+        let reason =
+            if *status == Status::Unreadable { String::new() } else { format!(": {sentence}") };
         return out.line(&format!("{name}: {}{reason}", status.label()));
     }
     out.line(&format!("{name}: {}", status.label().to_uppercase()))?;

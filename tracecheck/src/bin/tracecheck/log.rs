@@ -36,7 +36,9 @@ pub(crate) fn parse_time(text: &str) -> anyhow::Result<u64> {
     match text.parse::<f64>() {
         // The cast saturates, so a huge value correctly sorts after every record.
         Ok(seconds) if seconds >= 0.0 && seconds.is_finite() => Ok((seconds * 1e9) as u64),
-        _ => anyhow::bail!("expected a time in seconds since the start of the run, for example 1.5"),
+        _ => {
+            anyhow::bail!("expected a time in seconds since the start of the run, for example 1.5")
+        }
     }
 }
 
@@ -52,8 +54,8 @@ struct Filter<'a> {
 impl Filter<'_> {
     fn should_show(&mut self, record: &Record) -> bool {
         let Args { trace, from, to, all, .. } = self.args;
-        let selected =
-            trace.is_empty() || trace.iter().any(|name| name == record.event.action().trace().name());
+        let selected = trace.is_empty()
+            || trace.iter().any(|name| name == record.event.action().trace().name());
         let is_in_time_range =
             from.is_none_or(|from| record.t_ns >= from) && to.is_none_or(|to| record.t_ns <= to);
         let involved_nodes = match &record.event {
@@ -85,9 +87,14 @@ impl Filter<'_> {
             Event::Send { kind, .. } | Event::Recv { kind, .. } => {
                 matches!(kind, Kind::AppendRequest | Kind::AppendReply)
             }
-            Event::Lost { kind, .. } => matches!(kind, Some(Kind::AppendRequest | Kind::AppendReply)),
-            // A request with a nonzero previous index also tells the follower which entries are committed.
-            Event::AppendEntry { entries, prev_index, .. } => entries.is_empty() && *prev_index == 0,
+            Event::Lost { kind, .. } => {
+                matches!(kind, Some(Kind::AppendRequest | Kind::AppendReply))
+            }
+            // A request with a nonzero previous index also tells the follower which entries are
+            // committed.
+            Event::AppendEntry { entries, prev_index, .. } => {
+                entries.is_empty() && *prev_index == 0
+            }
             Event::AppendConfirm { to, term, match_index } => {
                 let confirmation = (*to, *term, *match_index);
                 self.confirmed.insert(record.at.node, confirmation) == Some(confirmation)
@@ -108,8 +115,12 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     let servers = header.servers.iter().map(|server| Node::from(*server)).collect();
     let nodes: Vec<Node> = if args.node.is_empty() { servers } else { args.node.clone() };
     let options = ColumnOptions { color: out.color, width: out.width, ..ColumnOptions::default() };
-    let mut filter =
-        Filter { args, nodes: nodes.iter().copied().collect(), confirmed: BTreeMap::new(), hidden: 0 };
+    let mut filter = Filter {
+        args,
+        nodes: nodes.iter().copied().collect(),
+        confirmed: BTreeMap::new(),
+        hidden: 0,
+    };
     let table = Table::new(nodes, &options);
     let table = if args.node.is_empty() { table.with_clients_across() } else { table };
     let mut text = String::new();
@@ -139,7 +150,10 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     sequencer.finish(|(), record| show(&record, &mut text));
     out.text(&text)?;
     if filter.hidden > 0 {
-        out.line(&format!("({} heartbeat records are hidden; use --all to show them)", filter.hidden))?;
+        out.line(&format!(
+            "({} heartbeat records are hidden; use --all to show them)",
+            filter.hidden
+        ))?;
     }
     Ok(status)
 }

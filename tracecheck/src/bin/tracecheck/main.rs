@@ -1,8 +1,9 @@
-//! The judge's command-line interface: `check`, `view`, `linearizable`, `log`, `shard`, `stats`, `export`, `rules` and
-//! `explain`.
+//! The judge's command-line interface: `check`, `view`, `linearizable`, `log`, `shard`, `stats`,
+//! `export`, `rules` and `explain`.
 //!
-//! Exit codes: 0 if every rule held; 1 if a rule was violated; 2 if an input could not be read or the usage is invalid;
-//! 3 if the verdict is unknown. With several files, the worst result determines the code, in the order 1, 2, 3, 0.
+//! Exit codes: 0 if every rule held; 1 if a rule was violated; 2 if an input could not be read or
+//! the usage is invalid; 3 if the verdict is unknown. With several files, the worst result
+//! determines the code, in the order 1, 2, 3, 0.
 
 mod check;
 mod explain;
@@ -35,34 +36,38 @@ struct Cli {
 enum Command {
     /// Judge traces. Exit codes: 0 pass, 1 fail, 2 unreadable input, 3 unknown.
     ///
-    /// Files are streamed, so records are not kept in memory. The judge stores each server's log as reconstructed from
-    /// its writes (16 bytes per entry per server, twice that with real disks), one copy of every distinct entry and
-    /// commit (about 250 bytes per index), votes and elections, the last 1,024 AppendEntries on each link, and a vector
-    /// clock for each message that carries new information (8 bytes per node). A run of a million records with 20,000
-    /// entries takes about 35 MB. With --merge, records are also buffered until their causes have been read.
+    /// Files are streamed, so records are not kept in memory. The judge stores each server's log as
+    /// reconstructed from its writes (16 bytes per entry per server, twice that with real disks),
+    /// one copy of every distinct entry and commit (about 250 bytes per index), votes and
+    /// elections, the last 1,024 AppendEntries on each link, and a vector clock for each message
+    /// that carries new information (8 bytes per node). A run of a million records with 20,000
+    /// entries takes about 35 MB. With --merge, records are also buffered until their causes have
+    /// been read.
     Check(check::Args),
-    /// Write a web page that shows servers, messages and states over time. Exit codes: 0 success, 2 unreadable input,
-    /// 3 truncated trace.
+    /// Write a web page that shows servers, messages and states over time. Exit codes: 0 success, 2
+    /// unreadable input, 3 truncated trace.
     ///
-    /// If a rule is violated, the page opens at the violation and its witnesses. The page is a single file and works
-    /// offline.
+    /// If a rule is violated, the page opens at the violation and its witnesses. The page is a
+    /// single file and works offline.
     View(view::Args),
-    /// Judge whether a history is linearizable. Exit codes: 0 yes, 1 no, 2 unreadable input, 3 unknown.
+    /// Judge whether a history is linearizable. Exit codes: 0 yes, 1 no, 2 unreadable input, 3
+    /// unknown.
     ///
-    /// Reads raftlab traces and other formats: Jepsen, Knossos and Maelstrom histories (history.edn, history.txt,
-    /// jepsen.log), the same maps as JSON, and DistributedClocks tracing server logs. Supported operations are read,
-    /// write, append, delete and compare-and-set, on one or more keys. Lines are assumed to be in real-time order
-    /// unless their :time says otherwise. The verdict is unknown if the search exceeds its limit or no operation
-    /// succeeded.
+    /// Reads raftlab traces and other formats: Jepsen, Knossos and Maelstrom histories
+    /// (history.edn, history.txt, jepsen.log), the same maps as JSON, and DistributedClocks tracing
+    /// server logs. Supported operations are read, write, append, delete and compare-and-set, on
+    /// one or more keys. Lines are assumed to be in real-time order unless their :time says
+    /// otherwise. The verdict is unknown if the search exceeds its limit or no operation succeeded.
     Linearizable(linearizable::Args),
     /// Show a trace as a table with one column per server.
     Log(log::Args),
-    /// Show the story of one shard across all groups: its owners, its moves and the requests for it.
+    /// Show the story of one shard across all groups: its owners, its moves and the requests for
+    /// it.
     Shard(shard::Args),
     /// Show trace statistics. Exit codes: 0 success, 2 unreadable input, 3 truncated trace.
     Stats(stats::Args),
-    /// Export a trace for ShiViz or as OpenTelemetry spans. Exit codes: 0 success, 2 unreadable input,
-    /// 3 truncated trace.
+    /// Export a trace for ShiViz or as OpenTelemetry spans. Exit codes: 0 success, 2 unreadable
+    /// input, 3 truncated trace.
     Export(view::ExportArgs),
     /// List the rules.
     Rules,

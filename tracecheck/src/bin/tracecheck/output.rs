@@ -1,4 +1,5 @@
-//! Standard output and standard error. A closed pipe is not an error: `head` closes it when it has read enough.
+//! Standard output and standard error. A closed pipe is not an error: `head` closes it when it has
+//! read enough.
 
 use crate::Color;
 use anyhow::Context;
@@ -18,15 +19,23 @@ pub(crate) struct Output {
 impl Output {
     pub(crate) fn new(color: Color) -> Output {
         let color = match color {
-            Color::Auto => anstream::AutoStream::choice(&io::stdout()) != anstream::ColorChoice::Never,
+            Color::Auto => {
+                anstream::AutoStream::choice(&io::stdout()) != anstream::ColorChoice::Never
+            }
             Color::Always => true,
             Color::Never => false,
         };
         // Shells rarely export COLUMNS, so if it is set, assume the user wants that width.
         let width = std::env::var("COLUMNS").ok().and_then(|text| text.parse().ok());
-        let width = width.or_else(|| Some(usize::from(terminal_size::terminal_size_of(io::stdout())?.0.0)));
+        let width =
+            width.or_else(|| Some(usize::from(terminal_size::terminal_size_of(io::stdout())?.0.0)));
         let width = width.unwrap_or(80);
-        Output { inner: BufWriter::new(io::stdout()), closed: false, color, width: width.clamp(40, 400) }
+        Output {
+            inner: BufWriter::new(io::stdout()),
+            closed: false,
+            color,
+            width: width.clamp(40, 400),
+        }
     }
 
     pub(crate) fn text(&mut self, text: &str) -> anyhow::Result<()> {
@@ -42,11 +51,13 @@ impl Output {
         self.text("\n")
     }
 
-    /// Wraps `text` to `width` characters. The first line starts with `head`, and the remaining lines are indented to
-    /// match.
+    /// Wraps `text` to `width` characters. The first line starts with `head`, and the remaining
+    /// lines are indented to match.
     pub(crate) fn paragraph(&mut self, head: &str, text: &str) -> anyhow::Result<()> {
         let indent = head.chars().count();
-        for (index, part) in wrap(text, self.width.saturating_sub(indent).max(20)).iter().enumerate() {
+        for (index, part) in
+            wrap(text, self.width.saturating_sub(indent).max(20)).iter().enumerate()
+        {
             let head = if index == 0 { head } else { "" };
             self.line(&format!("{head:<indent$}{part}"))?;
         }

@@ -47,7 +47,8 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     Ok(status)
 }
 
-/// Collects statistics from as much of a file as can be read. Also returns the error if reading stopped early.
+/// Collects statistics from as much of a file as can be read. Also returns the error if reading
+/// stopped early.
 fn collect_stats(path: &str) -> (Option<Stats>, Option<InputError>) {
     let (header, mut files) = match Files::single(path) {
         Ok(opened) => opened,
@@ -58,7 +59,9 @@ fn collect_stats(path: &str) -> (Option<Stats>, Option<InputError>) {
     let mut input_error = None;
     while let Some(next) = files.next_record() {
         match next {
-            Ok((_, record)) => sequencer.push((), record, |(), record: Record| stats.observe(&record)),
+            Ok((_, record)) => {
+                sequencer.push((), record, |(), record: Record| stats.observe(&record))
+            }
             Err(error) => {
                 input_error = Some(error);
                 break;
@@ -96,8 +99,10 @@ fn print_table(name: &str, stats: &Stats, out: &mut Output) -> anyhow::Result<()
     out.line("")?;
     let wins = stats.leaders.len();
     let count_of = |action: Action| stats.count_of(action);
-    let applied =
-        stats.applied.iter().map(|(server, (index, count))| format!("{server} up to {index} ({count})"));
+    let applied = stats
+        .applied
+        .iter()
+        .map(|(server, (index, count))| format!("{server} up to {index} ({count})"));
     let rows = [
         ("terms", format!("up to {}", stats.highest_term)),
         ("elections", format!("{} attempts, {wins} wins", stats.attempts)),
@@ -122,12 +127,14 @@ fn print_table(name: &str, stats: &Stats, out: &mut Output) -> anyhow::Result<()
     print_clients(stats, out)?;
     print_leaders(stats, out)?;
     print_messages(stats, out)?;
-    let by_node: Vec<String> = stats.nodes.iter().map(|(node, count)| format!("{node} {count}")).collect();
+    let by_node: Vec<String> =
+        stats.nodes.iter().map(|(node, count)| format!("{node} {count}")).collect();
     out.line("")?;
     out.paragraph("  by node    ", &by_node.join(", "))?;
     let mut actions: Vec<_> = stats.actions.iter().collect();
     actions.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
-    let by_action: Vec<String> = actions.iter().map(|(name, count)| format!("{name} {count}")).collect();
+    let by_action: Vec<String> =
+        actions.iter().map(|(name, count)| format!("{name} {count}")).collect();
     out.paragraph("  by event   ", &by_action.join(", "))
 }
 
@@ -140,10 +147,14 @@ fn print_clients(stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
         return Ok(());
     }
     let clients = if count == 1 { "1 client".to_owned() } else { format!("{count} clients") };
-    let text = format!("{invoked} by {clients}: {answered} succeeded, {failed} failed, {unknown} unknown");
-    out.paragraph("  operations ", &text)?;
     let text =
-        format!("{} entries, {} reads confirmed", count_of(Action::Executed), count_of(Action::ReadPoint));
+        format!("{invoked} by {clients}: {answered} succeeded, {failed} failed, {unknown} unknown");
+    out.paragraph("  operations ", &text)?;
+    let text = format!(
+        "{} entries, {} reads confirmed",
+        count_of(Action::Executed),
+        count_of(Action::ReadPoint)
+    );
     out.paragraph("  executed   ", &text)
 }
 
@@ -161,7 +172,9 @@ fn print_leaders(stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
         ))?;
     }
     match stats.leaders.len() {
-        count if count > MAX_LEADERS_SHOWN => out.line(&format!("  and {} more", count - MAX_LEADERS_SHOWN)),
+        count if count > MAX_LEADERS_SHOWN => {
+            out.line(&format!("  and {} more", count - MAX_LEADERS_SHOWN))
+        }
         _ => Ok(()),
     }
 }
@@ -173,14 +186,20 @@ fn print_messages(stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
     out.line("\n  message               sent   handled      lost")?;
     for (kind, traffic) in &stats.messages {
         let kind = kind.to_string();
-        out.line(&format!("  {kind:<16}{:>10}{:>10}{:>10}", traffic.sent, traffic.handled, traffic.lost))?;
+        out.line(&format!(
+            "  {kind:<16}{:>10}{:>10}{:>10}",
+            traffic.sent, traffic.handled, traffic.lost
+        ))?;
     }
     for (kind, traffic) in &stats.kv_messages {
         let kind = format!("{kind:?}");
         out.line(&format!("  {kind:<16}{:>10}{:>10}", traffic.sent, traffic.handled))?;
     }
     if stats.lost_unknown > 0 {
-        out.line(&format!("  {:<16}{:>10}{:>10}{:>10}", "of unknown kind", "", "", stats.lost_unknown))?;
+        out.line(&format!(
+            "  {:<16}{:>10}{:>10}{:>10}",
+            "of unknown kind", "", "", stats.lost_unknown
+        ))?;
     }
     Ok(())
 }
@@ -191,12 +210,12 @@ fn as_json(stats: &Stats) -> serde_json::Value {
         let Reign { server, term, from_ns, until_ns } = reign;
         json!({ "server": server, "term": term, "fromNs": from_ns, "untilNs": until_ns })
     };
-    let applied = stats
-        .applied
-        .iter()
-        .map(|(server, (index, count))| (server.to_string(), json!({ "index": index, "operations": count })));
+    let applied = stats.applied.iter().map(|(server, (index, count))| {
+        (server.to_string(), json!({ "index": index, "operations": count }))
+    });
     let messages = stats.messages.iter().map(|(kind, traffic)| {
-        let value = json!({ "sent": traffic.sent, "handled": traffic.handled, "lost": traffic.lost });
+        let value =
+            json!({ "sent": traffic.sent, "handled": traffic.handled, "lost": traffic.lost });
         (kind.to_string(), value)
     });
     let kv_messages = stats.kv_messages.iter().map(|(kind, traffic)| {

@@ -1,4 +1,5 @@
-//! A trace that can be read more than once. Building a page takes one pass for the verdict and another for the events.
+//! A trace that can be read more than once. Building a page takes one pass for the verdict and
+//! another for the events.
 
 use crate::Status;
 use crate::files::{Files, InputError, input_error};
@@ -35,7 +36,9 @@ impl<'a> Trace<'a> {
         if path == "-" && other_paths.is_empty() {
             let buffer = trace.stdin_bytes.insert(Vec::new());
             let read = std::io::stdin().read_to_end(buffer);
-            read.map_err(|error| (format!("cannot read standard input: {error}"), Status::Unreadable))?;
+            read.map_err(|error| {
+                (format!("cannot read standard input: {error}"), Status::Unreadable)
+            })?;
         }
         Ok(trace)
     }
@@ -46,7 +49,8 @@ impl<'a> Trace<'a> {
 
     /// Opens all files as one run, if there are several.
     fn merged(&self) -> Option<Result<(Header, Files), InputError>> {
-        let paths = || std::iter::once(self.path.to_owned()).chain(self.other_paths.iter().cloned());
+        let paths =
+            || std::iter::once(self.path.to_owned()).chain(self.other_paths.iter().cloned());
         (!self.other_paths.is_empty()).then(|| Files::merged(&paths().collect::<Vec<_>>()))
     }
 
@@ -58,7 +62,9 @@ impl<'a> Trace<'a> {
     fn input(&self) -> Result<Box<dyn BufRead + '_>, InputError> {
         Ok(match &self.stdin_bytes {
             Some(bytes) => Box::new(Cursor::new(bytes)),
-            None => input::open(self.path).map_err(|error| (error.to_string(), Status::Unreadable))?,
+            None => {
+                input::open(self.path).map_err(|error| (error.to_string(), Status::Unreadable))?
+            }
         })
     }
 
@@ -75,8 +81,8 @@ impl<'a> Trace<'a> {
             Ok(loaded) if loaded.format == Format::Raftlab => None,
             Err(LoadError::Trace(_) | LoadError::Empty | LoadError::NoFormat(_)) => None,
             Ok(Loaded { causality: Some(_), .. }) => {
-                let reason = "its lines are not in real-time order, so it cannot be drawn; use `tracecheck \
-                    linearizable` to judge it";
+                let reason = "its lines are not in real-time order, so it cannot be drawn; use \
+                              `tracecheck linearizable` to judge it";
                 Some(Err((format!("{}: {reason}", self.name()), Status::Unreadable)))
             }
             Ok(loaded) => Some(Ok(loaded)),
@@ -91,8 +97,8 @@ impl<'a> Trace<'a> {
         }
     }
 
-    /// Calls `on_record` with each record and its line, in file order. Returns a message if the file ends in the middle
-    /// of a line.
+    /// Calls `on_record` with each record and its line, in file order. Returns a message if the
+    /// file ends in the middle of a line.
     pub(crate) fn for_each_record(
         &self,
         mut on_record: impl FnMut(u64, Record),
@@ -123,8 +129,9 @@ impl<'a> Trace<'a> {
         mut on_record: impl FnMut(Record),
     ) -> Result<Option<String>, InputError> {
         let mut sequencer = Sequencer::new();
-        let truncation =
-            self.for_each_record(|_, record| sequencer.push((), record, |(), record| on_record(record)))?;
+        let truncation = self.for_each_record(|_, record| {
+            sequencer.push((), record, |(), record| on_record(record))
+        })?;
         sequencer.finish(|(), record| on_record(record));
         Ok(truncation)
     }

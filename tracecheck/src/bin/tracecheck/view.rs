@@ -1,4 +1,5 @@
-//! `tracecheck view`: writes a trace as a web page. `tracecheck export`: converts a trace for other tools.
+//! `tracecheck view`: writes a trace as a web page. `tracecheck export`: converts a trace for other
+//! tools.
 
 use crate::Status;
 use crate::files::InputError;
@@ -17,8 +18,8 @@ use tracecheck::{Overall, Verdicts, Violation};
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Trace to show, or a client history in another format; `-` is standard input. Several traces are shown as one
-    /// run, with one file per process.
+    /// Trace to show, or a client history in another format; `-` is standard input. Several traces
+    /// are shown as one run, with one file per process.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<String>,
     /// Output file; written next to the trace by default.
@@ -27,7 +28,8 @@ pub(crate) struct Args {
     /// Open the page in the browser.
     #[arg(long)]
     open: bool,
-    /// Start at this time in seconds, or at this line of a history. Useful when a run has too many events for one page.
+    /// Start at this time in seconds, or at this line of a history. Useful when a run has too many
+    /// events for one page.
     #[arg(long, value_name = "SECONDS", value_parser = parse_time)]
     from: Option<u64>,
     /// Maximum number of events on the page; values far above the default slow down the browser.
@@ -37,7 +39,8 @@ pub(crate) struct Args {
 
 #[derive(clap::Args)]
 pub(crate) struct ExportArgs {
-    /// Trace to export; `-` is standard input. Several traces are exported as one run, with one file per process.
+    /// Trace to export; `-` is standard input. Several traces are exported as one run, with one
+    /// file per process.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<String>,
     /// Output format.
@@ -68,7 +71,9 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
     fs::write(&target, &page.html).with_context(|| write_error_message(&target))?;
     let display_path = target.display();
     let verdict = match (verdicts.overall(), verdicts.failed().next()) {
-        (_, Some(violation)) if tracecheck::rule(violation.rule.id).is_none() => "the run failed".to_owned(),
+        (_, Some(violation)) if tracecheck::rule(violation.rule.id).is_none() => {
+            "the run failed".to_owned()
+        }
         (_, Some(violation)) => format!("{} was violated", violation.rule.id),
         (Overall::Pass, None) => "every rule held".to_owned(),
         (_, None) => "some rules could not be judged".to_owned(),
@@ -117,7 +122,11 @@ fn build_page(args: &Args) -> Result<(Page, Verdicts, Option<String>), InputErro
 }
 
 /// Creates the page for a history in a third-party format.
-fn build_history_page(name: &str, loaded: &Loaded, options: Options) -> (Page, Verdicts, Option<String>) {
+fn build_history_page(
+    name: &str,
+    loaded: &Loaded,
+    options: Options,
+) -> (Page, Verdicts, Option<String>) {
     let (header, records) = history::records(name, &loaded.history);
     let verdicts = history::judge(&header, &records, loaded.cut.is_none());
     let violations = verdicts.failed().cloned().collect();
@@ -138,7 +147,8 @@ fn omitted_events_note(page: &Page) -> Option<String> {
         (before, after) => format!("{before} earlier and {after} later"),
     };
     Some(format!(
-        "Some events are not shown: {parts}. Use --from SECONDS to show a different range, or --limit to show more."
+        "Some events are not shown: {parts}. Use --from SECONDS to show a different range, or \
+         --limit to show more."
     ))
 }
 
@@ -156,7 +166,8 @@ pub(crate) fn export(args: &ExportArgs, out: &mut Output) -> anyhow::Result<Stat
     if is_otlp {
         return export_spans(&trace, &target, out);
     }
-    let mut log = BufWriter::new(File::create(&target).with_context(|| write_error_message(&target))?);
+    let mut log =
+        BufWriter::new(File::create(&target).with_context(|| write_error_message(&target))?);
     let mut written = log.write_all(Shiviz::head().as_bytes());
     let (mut shiviz, mut records) = (Shiviz::default(), 0_u64);
     let read_result = trace.for_each_in_causal_order(|record| {
@@ -184,16 +195,21 @@ fn export_spans(trace: &Trace<'_>, target: &Path, out: &mut Output) -> anyhow::R
     out.line(&format!("{display_path}: {count} spans"))?;
     out.paragraph(
         "",
-        "Send the file to any tool that accepts OTLP over HTTP, for example a local collector or Jaeger:",
+        "Send the file to any tool that accepts OTLP over HTTP, for example a local collector or \
+         Jaeger:",
     )?;
     out.line(&format!(
-        "  curl -H 'content-type: application/json' --data-binary @{display_path} localhost:4318/v1/traces"
+        "  curl -H 'content-type: application/json' --data-binary @{display_path} \
+         localhost:4318/v1/traces"
     ))?;
     Ok(report_truncation(trace, read_result))
 }
 
 /// Prints a message if the trace is incomplete.
-fn report_truncation(trace: &Trace<'_>, read_result: Result<Option<String>, (String, Status)>) -> Status {
+fn report_truncation(
+    trace: &Trace<'_>,
+    read_result: Result<Option<String>, (String, Status)>,
+) -> Status {
     let cut = match read_result {
         Ok(cut) => cut.map(|cut| (format!("{}: {cut}", trace.name()), Status::Unknown)),
         Err(input_error) => Some(input_error),
@@ -208,15 +224,22 @@ fn write_error_message(target: &Path) -> String {
 }
 
 /// Returns the output path, refusing to overwrite the trace itself.
-fn output_path(files: &[String], output: Option<&Path>, extension: &str) -> anyhow::Result<PathBuf> {
+fn output_path(
+    files: &[String],
+    output: Option<&Path>,
+    extension: &str,
+) -> anyhow::Result<PathBuf> {
     let file = files.first().map_or("-", String::as_str);
     let default_path =
         if file == "-" { Path::new("trace") } else { Path::new(file) }.with_extension(extension);
     let target = output.map_or(default_path, Path::to_owned);
-    let is_same_file =
-        |a: &Path, b: &Path| matches!((fs::canonicalize(a), fs::canonicalize(b)), (Ok(a), Ok(b)) if a == b);
-    if let Some(file) = files.iter().find(|file| *file != "-" && is_same_file(Path::new(file), &target)) {
-        bail!("{file} is the trace itself and would be overwritten; choose another file with --output");
+    let is_same_file = |a: &Path, b: &Path| matches!((fs::canonicalize(a), fs::canonicalize(b)), (Ok(a), Ok(b)) if a == b);
+    if let Some(file) =
+        files.iter().find(|file| *file != "-" && is_same_file(Path::new(file), &target))
+    {
+        bail!(
+            "{file} is the trace itself and would be overwritten; choose another file with --output"
+        );
     }
     Ok(target)
 }

@@ -1,8 +1,10 @@
 //! A parser for EDN, Clojure's data notation: <https://github.com/edn-format/edn>.
 //!
-//! Supports the complete format and Clojure's extensions: records, namespaced maps, metadata, `#"…"` and `##NaN`.
+//! Supports the complete format and Clojure's extensions: records, namespaced maps, metadata,
+//! `#"…"` and `##NaN`.
 //!
-//! Existing crates are unsuitable: `clojure-reader` does not decode string escapes, and `edn-rs` is unmaintained.
+//! Existing crates are unsuitable: `clojure-reader` does not decode string escapes, and `edn-rs` is
+//! unmaintained.
 
 use std::fmt::{self, Write};
 
@@ -25,8 +27,8 @@ pub(super) enum Edn {
 }
 
 impl Edn {
-    /// Returns the value as a string, for comparisons and messages. A word equals the string with the same characters:
-    /// `7` is `"7"`.
+    /// Returns the value as a string, for comparisons and messages. A word equals the string with
+    /// the same characters: `7` is `"7"`.
     pub(super) fn text(&self) -> String {
         match self {
             Edn::Nil => String::new(),
@@ -125,7 +127,8 @@ impl<'a> Parser<'a> {
     pub(super) fn skip(&mut self) -> Result<(), EdnError> {
         loop {
             let rest = self.rest();
-            let trimmed = rest.trim_start_matches(|c: char| c.is_whitespace() || c == ',' || c == '\u{feff}');
+            let trimmed =
+                rest.trim_start_matches(|c: char| c.is_whitespace() || c == ',' || c == '\u{feff}');
             self.offset += rest.len() - trimmed.len();
             if trimmed.starts_with(';') || trimmed.starts_with("#!") {
                 self.offset += trimmed.find('\n').unwrap_or(trimmed.len());
@@ -223,7 +226,9 @@ impl<'a> Parser<'a> {
         let mut values = self.values_until('}')?.into_iter();
         let mut pairs = Vec::with_capacity(values.len() / 2);
         while let Some(key) = values.next() {
-            let Some(value) = values.next() else { return syntax_error("has a key without a value") };
+            let Some(value) = values.next() else {
+                return syntax_error("has a key without a value");
+            };
             let key = match key {
                 Edn::Keyword(name) if !namespace.is_empty() && !name.contains('/') => {
                     Edn::Keyword(format!("{namespace}/{name}"))
@@ -271,7 +276,11 @@ impl<'a> Parser<'a> {
                 'f' => text.push('\u{c}'),
                 'u' => text.push(self.unicode_escape()?),
                 '"' | '\\' | '/' | '\'' => text.push(escaped),
-                other => return syntax_error(format!("has a string with an unknown escape `\\{other}`")),
+                other => {
+                    return syntax_error(format!(
+                        "has a string with an unknown escape `\\{other}`"
+                    ));
+                }
             }
         }
     }
@@ -291,14 +300,17 @@ impl<'a> Parser<'a> {
     /// Parses four hexadecimal digits.
     fn code_unit(&mut self) -> Result<u16, EdnError> {
         let rest = self.rest();
-        let digits = rest.get(..4).filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
+        let digits =
+            rest.get(..4).filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
         match digits.and_then(|digits| u16::from_str_radix(digits, 16).ok()) {
             Some(unit) => {
                 self.offset += 4;
                 Ok(unit)
             }
             None if rest.len() < 4 && !rest.contains('"') => Err(EdnError::UnexpectedEnd),
-            None => syntax_error("has a string in which `\\u` is not followed by four hexadecimal digits"),
+            None => syntax_error(
+                "has a string in which `\\u` is not followed by four hexadecimal digits",
+            ),
         }
     }
 
@@ -320,7 +332,9 @@ impl<'a> Parser<'a> {
             _ if name.chars().count() == 1 => first,
             _ => match parse_code_point() {
                 Some(c) => c,
-                None => return syntax_error(format!("has `\\{name}`, which is not a valid character")),
+                None => {
+                    return syntax_error(format!("has `\\{name}`, which is not a valid character"));
+                }
             },
         };
         Ok(Edn::Text(c.to_string()))

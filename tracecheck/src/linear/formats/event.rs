@@ -46,7 +46,10 @@ impl Event {
     /// Converts a map to an event. Returns `None` if it is not a client event.
     pub(super) fn from_map(line: u64, map: &Edn) -> Result<Option<Event>, LoadError> {
         if !matches!(map, Edn::Map(_)) {
-            return Err(LoadError::new(line, "is not a map such as {:process 0, :type :invoke, …}"));
+            return Err(LoadError::new(
+                line,
+                "is not a map such as {:process 0, :type :invoke, …}",
+            ));
         }
         let word = |name: &str| match map.get(name) {
             Some(Edn::Keyword(word) | Edn::Word(word) | Edn::Text(word)) => {
@@ -58,7 +61,10 @@ impl Event {
         let process = match map.get("process") {
             Some(Edn::Keyword(word) | Edn::Word(word) | Edn::Text(word)) => word.clone(),
             Some(_) => {
-                return Err(LoadError::new(line, "has a :process that is neither a number nor a name"));
+                return Err(LoadError::new(
+                    line,
+                    "has a :process that is neither a number nor a name",
+                ));
             }
             None => return Err(LoadError::new(line, "has no :process")),
         };
@@ -90,7 +96,8 @@ fn parse_time(value: &Edn) -> Option<i128> {
     let text = match value {
         Edn::Word(text) => text.clone(),
         Edn::Text(text) => {
-            // The digits of `2024-03-01T10:00:00.5Z` sort chronologically, because the year comes first.
+            // The digits of `2024-03-01T10:00:00.5Z` sort chronologically, because the year comes
+            // first.
             let (date, clock) = text.split_once(['T', ' '])?;
             let utc = ["Z", "-00:00", "+00:00"].iter().find_map(|zone| clock.strip_suffix(zone));
             let digits = format!("{date}{}", utc.unwrap_or(clock).replace(',', "."));

@@ -1,7 +1,8 @@
-//! Jepsen's `jepsen.log` and `history.txt`: `3  :invoke  :cas  [4 1]`, in columns separated by tabs or spaces.
+//! Jepsen's `jepsen.log` and `history.txt`: `3  :invoke  :cas  [4 1]`, in columns separated by tabs
+//! or spaces.
 //!
-//! In a log, the line has a prefix: `INFO  jepsen.util - `, or in recent versions `2024-08-10 07:24:27,635{GMT}  INFO
-//! [jepsen worker 3] jepsen.util: `.
+//! In a log, the line has a prefix: `INFO  jepsen.util - `, or in recent versions
+//! `2024-08-10 07:24:27,635{GMT}  INFO [jepsen worker 3] jepsen.util: `.
 
 use super::edn::{EdnError, Parser};
 use super::event::{Event, Type, is_nemesis};
@@ -12,8 +13,9 @@ const LEVELS: [&str; 5] = ["INFO", "WARN", "ERROR", "DEBUG", "TRACE"];
 
 /// Whether a line is from a log rather than a plain history.
 pub(super) fn is_log_line(line: &str) -> bool {
-    let has_digits =
-        |range| line.get(range).is_some_and(|part: &str| part.bytes().all(|byte| byte.is_ascii_digit()));
+    let has_digits = |range| {
+        line.get(range).is_some_and(|part: &str| part.bytes().all(|byte| byte.is_ascii_digit()))
+    };
     LEVELS.iter().any(|level| line.starts_with(level))
         || has_digits(0..4) && line[4..].starts_with('-') && has_digits(5..7)
 }
@@ -30,8 +32,8 @@ pub(super) fn split(line: &str) -> Option<(&str, Type, &str)> {
     None
 }
 
-/// Calls `on_event` with every event and its line number. Returns the number of the last line if that line is
-/// truncated.
+/// Calls `on_event` with every event and its line number. Returns the number of the last line if
+/// that line is truncated.
 pub(super) fn read_events(text: &str, on_event: EventSink<'_>) -> Result<Option<u64>, LoadError> {
     // Jepsen's other log messages, such as stack traces and results, can span several lines.
     let mut in_log_message = false;
@@ -46,7 +48,8 @@ pub(super) fn read_events(text: &str, on_event: EventSink<'_>) -> Result<Option<
                 return Ok(Some(number));
             }
             if !is_logged {
-                let reason = "does not contain :invoke, :ok, :fail or :info; check that this is a Jepsen log";
+                let reason = "does not contain :invoke, :ok, :fail or :info; check that this is a \
+                              Jepsen log";
                 return Err(LoadError::new(number, reason));
             }
             in_log_message = true;
@@ -62,7 +65,12 @@ pub(super) fn read_events(text: &str, on_event: EventSink<'_>) -> Result<Option<
     Ok(None)
 }
 
-fn parse_event(line: u64, before: &str, kind: Type, after: &str) -> Result<Option<Event>, LoadError> {
+fn parse_event(
+    line: u64,
+    before: &str,
+    kind: Type,
+    after: &str,
+) -> Result<Option<Event>, LoadError> {
     let process = before.rsplit(char::is_whitespace).next().unwrap_or_default();
     if is_nemesis(process) {
         return Ok(None);
@@ -72,8 +80,9 @@ fn parse_event(line: u64, before: &str, kind: Type, after: &str) -> Result<Optio
         return Err(LoadError::new(line, format!("has `{process}` instead of a process number")));
     }
     let function = after.split(char::is_whitespace).next().unwrap_or_default();
-    let name =
-        function.strip_prefix(':').ok_or_else(|| LoadError::new(line, "ends before the operation name"))?;
+    let name = function
+        .strip_prefix(':')
+        .ok_or_else(|| LoadError::new(line, "ends before the operation name"))?;
     let mut parser = Parser::new(after, function.len());
     // A failure can be followed by a free-form error message.
     let value = match kind {
@@ -86,7 +95,9 @@ fn parse_event(line: u64, before: &str, kind: Type, after: &str) -> Result<Optio
                 Ok(_) if !parser.rest().is_empty() => {
                     return Err(LoadError::new(
                         line,
-                        format!("has `{rest}`, which is more than one value; put strings in quotes"),
+                        format!(
+                            "has `{rest}`, which is more than one value; put strings in quotes"
+                        ),
                     ));
                 }
                 Ok(value) => Some(value),

@@ -1,5 +1,5 @@
-//! Histories that consist of EDN or JSON maps: one map per line, or a single vector of maps spanning any number of
-//! lines.
+//! Histories that consist of EDN or JSON maps: one map per line, or a single vector of maps
+//! spanning any number of lines.
 
 use super::edn::{Edn, EdnError, Parser};
 use super::event::Event;
@@ -25,7 +25,8 @@ pub(super) fn read_json(text: &str, on_event: EventSink<'_>) -> Result<Option<u6
         match values.next() {
             Some(Ok(value)) => Ok((json_to_edn(value), offset + values.byte_offset())),
             Some(Err(error)) if !error.is_eof() => {
-                // Strip the position from the error, because it is relative to the start of the object.
+                // Strip the position from the error, because it is relative to the start of the
+                // object.
                 let error = error.to_string();
                 let error = error.split(" at line ").next().unwrap_or_default();
                 Err(EdnError::Wrong(format!("is not JSON: {error}")))
@@ -44,22 +45,28 @@ fn json_to_edn(value: Value) -> Edn {
         Value::String(text) => Edn::Text(text),
         Value::Array(values) => Edn::List(values.into_iter().map(json_to_edn).collect()),
         Value::Object(fields) => {
-            let pairs = fields.into_iter().map(|(name, value)| (Edn::Keyword(name), json_to_edn(value)));
+            let pairs =
+                fields.into_iter().map(|(name, value)| (Edn::Keyword(name), json_to_edn(value)));
             Edn::Map(pairs.collect())
         }
     }
 }
 
-/// Calls `on_event` with every event and its line number. Returns the number of the last line if that line is
-/// truncated.
-fn read_events(text: &str, read: ParseFn, on_event: EventSink<'_>) -> Result<Option<u64>, LoadError> {
+/// Calls `on_event` with every event and its line number. Returns the number of the last line if
+/// that line is truncated.
+fn read_events(
+    text: &str,
+    read: ParseFn,
+    on_event: EventSink<'_>,
+) -> Result<Option<u64>, LoadError> {
     let mut parser = Parser::new(text, 0);
     let mut line = 1;
     let mut counted_offset = 0;
     let mut closing_bracket = None;
     loop {
         let skipped = parser.skip();
-        line += text[counted_offset..parser.offset].bytes().filter(|byte| *byte == b'\n').count() as u64;
+        line += text[counted_offset..parser.offset].bytes().filter(|byte| *byte == b'\n').count()
+            as u64;
         counted_offset = parser.offset;
         skipped.map_err(|error| LoadError::from_edn_error(line, &error))?;
         if parser.rest().is_empty() {
@@ -77,7 +84,8 @@ fn read_events(text: &str, read: ParseFn, on_event: EventSink<'_>) -> Result<Opt
                     }
                     parser.offset = end;
                 }
-                // The last map may be truncated, but if more maps follow, the problem is a missing bracket.
+                // The last map may be truncated, but if more maps follow, the problem is a missing
+                // bracket.
                 Err(EdnError::UnexpectedEnd)
                     if !["\n{", "\n #", "\n#"].iter().any(|next| parser.rest().contains(next)) =>
                 {

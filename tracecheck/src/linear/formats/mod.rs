@@ -1,8 +1,8 @@
 //! Reads histories from files: raftlab traces and third-party formats.
 //!
-//! Any input yields either a history or a one-sentence error with a line number. A file that ends in the middle of a
-//! line is read up to that line, and the result is marked as truncated. An event that cannot be interpreted is an error
-//! and is never skipped.
+//! Any input yields either a history or a one-sentence error with a line number. A file that ends
+//! in the middle of a line is read up to that line, and the result is marked as truncated. An event
+//! that cannot be interpreted is an error and is never skipped.
 
 mod edn;
 mod event;
@@ -57,7 +57,8 @@ impl Format {
         let map = trimmed.trim_start_matches(|c: char| c.is_whitespace() || c == '[');
         if map.strip_prefix('{').is_some_and(|rest| rest.trim_start().starts_with('"')) {
             // JSON: the field names of the first object identify the format.
-            let mut values = serde_json::Deserializer::from_str(map).into_iter::<serde_json::Value>();
+            let mut values =
+                serde_json::Deserializer::from_str(map).into_iter::<serde_json::Value>();
             let first = values.next().and_then(Result::ok);
             let line = map.lines().next().unwrap_or_default();
             let has_field = |name: &str| match &first {
@@ -88,10 +89,11 @@ pub struct Loaded {
     pub history: History,
     /// The specified or detected format.
     pub format: Format,
-    /// Why the history may be truncated, if it may be. A violation is still valid in that case, but any other verdict
-    /// becomes unknown.
+    /// Why the history may be truncated, if it may be. A violation is still valid in that case, but
+    /// any other verdict becomes unknown.
     pub cut: Option<String>,
-    /// The partial order of the lines according to their vector clocks; `None` if the lines are in real-time order.
+    /// The partial order of the lines according to their vector clocks; `None` if the lines are in
+    /// real-time order.
     pub causality: Option<Causality>,
     /// The original names of the clients that were assigned numbers during loading.
     pub names: BTreeMap<u64, String>,
@@ -120,12 +122,14 @@ pub enum LoadError {
     Empty,
     /// The file has lines, but no client operations.
     #[error(
-        "the file has no client operations; check that it is the right file and that its format is `{0}`"
+        "the file has no client operations; check that it is the right file and that its format is \
+         `{0}`"
     )]
     NoOperations(&'static str),
     /// The format cannot be determined from the first line.
     #[error(
-        "cannot determine the format from line {0}; use --format with raftlab, edn, json, jepsen or tracing"
+        "cannot determine the format from line {0}; use --format with raftlab, edn, json, jepsen \
+         or tracing"
     )]
     NoFormat(u64),
 }
@@ -157,7 +161,8 @@ type EventSink<'a> = &'a mut dyn FnMut(u64, Event) -> Result<(), LoadError>;
 ///
 /// # Errors
 ///
-/// Returns an error if the file is not text, is not in that format, contains no operations, or is inconsistent.
+/// Returns an error if the file is not text, is not in that format, contains no operations, or is
+/// inconsistent.
 pub fn load(input: impl BufRead, format: Option<Format>) -> Result<Loaded, LoadError> {
     let mut input = Text::new(input);
     let (skipped, first) = first_line(&mut input)?;
@@ -168,7 +173,9 @@ pub fn load(input: impl BufRead, format: Option<Format>) -> Result<Loaded, LoadE
     }
     let mut bytes = vec![b'\n'; usize::try_from(skipped).unwrap_or(0)];
     bytes.extend(first);
-    input.read_to_end(&mut bytes).map_err(|error| LoadError::new(1, format!("cannot be read: {error}")))?;
+    input
+        .read_to_end(&mut bytes)
+        .map_err(|error| LoadError::new(1, format!("cannot be read: {error}")))?;
     let text = String::from_utf8(bytes).map_err(|error| {
         let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
         LoadError::new(1 + valid.iter().filter(|byte| **byte == b'\n').count() as u64, NOT_TEXT)
@@ -199,8 +206,8 @@ pub fn load(input: impl BufRead, format: Option<Format>) -> Result<Loaded, LoadE
     Ok(Loaded { history, format, cut, causality, names, open_line, is_sorted })
 }
 
-/// Normalizes a command-line value to match values in a history: `nil` becomes the empty value, and `[1, 2]` becomes
-/// `[1 2]`.
+/// Normalizes a command-line value to match values in a history: `nil` becomes the empty value, and
+/// `[1, 2]` becomes `[1 2]`.
 pub fn value(input: &str) -> String {
     let mut parser = Parser::new(input, 0);
     match parser.value() {

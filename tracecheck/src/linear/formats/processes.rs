@@ -1,4 +1,5 @@
-//! Histories of processes that execute one operation at a time: `:invoke`, followed by `:ok`, `:fail` or `:info`.
+//! Histories of processes that execute one operation at a time: `:invoke`, followed by `:ok`,
+//! `:fail` or `:info`.
 
 use super::edn::Edn;
 use super::event::{Event, Type};
@@ -15,11 +16,12 @@ const REGISTER: &str = "register";
 pub(super) struct HistoryProperties {
     /// The highest process number. Named processes get higher numbers.
     max_process: Option<u64>,
-    /// The number of invoked operations. `pairs` counts those whose value has the form `[key value]`.
+    /// The number of invoked operations. `pairs` counts those whose value has the form
+    /// `[key value]`.
     invoked: u64,
     pairs: u64,
-    /// Whether any pair can only mean `[key value]`: it belongs to a read, or to a cas whose second element is itself a
-    /// pair.
+    /// Whether any pair can only mean `[key value]`: it belongs to a read, or to a cas whose second
+    /// element is itself a pair.
     has_keys: bool,
     /// The line of the first invocation whose value is not a pair.
     first_unpaired: Option<u64>,
@@ -59,13 +61,14 @@ impl HistoryProperties {
         }
     }
 
-    /// Whether the times contradict the order of the lines, so that the events must be sorted by time.
+    /// Whether the times contradict the order of the lines, so that the events must be sorted by
+    /// time.
     pub(super) fn needs_sorting(&self) -> Result<bool, LoadError> {
         match (self.first_out_of_order, self.first_untimed) {
             (Some((line, earlier)), Some(untimed_line)) => {
                 let problem = format!(
-                    "has an earlier :time than line {earlier}, but line {untimed_line} has no :time; add a :time to \
-                     every line, or remove them all and sort the lines"
+                    "has an earlier :time than line {earlier}, but line {untimed_line} has no \
+                     :time; add a :time to every line, or remove them all and sort the lines"
                 );
                 Err(LoadError::new(line, problem))
             }
@@ -77,8 +80,8 @@ impl HistoryProperties {
     fn is_independent(&self) -> Result<bool, LoadError> {
         match self.first_unpaired {
             Some(line) if self.has_keys && self.pairs * 2 > self.invoked => {
-                let problem = "has no value of the form [key value], unlike most operations in this file, so its key \
-                     is unknown";
+                let problem = "has no value of the form [key value], unlike most operations in \
+                               this file, so its key is unknown";
                 Err(LoadError::new(line, problem))
             }
             unpaired => Ok(self.has_keys && unpaired.is_none()),
@@ -112,7 +115,8 @@ pub(super) struct Processes {
 }
 
 impl Processes {
-    /// Reads the events in two passes. The first pass determines the properties that depend on the whole history.
+    /// Reads the events in two passes. The first pass determines the properties that depend on the
+    /// whole history.
     pub(super) fn read(
         read_events: impl Fn(EventSink<'_>) -> Result<Option<u64>, LoadError>,
     ) -> Result<(Processes, Option<u64>, bool), LoadError> {
@@ -184,7 +188,8 @@ impl Processes {
             let operation = PendingOperation { function, key, number: self.count };
             if self.pending.insert(process, operation).is_some() {
                 let problem = format!(
-                    "invokes an operation on process {name}, whose previous operation is still pending"
+                    "invokes an operation on process {name}, whose previous operation is still \
+                     pending"
                 );
                 return Err(fail(problem));
             }
@@ -193,15 +198,16 @@ impl Processes {
         }
         let Some(invocation) = self.pending.remove(&process) else {
             let problem = format!(
-                "completes an operation on process {name}, which has no pending operation; check whether lines were \
-                 removed"
+                "completes an operation on process {name}, which has no pending operation; check \
+                 whether lines were removed"
             );
             return Err(fail(problem));
         };
         if invocation.function != function {
             let invoked_function = invocation.function;
             return Err(fail(format!(
-                "completes a :{function} operation on process {name}, which invoked :{invoked_function}"
+                "completes a :{function} operation on process {name}, which invoked \
+                 :{invoked_function}"
             )));
         }
         let outcome = match kind {
@@ -211,7 +217,8 @@ impl Processes {
                 let key = key.unwrap_or_default();
                 let invoked_key = invocation.key;
                 return Err(fail(format!(
-                    "has a result for key {key}, but process {name} invoked an operation on {invoked_key}"
+                    "has a result for key {key}, but process {name} invoked an operation on \
+                     {invoked_key}"
                 )));
             }
             Type::Ok if is_read(&function) => match value {
@@ -226,7 +233,12 @@ impl Processes {
     }
 }
 
-fn parse_call(line: u64, function: &str, key: String, value: Option<Edn>) -> Result<KvCall, LoadError> {
+fn parse_call(
+    line: u64,
+    function: &str,
+    key: String,
+    value: Option<Edn>,
+) -> Result<KvCall, LoadError> {
     let text_of = |value: Option<Edn>| value.as_ref().map(Edn::text).unwrap_or_default();
     Ok(match (function, value) {
         ("get" | "read", _) => KvCall::Get { key },
@@ -237,13 +249,17 @@ fn parse_call(line: u64, function: &str, key: String, value: Option<Edn>) -> Res
             KvCall::Cas { key, from: pair[0].text(), to: pair[1].text() }
         }
         ("cas", _) => {
-            return Err(LoadError::new(line, "has a :cas without its two values, for example [4 1]"));
+            return Err(LoadError::new(
+                line,
+                "has a :cas without its two values, for example [4 1]",
+            ));
         }
         (other, _) => {
             return Err(LoadError::new(
                 line,
                 format!(
-                    "has an unknown operation `:{other}`; expected :get, :read, :put, :write, :append, :cas or :delete"
+                    "has an unknown operation `:{other}`; expected :get, :read, :put, :write, \
+                     :append, :cas or :delete"
                 ),
             ));
         }

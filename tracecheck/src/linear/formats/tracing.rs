@@ -1,12 +1,14 @@
-//! The log of a DistributedClocks tracing server: one JSON object per line, ordered by vector clocks.
+//! The log of a DistributedClocks tracing server: one JSON object per line, ordered by vector
+//! clocks.
 //!
-//! A client's operation starts when its tracer records a `Put`, `Get`, `Append` or `Delete` action (optionally prefixed
-//! with `Kvslib` or `Kv`), and ends at the `…Result` or `…ResultRecvd` with the same tracer and `OpId`. All other
-//! events, in particular server events, are not part of a client's history.
+//! A client's operation starts when its tracer records a `Put`, `Get`, `Append` or `Delete` action
+//! (optionally prefixed with `Kvslib` or `Kv`), and ends at the `…Result` or `…ResultRecvd` with
+//! the same tracer and `OpId`. All other events, in particular server events, are not part of a
+//! client's history.
 //!
-//! Lines are read in file order if that is consistent with the vector clocks, and are otherwise sorted by clock. Vector
-//! clocks give only a partial order, so a violation counts only if the clocks confirm the order of the invocations and
-//! returns involved; see [`Causality`].
+//! Lines are read in file order if that is consistent with the vector clocks, and are otherwise
+//! sorted by clock. Vector clocks give only a partial order, so a violation counts only if the
+//! clocks confirm the order of the invocations and returns involved; see [`Causality`].
 
 use super::LoadError;
 use crate::linear::History;
@@ -75,12 +77,15 @@ enum Action {
     Result,
 }
 
-/// Returns the history, its causal order, and the number of the last line if that line is truncated.
+/// Returns the history, its causal order, and the number of the last line if that line is
+/// truncated.
 pub(super) fn read(text: &str) -> Result<(History, Causality, Option<u64>), LoadError> {
     let mut entries = Vec::new();
     let mut order = OrderChecker::default();
     let mut cut = None;
-    for (number, line) in (1..).zip(text.split_inclusive('\n')).filter(|(_, line)| !line.trim().is_empty()) {
+    for (number, line) in
+        (1..).zip(text.split_inclusive('\n')).filter(|(_, line)| !line.trim().is_empty())
+    {
         match parse_entry(number, line) {
             Ok((moment, entry)) => {
                 order.add(&moment);
@@ -91,7 +96,8 @@ pub(super) fn read(text: &str) -> Result<(History, Causality, Option<u64>), Load
         }
     }
     if order.is_out_of_order {
-        // If one event happened before another, none of its clock entries exceeds the other's, so neither does its sum.
+        // If one event happened before another, none of its clock entries exceeds the other's, so
+        // neither does its sum.
         entries.sort_by_key(|entry: &Entry| (entry.moment.clock.values().sum::<u64>(), entry.line));
     }
     let mut causality = Causality { moments: BTreeMap::new(), sorted: order.is_out_of_order };
@@ -127,9 +133,11 @@ impl OrderChecker {
 
 /// Parses a line. Returns its clock, and the event if it may belong to a client.
 fn parse_entry(line: u64, text: &str) -> Result<(Moment, Option<Entry>), LoadError> {
-    let value: Value =
-        serde_json::from_str(text).map_err(|error| LoadError::new(line, format!("is not JSON: {error}")))?;
-    let Value::Object(mut fields) = value else { return Err(LoadError::new(line, "is not a JSON object")) };
+    let value: Value = serde_json::from_str(text)
+        .map_err(|error| LoadError::new(line, format!("is not JSON: {error}")))?;
+    let Value::Object(mut fields) = value else {
+        return Err(LoadError::new(line, "is not a JSON object"));
+    };
     let string_field = |name: &str| match fields.get(name) {
         Some(Value::String(text)) => Ok(text.clone()),
         Some(Value::Number(number)) => Ok(number.to_string()),
@@ -140,13 +148,15 @@ fn parse_entry(line: u64, text: &str) -> Result<(Moment, Option<Entry>), LoadErr
     let tag = string_field("Tag")?;
     let trace = string_field("TraceID").unwrap_or_default();
     let Some(Value::Object(counts)) = fields.get("VectorClock") else {
-        return Err(LoadError::new(line, "has no VectorClock, which is needed to order the events"));
+        return Err(LoadError::new(
+            line,
+            "has no VectorClock, which is needed to order the events",
+        ));
     };
     let count = |(tracer, count): (&String, &Value)| {
-        count
-            .as_u64()
-            .map(|count| (tracer.clone(), count))
-            .ok_or_else(|| LoadError::new(line, "has a VectorClock entry that is not a non-negative integer"))
+        count.as_u64().map(|count| (tracer.clone(), count)).ok_or_else(|| {
+            LoadError::new(line, "has a VectorClock entry that is not a non-negative integer")
+        })
     };
     let clock: BTreeMap<String, u64> = counts.iter().map(count).collect::<Result<_, _>>()?;
     if !clock.contains_key(&tracer) {
@@ -220,20 +230,24 @@ impl Clients {
         let pending_key = (tracer.clone(), operation.clone());
         if *action == Action::Result {
             // A server's response is recorded by the server's tracer, not the client's.
-            let Some((invocation, number)) = self.pending.remove(&pending_key) else { return Ok(false) };
+            let Some((invocation, number)) = self.pending.remove(&pending_key) else {
+                return Ok(false);
+            };
             let outcome = match invocation {
                 // The client received an error, so it is unknown what the servers did.
                 _ if is_error(body) => KvOutcome::Unknown {},
                 Action::Get => {
-                    let value =
-                        field(body, "Value").ok_or_else(|| fail("is the result of a get without a Value"))?;
+                    let value = field(body, "Value")
+                        .ok_or_else(|| fail("is the result of a get without a Value"))?;
                     KvOutcome::Value { value }
                 }
                 _ => KvOutcome::Done {},
             };
             let client = self.client_numbers.get(&tracer).copied().unwrap_or(next);
             let result = self.history.complete(client, number, &outcome, *line);
-            return result.map(|()| true).map_err(|error| LoadError::from_history_error(*line, &error));
+            return result
+                .map(|()| true)
+                .map_err(|error| LoadError::from_history_error(*line, &error));
         }
         let key = field(body, "Key").ok_or_else(|| fail("is an operation without a Key"))?;
         let value = || field(body, "Value").ok_or_else(|| fail("is a write without a Value"));
@@ -246,7 +260,9 @@ impl Clients {
         let client = *self.client_numbers.entry(tracer).or_insert(next);
         self.count += 1;
         if self.pending.insert(pending_key, (*action, self.count)).is_some() {
-            return Err(fail("starts an operation with the same tracer and OpId as a pending operation"));
+            return Err(fail(
+                "starts an operation with the same tracer and OpId as a pending operation",
+            ));
         }
         let result = self.history.invoke(client, self.count, &call, *line);
         result.map(|()| true).map_err(|error| LoadError::from_history_error(*line, &error))

@@ -1,8 +1,9 @@
 //! Runs a bundle on its platform: builds the shared dependencies and grades one submission.
 //!
-//! The results file is always valid, or absent on Classroom 50, and a separate thread exits the program before the deadline, because platforms
-//! award zero points when their time limit is exceeded. Checking the time between tests would not be enough: a build or
-//! a test can take minutes.
+//! The results file is always valid, or absent on Classroom 50, and a separate thread exits the
+//! program before the deadline, because platforms award zero points when their time limit is
+//! exceeded. Checking the time between tests would not be enough: a build or a test can take
+//! minutes.
 
 use super::{BundleConfig, CONFIG_FILE, hosts, metadata};
 use crate::delivery::cli::{BundledArguments, Host};
@@ -27,8 +28,8 @@ use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// The percentage of the platform's time limit that grading may use. The platform also needs time to start and stop the
-/// container.
+/// The percentage of the platform's time limit that grading may use. The platform also needs time
+/// to start and stop the container.
 const USABLE_PERCENT: u64 = 90;
 /// The placeholder reason that every test starts with. It remains if the test never runs.
 const TIMEOUT_REASON: &str = "The platform's time limit was reached before this test finished.";
@@ -36,8 +37,8 @@ const TIMEOUT_REASON: &str = "The platform's time limit was reached before this 
 /// Runs the command.
 ///
 /// # Errors
-/// Returns an error if the bundle is damaged or the shared build fails. Errors in a submission are reported in its
-/// results instead.
+/// Returns an error if the bundle is damaged or the shared build fails. Errors in a submission are
+/// reported in its results instead.
 pub fn main(arguments: &BundledArguments) -> Result<ExitCode, CliError> {
     let started_at = Instant::now();
     let root = &arguments
@@ -48,14 +49,16 @@ pub fn main(arguments: &BundledArguments) -> Result<ExitCode, CliError> {
     let (Some(submission), Some(results)) = (&arguments.submission, &arguments.results) else {
         return prepare(root, &image_config);
     };
-    let config = arguments.config.as_deref().map_or_else(|| Ok(image_config.clone()), read_config)?;
+    let config =
+        arguments.config.as_deref().map_or_else(|| Ok(image_config.clone()), read_config)?;
     let fail = |reason: &str| write(results, hosts::error_results(&config, reason));
     // The platform may kill the grader at any moment, for example if memory runs out.
     fail("The grader stopped before it ran any test.");
     let result = match config.kit == image_config.kit && config.solved <= image_config.solved {
         true => grade(root, &config, submission, results, started_at),
         false => Err(CliError::failed(
-            "the assignment and the container image are from different kit versions or releases. Build the image again",
+            "the assignment and the container image are from different kit versions or releases. \
+             Build the image again",
         )),
     };
     result.inspect_err(|error| fail(&format!("{error}.")))
@@ -63,7 +66,8 @@ pub fn main(arguments: &BundledArguments) -> Result<ExitCode, CliError> {
 
 fn read_config(path: &Path) -> Result<BundleConfig, CliError> {
     let folder = path.parent().unwrap_or(path);
-    let bytes = std::fs::read(path).map_err(|error| invalid_bundle_error(folder, &error.to_string()))?;
+    let bytes =
+        std::fs::read(path).map_err(|error| invalid_bundle_error(folder, &error.to_string()))?;
     serde_json::from_slice(&bytes).map_err(|error| invalid_bundle_error(folder, &error.to_string()))
 }
 
@@ -74,29 +78,34 @@ fn invalid_bundle_error(root: &Path, reason: &str) -> CliError {
     ))
 }
 
-/// Returns the sandbox that the instructor chose, or the strongest one that works in the platform's containers.
+/// Returns the sandbox that the instructor chose, or the strongest one that works in the platform's
+/// containers.
 fn sandbox(config: &BundleConfig) -> Result<Sandbox, CliError> {
-    // At the `chroot` level the compiler can read every file, but here there is no solution and no other submission.
+    // At the `chroot` level the compiler can read every file, but here there is no solution and no
+    // other submission.
     let find_best = || {
-        Sandbox::best()
-            .or_else(|error| Sandbox::at(Level::Chroot).map_err(|last| anyhow!("{error:#}; {last:#}")))
+        Sandbox::best().or_else(|error| {
+            Sandbox::at(Level::Chroot).map_err(|last| anyhow!("{error:#}; {last:#}"))
+        })
     };
     config.sandbox.map_or_else(find_best, Sandbox::at).map_err(|error| {
         CliError::failed(format!(
-            "cannot isolate students' programs on this machine: {error:#}. If the platform offers no other \
-             machine, rebuild the bundle with `--sandbox none`. Students' programs then run with time and \
-             memory limits, but without isolation"
+            "cannot isolate students' programs on this machine: {error:#}. If the platform offers \
+             no other machine, rebuild the bundle with `--sandbox none`. Students' programs then \
+             run with time and memory limits, but without isolation"
         ))
     })
 }
 
-/// Builds the shared dependencies and does one trial build of a submission, so that later builds are fast.
+/// Builds the shared dependencies and does one trial build of a submission, so that later builds
+/// are fast.
 fn prepare(root: &Path, config: &BundleConfig) -> Result<ExitCode, CliError> {
     let kit = Kit::load(root)?;
     let workshop = Workshop::acquire(root, &sandbox(config)?)?;
     let artifacts = KitArtifacts::load_or_build(&kit, &workshop)?;
     // On other platforms, assignments with other parts share the image.
-    if config.host != Host::Gradescope || config.parts.keys().any(|part| kit.needs_only_raft(part)) {
+    if config.host != Host::Gradescope || config.parts.keys().any(|part| kit.needs_only_raft(part))
+    {
         workshop.build(&kit, &Files::new(), Product::Cores)?;
     }
     say!("{} tests are ready.", artifacts.listed_tests.len());
@@ -130,14 +139,16 @@ impl LiveResults {
 
     /// Records why the remaining tests cannot be graded.
     fn give_up(&mut self, reason: &str) {
-        let pending = self.results().filter(|result| result.reason.as_deref() == Some(TIMEOUT_REASON));
+        let pending =
+            self.results().filter(|result| result.reason.as_deref() == Some(TIMEOUT_REASON));
         pending.for_each(|result| {
             result.reason = Some(format!("The kit or the platform's machine failed: {reason}"))
         });
         self.write();
     }
 
-    /// Prints a summary where only instructors can see the output, and otherwise nothing about hidden tests.
+    /// Prints a summary where only instructors can see the output, and otherwise nothing about
+    /// hidden tests.
     fn report(&self, event: &str) {
         say!("{event} after {} s.", self.started_at.elapsed().as_secs());
         match self.host {
@@ -146,7 +157,10 @@ impl LiveResults {
                 self.gradebook.time_notes().iter().for_each(|note| say!("{note}"));
             }
             Host::Classroom50 => {
-                say!("{}", other_formats::feedback(&self.gradebook.rows[0], &self.gradebook.rubric.hidden))
+                say!(
+                    "{}",
+                    other_formats::feedback(&self.gradebook.rows[0], &self.gradebook.rubric.hidden)
+                )
             }
             // The results file has the feedback.
             Host::Autolab => {}
@@ -155,7 +169,10 @@ impl LiveResults {
 
     fn write(&self) {
         let seconds = self.started_at.elapsed().as_secs();
-        write(&self.path, self.host.results(&self.gradebook.rows[0], &self.gradebook.rubric.hidden, seconds));
+        write(
+            &self.path,
+            self.host.results(&self.gradebook.rows[0], &self.gradebook.rubric.hidden, seconds),
+        );
     }
 }
 
@@ -170,7 +187,8 @@ fn write(path: &Path, results: Option<String>) {
     }
 }
 
-/// Grades a submission. The results file always contains everything known so far, even after an error.
+/// Grades a submission. The results file always contains everything known so far, even after an
+/// error.
 fn grade(
     root: &Path,
     config: &BundleConfig,
@@ -184,18 +202,24 @@ fn grade(
     let artifacts = KitArtifacts::load_or_build(&kit, &workshop)?;
     workshop.limits = CourseLimits::from_rubric(&config.rubric);
     let all_tests = artifacts.tests();
-    let tests: Vec<&Test> = all_tests.iter().filter(|test| config.parts.contains_key(&test.part)).collect();
+    let tests: Vec<&Test> =
+        all_tests.iter().filter(|test| config.parts.contains_key(&test.part)).collect();
     let submitted_files = SubmittedFiles::extract(&Submission::from_path(submission), &kit);
     let student = initial_results(config, &tests, &submitted_files, &sandbox);
     let metadata = std::fs::read(submission.with_file_name(metadata::FILE)).unwrap_or_default();
-    let member = metadata::member(&submitted_files.id, &metadata, &config.rubric, config.parts.keys());
+    let member =
+        metadata::member(&submitted_files.id, &metadata, &config.rubric, config.parts.keys());
     let gradebook = Gradebook {
         rows: vec![Row::new(member, student, Vec::new(), &config.rubric)],
         rubric: config.rubric.clone(),
         ..Gradebook::default()
     };
-    let live_results =
-        Arc::new(Mutex::new(LiveResults { gradebook, host: config.host, path: path.to_owned(), started_at }));
+    let live_results = Arc::new(Mutex::new(LiveResults {
+        gradebook,
+        host: config.host,
+        path: path.to_owned(),
+        started_at,
+    }));
     let lock = || live_results.lock().expect("no thread panics while it holds the lock");
     lock().write();
     let shared_results = live_results.clone();
@@ -211,9 +235,16 @@ fn grade(
     });
     let seeds = SeedsByPart::reuse(config.parts.clone());
     // There are no reference timings, so the platform's time limit applies.
-    let grader =
-        Grader { kit, artifacts, seeds, solved: config.solved.clone(), times: ReferenceTimes::new() };
-    if let Err(error) = grader.grade(&workshop, &tests, &submitted_files, |result| lock().record(result)) {
+    let grader = Grader {
+        kit,
+        artifacts,
+        seeds,
+        solved: config.solved.clone(),
+        times: ReferenceTimes::new(),
+    };
+    if let Err(error) =
+        grader.grade(&workshop, &tests, &submitted_files, |result| lock().record(result))
+    {
         say!("error: {error}");
         lock().give_up(&error.message);
     }

@@ -1,9 +1,10 @@
 //! What each platform expects around the grader: its files, its time limit and its results.
 //!
-//! - Choice: except on Gradescope, which builds its own image, the grader is in a container image, and an assignment
-//!   adds only `bundle.json` and a few lines that start it.
+//! - Choice: except on Gradescope, which builds its own image, the grader is in a container image,
+//!   and an assignment adds only `bundle.json` and a few lines that start it.
 //! - Reason: building the grader takes longer than these platforms allow for a submission.
-//! - Rejected: shipping compiled programs, which depend on the instructor's processor and C library.
+//! - Rejected: shipping compiled programs, which depend on the instructor's processor and C
+//!   library.
 
 use super::{BundleConfig, CONFIG_FILE};
 use crate::delivery::cli::Host;
@@ -16,7 +17,8 @@ use xxhash_rust::xxh3::xxh3_128;
 
 const DEBIAN_IMAGE: &str = "debian:bookworm-slim";
 /// Autolab runs jobs as this user, who must be able to build submissions.
-const AUTOLAB_SETUP: &str = " && chmod -R a+rX /opt/raftlab && chown -R autograde /opt/raftlab/target";
+const AUTOLAB_SETUP: &str =
+    " && chmod -R a+rX /opt/raftlab && chown -R autograde /opt/raftlab/target";
 /// Classroom 50's own steps run in the same container.
 const CLASSROOM50_SETUP: &str =
     " && apt-get update && apt-get install -y --no-install-recommends gh git python3";
@@ -44,21 +46,29 @@ impl Host {
                 "In Gradescope, open Configure Autograder and choose Zip file upload.".to_owned()
             }
             Host::Classroom50 => format!(
-                "{build} and `docker push {image}`. The image must be public.\nCopy the files in `autograder` to \
-                 CLASSROOM/autograders/ASSIGNMENT, and add the assignment with `--runtime runtime.json`."
+                "{build} and `docker push {image}`. The image must be public.\nCopy the files in \
+                 `autograder` to CLASSROOM/autograders/ASSIGNMENT, and add the assignment with \
+                 `--runtime runtime.json`."
             ),
             Host::Prairielearn => format!(
-                "{build} and `docker push {image}`.\nCopy `question` into your course's `questions` folder."
+                "{build} and `docker push {image}`.\nCopy `question` into your course's \
+                 `questions` folder."
             ),
             Host::Autolab => format!(
-                "{build} on the Tango machine.\nName the hand-in file handin.zip, and add one problem per part. \
-                 Upload autograde-Makefile and autograde.tar, and select the image and a timeout of {seconds} s."
+                "{build} on the Tango machine.\nName the hand-in file handin.zip, and add one \
+                 problem per part. Upload autograde-Makefile and autograde.tar, and select the \
+                 image and a timeout of {seconds} s."
             ),
         }
     }
 
     /// Returns the results file, or `None` if the platform cannot represent these results.
-    pub(super) fn results(self, row: &Row, hidden: &BTreeSet<String>, seconds: u64) -> Option<String> {
+    pub(super) fn results(
+        self,
+        row: &Row,
+        hidden: &BTreeSet<String>,
+        seconds: u64,
+    ) -> Option<String> {
         let format = match self {
             Host::Gradescope => {
                 return platforms::json(&gradescope::results(row, hidden, Some(seconds))).ok();
@@ -71,7 +81,8 @@ impl Host {
     }
 }
 
-/// Returns the results file for a submission that could not be graded at all, or `None` if there must be no file.
+/// Returns the results file for a submission that could not be graded at all, or `None` if there
+/// must be no file.
 pub fn error_results(config: &BundleConfig, reason: &str) -> Option<String> {
     match config.host {
         Host::Gradescope => platforms::json(&gradescope::error_results(reason)).ok(),
@@ -85,11 +96,16 @@ pub fn error_results(config: &BundleConfig, reason: &str) -> Option<String> {
     }
 }
 
-/// Returns the files of the bundle. `grader_files` comes from [`super::tree::files`], and `image` names its container image.
+/// Returns the files of the bundle. `grader_files` comes from [`super::tree::files`], and `image`
+/// names its container image.
 ///
 /// # Errors
 /// Returns an error if an archive cannot be created.
-pub fn files(grader_files: Files, bundle_config: &BundleConfig, image: &str) -> std::io::Result<Files> {
+pub fn files(
+    grader_files: Files,
+    bundle_config: &BundleConfig,
+    image: &str,
+) -> std::io::Result<Files> {
     let config = grader_files.get(CONFIG_FILE).cloned().unwrap_or_default();
     let pretty_json = |value: Value| format!("{value:#}\n").into_bytes();
     let (base, setup, platform_files) = match bundle_config.host {
@@ -98,7 +114,10 @@ pub fn files(grader_files: Files, bundle_config: &BundleConfig, image: &str) -> 
             let platform_files = vec![
                 ("autograder/autograder.py", include_bytes!("hosts/autograder.py").to_vec()),
                 ("autograder/bundle.json", config),
-                ("runtime.json", pretty_json(json!({ "container": { "image": image, "user": "root" } }))),
+                (
+                    "runtime.json",
+                    pretty_json(json!({ "container": { "image": image, "user": "root" } })),
+                ),
             ];
             (DEBIAN_IMAGE, CLASSROOM50_SETUP, platform_files)
         }
@@ -118,13 +137,18 @@ pub fn files(grader_files: Files, bundle_config: &BundleConfig, image: &str) -> 
             ("autograding_image", AUTOLAB_SETUP, platform_files)
         }
     };
-    let dockerfile = include_str!("hosts/Dockerfile").replace("@BASE@", base).replace("@THEN@", setup);
-    let image = grader_files.into_iter().chain([("Dockerfile".to_owned(), dockerfile.into_bytes())]);
+    let dockerfile =
+        include_str!("hosts/Dockerfile").replace("@BASE@", base).replace("@THEN@", setup);
+    let image =
+        grader_files.into_iter().chain([("Dockerfile".to_owned(), dockerfile.into_bytes())]);
     let image = image.map(|(path, bytes)| (format!("image/{path}"), bytes));
-    Ok(image.chain(platform_files.into_iter().map(|(path, bytes)| (path.to_owned(), bytes))).collect())
+    Ok(image
+        .chain(platform_files.into_iter().map(|(path, bytes)| (path.to_owned(), bytes)))
+        .collect())
 }
 
-/// Returns PrairieLearn's `info.json`. The UUID depends only on the parts, so a new bundle updates the same question.
+/// Returns PrairieLearn's `info.json`. The UUID depends only on the parts, so a new bundle updates
+/// the same question.
 fn question(config: &BundleConfig, image: &str) -> Value {
     let parts = super::format_parts(config);
     let id = format!("{:032x}", xxh3_128(parts.as_bytes()));

@@ -1,4 +1,5 @@
-//! `submission_metadata.json`: when Gradescope received a submission, and whether its students have an extension there.
+//! `submission_metadata.json`: when Gradescope received a submission, and whether its students have
+//! an extension there.
 
 use crate::grades::member::{Member, Timing};
 use crate::intake::{SubmissionTime, TimeSource};
@@ -9,7 +10,8 @@ use serde_json::Value;
 /// The name of the file, which is next to the submission.
 pub(super) const FILE: &str = "submission_metadata.json";
 
-/// Returns the submitter, with the timing of these parts. Without usable metadata, the time is unknown.
+/// Returns the submitter, with the timing of these parts. Without usable metadata, the time is
+/// unknown.
 pub fn member<'a>(
     id: &str,
     metadata: &[u8],
@@ -32,10 +34,14 @@ pub fn member<'a>(
         .filter_map(|user| time(&user["assignment"]["due_date"]));
     let extension_until = |due| Extension { scope: String::new(), length: Length::Until(due) };
     let person = Person {
-        extensions: personal_due.filter(|due| Some(*due) > course_due).map(extension_until).collect(),
+        extensions: personal_due
+            .filter(|due| Some(*due) > course_due)
+            .map(extension_until)
+            .collect(),
         ..Person::default()
     };
-    let mut member = Member { id: id.to_owned(), submission: Some(id.to_owned()), ..Member::default() };
+    let mut member =
+        Member { id: id.to_owned(), submission: Some(id.to_owned()), ..Member::default() };
     for part in parts {
         if let Some(timing) = Timing::new(rubric, part, &person, submitted.clone()) {
             member.set_timing(part, timing);

@@ -1,4 +1,5 @@
-//! `cargo grade bundle`: creates an autograder for a course platform, which grades every submission as it arrives.
+//! `cargo grade bundle`: creates an autograder for a course platform, which grades every submission
+//! as it arrives.
 //!
 //! ```text
 //! setup.sh, autograde         what the platform runs: once, and for each submission
@@ -9,8 +10,9 @@
 //!
 //! [`hosts`] adds the files that a platform expects.
 //!
-//! Invariant: a bundle contains neither unreleased solutions nor secret seeds. The reference must pass with its seeds
-//! before the file is written, because on the platform a bug in the kit would look like a bug in the student's code.
+//! Invariant: a bundle contains neither unreleased solutions nor secret seeds. The reference must
+//! pass with its seeds before the file is written, because on the platform a bug in the kit would
+//! look like a bug in the student's code.
 
 pub mod autograder;
 pub mod hosts;
@@ -71,23 +73,30 @@ pub struct BundleConfig {
 /// Returns an error if the reference fails or the file cannot be written.
 pub fn main(arguments: &BundleArguments) -> Result<ExitCode, CliError> {
     let host = arguments.host;
-    if let Some(max_minutes) = host.max_minutes().filter(|max_minutes| arguments.minutes > *max_minutes) {
+    if let Some(max_minutes) =
+        host.max_minutes().filter(|max_minutes| arguments.minutes > *max_minutes)
+    {
         return Err(CliError::usage(format!(
-            "--minutes {} is too long: this platform would stop the grader first. Use at most {max_minutes}",
+            "--minutes {} is too long: this platform would stop the grader first. Use at most \
+             {max_minutes}",
             arguments.minutes
         )));
     }
     let kit = Kit::discover()?;
     kit.released_raft(arguments.solved.as_deref())?;
     // Only the option adds a solution: the folder may be last year's.
-    let released = Store::open(Path::new("grades")).and_then(|store| store.released()).unwrap_or_default();
+    let released =
+        Store::open(Path::new("grades")).and_then(|store| store.released()).unwrap_or_default();
     if let Some(part) = released.filter(|_| arguments.solved.is_none()) {
         note!(
-            "solutions have been released up to {part}. For the same points as in `cargo grade run`, add --solved {part}"
+            "solutions have been released up to {part}. For the same points as in `cargo grade \
+             run`, add --solved {part}"
         );
     }
-    let mut prepared_kit =
-        PreparedKit::new(kit.clone(), Options { parts: arguments.part.clone(), ..Options::default() })?;
+    let mut prepared_kit = PreparedKit::new(
+        kit.clone(),
+        Options { parts: arguments.part.clone(), ..Options::default() },
+    )?;
     let rubric = load_rubric(arguments, &prepared_kit)?;
     prepared_kit.limits = CourseLimits::from_rubric(&rubric);
     let count = arguments.seeds.or(rubric.seeds).unwrap_or(SEEDS);
@@ -105,7 +114,10 @@ pub fn main(arguments: &BundleArguments) -> Result<ExitCode, CliError> {
     let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
     prepared_kit
         .grade(&Store::create(folder.path())?, SeedsByPart::reuse(config.parts.clone()), &[])
-        .map_err(|error| CliError { message: format!("no bundle was written: {error}"), ..error })?;
+        .map_err(|error| CliError {
+            message: format!("no bundle was written: {error}"),
+            ..error
+        })?;
     let path = &arguments.out;
     hosts::files(tree::files(&kit, &config)?, &config, &arguments.image)
         .and_then(|files| write(&files, path))
@@ -114,8 +126,8 @@ pub fn main(arguments: &BundleArguments) -> Result<ExitCode, CliError> {
         say!("{message}\n");
     }
     say!(
-        "{} grades {}, running each test with seeds {} to {}.\n\n{}\nThen make a test submission, so that you \
-         know before the deadline whether the platform can isolate students' programs.",
+        "{} grades {}, running each test with seeds {} to {}.\n\n{}\nThen make a test submission, \
+         so that you know before the deadline whether the platform can isolate students' programs.",
         path.display(),
         format_parts(&config),
         seeds.first,
@@ -126,29 +138,41 @@ pub fn main(arguments: &BundleArguments) -> Result<ExitCode, CliError> {
 }
 
 /// Reads the rubric, and says which of its rules the platform cannot apply.
-fn load_rubric(arguments: &BundleArguments, prepared_kit: &PreparedKit) -> Result<Rubric, CliError> {
-    let rubric =
-        arguments.rubric.as_ref().map(|path| Rubric::load(path, &prepared_kit.artifacts.listed_tests));
+fn load_rubric(
+    arguments: &BundleArguments,
+    prepared_kit: &PreparedKit,
+) -> Result<Rubric, CliError> {
+    let rubric = arguments
+        .rubric
+        .as_ref()
+        .map(|path| Rubric::load(path, &prepared_kit.artifacts.listed_tests));
     let mut rubric = rubric.transpose().map_err(CliError::usage)?.unwrap_or_default();
     rubric.notes.iter().for_each(|note| note!("{note}"));
     // The platform's machine is in another time zone.
     rubric.zone = rubric.time_zone().iana_name().map(str::to_owned);
     if arguments.host != Host::Gradescope && !rubric.deadlines.is_empty() {
         note!(
-            "the autograder ignores the rubric's deadlines. Set deadlines and late penalties on the platform"
+            "the autograder ignores the rubric's deadlines. Set deadlines and late penalties on \
+             the platform"
         );
         rubric.deadlines.clear();
     } else if rubric.late_days.is_some() {
         note!(
-            "the platform knows neither the class list nor other labs, so it assumes that every student has all late days \
-             left. `cargo grade run` calculates the final grades"
+            "the platform knows neither the class list nor other labs, so it assumes that every \
+             student has all late days left. `cargo grade run` calculates the final grades"
         );
     }
-    let mut tests =
-        prepared_kit.artifacts.listed_tests.iter().filter(|test| prepared_kit.parts.contains(&test.part));
-    match tests.find(|test| arguments.host == Host::Classroom50 && rubric.points_for(test).fract() != 0.0) {
+    let mut tests = prepared_kit
+        .artifacts
+        .listed_tests
+        .iter()
+        .filter(|test| prepared_kit.parts.contains(&test.part));
+    match tests
+        .find(|test| arguments.host == Host::Classroom50 && rubric.points_for(test).fract() != 0.0)
+    {
         Some(test) => Err(CliError::usage(format!(
-            "Classroom 50 only accepts whole points, but {} is worth {}. Change the points in the rubric",
+            "Classroom 50 only accepts whole points, but {} is worth {}. Change the points in the \
+             rubric",
             test.name,
             rubric.points_for(test)
         ))),

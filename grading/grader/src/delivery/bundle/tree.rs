@@ -1,7 +1,7 @@
 //! Collects the files of a bundle.
 //!
-//! A bundle contains two workspaces: the grader's, and the students' starter nested inside it. The grader uses the
-//! starter's crates, so no crate is duplicated.
+//! A bundle contains two workspaces: the grader's, and the students' starter nested inside it. The
+//! grader uses the starter's crates, so no crate is duplicated.
 
 use super::{BundleConfig, CONFIG_FILE};
 use crate::delivery::cli::Host;
@@ -21,10 +21,11 @@ const TEST_ONLY_SECTIONS: [&str; 2] = ["test", "dev-dependencies"];
 /// A file that quotes the solution, and its replacement.
 const PLANTED_BUGS: (&str, &str) = (
     "grading/grader/src/planted_bugs.rs",
-    "//! The list of example submissions, which is empty in a bundle.\n\npub(crate) const PLANTED_BUGS: \
-     &[(&str, &str, &str, &str)] = &[];\n",
+    "//! The list of example submissions, which is empty in a bundle.\n\npub(crate) const \
+     PLANTED_BUGS: &[(&str, &str, &str, &str)] = &[];\n",
 );
-/// The interview questions with their answers, which a bundle leaves empty. Some platforms publish a bundle.
+/// The interview questions with their answers, which a bundle leaves empty. Some platforms publish
+/// a bundle.
 const INTERVIEW_TASKS: &str = "grading/grader/src/interview/tasks.toml";
 /// The script that the platform runs once.
 const SETUP_SCRIPT: &str = include_str!("setup.sh");
@@ -48,7 +49,9 @@ pub fn files(kit: &Kit, bundle_config: &BundleConfig) -> Result<Files, CliError>
                 rest.starts_with('/') && !OMITTED_DIRS.iter().any(|folder| rest.starts_with(folder))
             })
         };
-        PACKAGES.iter().any(is_inside) || path == crate::runner::kit::CORES_PATH || path == "Cargo.lock"
+        PACKAGES.iter().any(is_inside)
+            || path == crate::runner::kit::CORES_PATH
+            || path == "Cargo.lock"
     };
     let grader_files = course_files.iter().filter(|(path, _)| is_grader_file(path));
     tree.extend(grader_files.map(|(path, bytes)| (path.clone(), bytes.clone())));
@@ -70,7 +73,10 @@ pub fn files(kit: &Kit, bundle_config: &BundleConfig) -> Result<Files, CliError>
     );
     let config = serde_json::to_string_pretty(bundle_config).map_err(CliError::failed)?;
     tree.insert(CONFIG_FILE.to_owned(), format!("{config}\n").into_bytes());
-    tree.insert("setup.sh".to_owned(), SETUP_SCRIPT.replace("@RUST@", &compiler_version()).into_bytes());
+    tree.insert(
+        "setup.sh".to_owned(),
+        SETUP_SCRIPT.replace("@RUST@", &compiler_version()).into_bytes(),
+    );
     tree.insert("autograde".to_owned(), include_bytes!("autograde").to_vec());
     if bundle_config.host == Host::Gradescope {
         tree.insert("run_autograder".to_owned(), RUN_SCRIPT.as_bytes().to_vec());
@@ -79,54 +85,75 @@ pub fn files(kit: &Kit, bundle_config: &BundleConfig) -> Result<Files, CliError>
 }
 
 fn parse_manifest(files: &Files, path: &str) -> Result<DocumentMut, CliError> {
-    let text = files.get(path).map(|bytes| String::from_utf8_lossy(bytes).into_owned()).unwrap_or_default();
+    let text = files
+        .get(path)
+        .map(|bytes| String::from_utf8_lossy(bytes).into_owned())
+        .unwrap_or_default();
     text.parse().map_err(|error| CliError::failed(format!("cannot parse {path}: {error}")))
 }
 
 /// Returns the names of all dependencies of a package.
 fn dependencies(manifest: &DocumentMut) -> BTreeSet<String> {
     let platforms = manifest.get("target").and_then(Item::as_table_like);
-    let platforms = platforms.into_iter().flat_map(|platforms| platforms.iter().map(|(_, table)| table));
+    let platforms =
+        platforms.into_iter().flat_map(|platforms| platforms.iter().map(|(_, table)| table));
     let tables = std::iter::once(manifest.as_item()).chain(platforms);
     let lists = tables.filter_map(|table| table.get("dependencies")?.as_table_like());
     lists.flat_map(TableLike::iter).map(|(name, _)| name.to_owned()).collect()
 }
 
-/// Returns the grader's workspace manifest: the course manifest, trimmed to what these packages need.
-fn workspace_manifest(kit: &Kit, mut manifest: DocumentMut, used_dependencies: &BTreeSet<String>) -> String {
+/// Returns the grader's workspace manifest: the course manifest, trimmed to what these packages
+/// need.
+fn workspace_manifest(
+    kit: &Kit,
+    mut manifest: DocumentMut,
+    used_dependencies: &BTreeSet<String>,
+) -> String {
     let section = &mut manifest["workspace"];
     section["members"] = Item::Value(PACKAGES.into_iter().collect::<Array>().into());
     section.as_table_like_mut().map(|section| section.remove("default-members"));
     section["exclude"] = Item::Value([BUNDLED_STARTER_DIR].into_iter().collect::<Array>().into());
-    if let Some(shared_dependencies) = section.get_mut("dependencies").and_then(Item::as_table_mut) {
+    if let Some(shared_dependencies) = section.get_mut("dependencies").and_then(Item::as_table_mut)
+    {
         shared_dependencies.retain(|name, _| used_dependencies.contains(name));
         for (_, dependency) in shared_dependencies.iter_mut() {
-            let Some(path) = dependency.get_mut("path").and_then(Item::as_value_mut) else { continue };
+            let Some(path) = dependency.get_mut("path").and_then(Item::as_value_mut) else {
+                continue;
+            };
             let relative_path = path.as_str().unwrap_or_default().to_owned();
             if !PACKAGES.contains(&relative_path.as_str()) {
                 *path = Value::from(format!("{BUNDLED_STARTER_DIR}/{relative_path}"));
             }
         }
     }
-    // Profile settings for students' crates would match no package here, and cargo would warn about them in every
-    // build.
-    let student_packages: BTreeSet<&str> =
-        kit.student_files.files().into_iter().filter_map(|file| Some(file.split_once('/')?.0)).collect();
-    let settings =
-        manifest.get_mut("profile").and_then(|profiles| profiles.get_mut("dev")?.get_mut("package"));
+    // Profile settings for students' crates would match no package here, and cargo would warn about
+    // them in every build.
+    let student_packages: BTreeSet<&str> = kit
+        .student_files
+        .files()
+        .into_iter()
+        .filter_map(|file| Some(file.split_once('/')?.0))
+        .collect();
+    let settings = manifest
+        .get_mut("profile")
+        .and_then(|profiles| profiles.get_mut("dev")?.get_mut("package"));
     if let Some(settings) = settings.and_then(Item::as_table_mut) {
         settings.retain(|package, _| !student_packages.contains(package));
     }
     manifest.to_string()
 }
 
-/// Returns the version of the compiler that built this grader, for example `1.95.0`, or the latest stable version if it
-/// is unknown.
+/// Returns the version of the compiler that built this grader, for example `1.95.0`, or the latest
+/// stable version if it is unknown.
 fn compiler_version() -> String {
-    let stdout =
-        Command::new("rustc").arg("--version").output().map(|output| output.stdout).unwrap_or_default();
+    let stdout = Command::new("rustc")
+        .arg("--version")
+        .output()
+        .map(|output| output.stdout)
+        .unwrap_or_default();
     let stdout = String::from_utf8_lossy(&stdout).into_owned();
     let version = stdout.split_whitespace().nth(1).unwrap_or_default();
-    let is_release = !version.is_empty() && version.bytes().all(|byte| byte == b'.' || byte.is_ascii_digit());
+    let is_release =
+        !version.is_empty() && version.bytes().all(|byte| byte == b'.' || byte.is_ascii_digit());
     if is_release { version.to_owned() } else { "stable".to_owned() }
 }

@@ -20,7 +20,9 @@ pub fn junit(gradebook: &Gradebook) -> Result<String, CliError> {
         suite.add_properties(row.caveats.iter().map(|caveat| ("caveat", caveat.as_str())));
         report.add_test_suite(suite);
     }
-    report.to_string().map_err(|error| CliError::failed(format!("cannot write the results as XML: {error}")))
+    report
+        .to_string()
+        .map_err(|error| CliError::failed(format!("cannot write the results as XML: {error}")))
 }
 
 fn test_case(row: &Row, result: &TestResult) -> TestCase {

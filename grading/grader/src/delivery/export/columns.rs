@@ -9,11 +9,12 @@ pub(super) const TOTAL: &str = "total";
 /// A column index, and the lab or part whose points go in that column.
 pub(super) type ColumnAssignment = (usize, String);
 
-/// Matches columns to labs and parts, either by title or according to `requested`, the instructor's list of `PART=COLUMN`
-/// pairs.
+/// Matches columns to labs and parts, either by title or according to `requested`, the instructor's
+/// list of `PART=COLUMN` pairs.
 ///
 /// # Errors
-/// Returns an error if the column or part is unknown or ambiguous. The message lists the candidates.
+/// Returns an error if the column or part is unknown or ambiguous. The message lists the
+/// candidates.
 pub(super) fn choose(
     titles: &[(usize, String)],
     graded_parts: &[String],
@@ -25,11 +26,17 @@ pub(super) fn choose(
         let mut assignments: Vec<ColumnAssignment> = Vec::new();
         for (column, title) in titles {
             // `Lab 2b` matches lab2b, but not lab2.
-            let Some(part) = graded_parts.iter().find(|part| mentions(title, part)) else { continue };
+            let Some(part) = graded_parts.iter().find(|part| mentions(title, part)) else {
+                continue;
+            };
             if let Some((other, _)) = assignments.iter().find(|(_, assigned)| assigned == part) {
-                let other = titles.iter().find(|(column, _)| column == other).map_or("", |(_, title)| title);
+                let other = titles
+                    .iter()
+                    .find(|(column, _)| column == other)
+                    .map_or("", |(_, title)| title);
                 return Err(CliError::usage(format!(
-                    "both `{other}` and `{title}` match {part}. Select one with --column '{part}={title}'"
+                    "both `{other}` and `{title}` match {part}. Select one with --column \
+                     '{part}={title}'"
                 )));
             }
             assignments.push((*column, part.clone()));
@@ -37,8 +44,8 @@ pub(super) fn choose(
         if assignments.is_empty() {
             let part = graded_parts.first().map_or(TOTAL, String::as_str);
             return Err(CliError::usage(format!(
-                "no column matches {}. Select one, for example with --column '{part}=NAME'. The file \
-                 contains {}",
+                "no column matches {}. Select one, for example with --column '{part}=NAME'. The \
+                 file contains {}",
                 graded_parts.join(", "),
                 if titles.is_empty() { "no grade columns".to_owned() } else { format_titles() }
             )));
@@ -55,14 +62,23 @@ pub(super) fn choose(
         let part = part.trim();
         let title = title.trim();
         if part != TOTAL && !graded_parts.iter().any(|name| name == part) {
-            let known_parts: Vec<String> = graded_parts.iter().cloned().chain([TOTAL.to_owned()]).collect();
+            let known_parts: Vec<String> =
+                graded_parts.iter().cloned().chain([TOTAL.to_owned()]).collect();
             return Err(CliError::usage(suggest::unknown_prefix(part, &known_parts)));
         }
         let find_columns = |exact: bool| {
             let is_match = |other: &str| {
-                if exact { other == title } else { other.to_lowercase().contains(&title.to_lowercase()) }
+                if exact {
+                    other == title
+                } else {
+                    other.to_lowercase().contains(&title.to_lowercase())
+                }
             };
-            titles.iter().filter(|(_, other)| is_match(other)).map(|(column, _)| *column).collect::<Vec<_>>()
+            titles
+                .iter()
+                .filter(|(_, other)| is_match(other))
+                .map(|(column, _)| *column)
+                .collect::<Vec<_>>()
         };
         let columns = [find_columns(true), find_columns(false)]
             .into_iter()
@@ -87,7 +103,8 @@ pub(super) fn choose(
     Ok(assignments)
 }
 
-/// Returns whether a title contains this name, ignoring case and spacing: `Lab 2: Raft (Real)` matches `lab2`.
+/// Returns whether a title contains this name, ignoring case and spacing: `Lab 2: Raft (Real)`
+/// matches `lab2`.
 fn mentions(title: &str, name: &str) -> bool {
     let title = title.to_lowercase();
     let is_blank = |ch: char| " -_.".contains(ch);

@@ -1,16 +1,18 @@
 //! Fills in a gradebook exported from Canvas or Moodle so that it can be reimported.
 //!
-//! The platform behaviour described here comes from the documentation and source code (Canvas's `gradebook_importer.rb`
-//! and Moodle's `grade/import/csv`):
+//! The platform behaviour described here comes from the documentation and source code (Canvas's
+//! `gradebook_importer.rb` and Moodle's `grade/import/csv`):
 //!
-//! - Canvas creates a new assignment for every unknown column, and Moodle rejects files with unknown columns or people,
-//!   so the rows and columns of the exported file are preserved.
-//! - An empty cell deletes a grade on both platforms, so cells without new points keep their contents.
+//! - Canvas creates a new assignment for every unknown column, and Moodle rejects files with
+//!   unknown columns or people, so the rows and columns of the exported file are preserved.
+//! - An empty cell deletes a grade on both platforms, so cells without new points keep their
+//!   contents.
 //! - Moodle distinguishes `Alice@…` from `alice@…`, so addresses are preserved as exported.
-//! - Canvas ignores a column whose title contains words such as `Final Score`, even if it is an assignment.
+//! - Canvas ignores a column whose title contains words such as `Final Score`, even if it is an
+//!   assignment.
 //! - Moodle rejects the whole file if a grade is above 100, unless the site allows it.
-//! - Canvas writes `EX` for excused students and `N/A` for students who were not given the assignment. It also adds
-//!   non-student rows below the header.
+//! - Canvas writes `EX` for excused students and `N/A` for students who were not given the
+//!   assignment. It also adds non-student rows below the header.
 
 use super::columns::{self, TOTAL};
 use super::matching::{Matches, match_people};
@@ -72,11 +74,12 @@ pub struct FilledGradebook {
     pub notes: Vec<String>,
 }
 
-/// Enters the points into the file. `requested` explicitly assigns columns that cannot be matched by title. With
-/// `missing_is_zero`, a lab that a student has not handed in gets a zero.
+/// Enters the points into the file. `requested` explicitly assigns columns that cannot be matched
+/// by title. With `missing_is_zero`, a lab that a student has not handed in gets a zero.
 ///
 /// # Errors
-/// Returns an error if the file is not a gradebook of this platform, or if the columns are ambiguous.
+/// Returns an error if the file is not a gradebook of this platform, or if the columns are
+/// ambiguous.
 pub fn fill(
     bytes: &[u8],
     platform: Platform,
@@ -85,11 +88,13 @@ pub fn fill(
     missing_is_zero: bool,
 ) -> Result<FilledGradebook, CliError> {
     let name = platform.name();
-    let mut table = Table::read(bytes, |table| title_row(table, platform).is_some()).ok_or_else(|| {
-        CliError::usage(format!(
-            "not a gradebook exported from {name}. Export it again as CSV, and keep the column titles"
-        ))
-    })?;
+    let mut table =
+        Table::read(bytes, |table| title_row(table, platform).is_some()).ok_or_else(|| {
+            CliError::usage(format!(
+                "not a gradebook exported from {name}. Export it again as CSV, and keep the column \
+                 titles"
+            ))
+        })?;
     let header_row = title_row(&table, platform).unwrap_or_default();
     let mut roster_table = table.clone();
     if let (Platform::Moodle, Some(column)) = (platform, email_column(&table, header_row)) {
@@ -101,11 +106,13 @@ pub fn fill(
     let rows: Vec<Option<usize>> = lines.iter().map(|line| table.row_of_line(*line)).collect();
     let graded = graded_parts(gradebook);
     let ignored_columns = ignored_column_notes(&table, header_row, platform);
-    let assignments = columns::choose(&grade_columns(&table, header_row, platform), &graded, requested)
-        .map_err(|error| CliError {
-            message: [vec![error.message], ignored_columns.clone()].concat().join(". "),
-            ..error
-        })?;
+    let assignments =
+        columns::choose(&grade_columns(&table, header_row, platform), &graded, requested).map_err(
+            |error| CliError {
+                message: [vec![error.message], ignored_columns.clone()].concat().join(". "),
+                ..error
+            },
+        )?;
     let index = Index::new(&roster.people);
     let Matches { rows_by_person, by_name, unmatched } = match_people(&index, &gradebook.rows);
     let comma = table.has_decimal_commas();
@@ -134,7 +141,11 @@ pub fn fill(
                 too_high.push(format!("{name} ({})", format_points(points.points)));
             } else {
                 let points = format_points(points.points);
-                table.set(row_index, *column, &if comma { points.replace('.', ",") } else { points });
+                table.set(
+                    row_index,
+                    *column,
+                    &if comma { points.replace('.', ",") } else { points },
+                );
                 entered_count += 1;
             }
         }
@@ -154,14 +165,22 @@ pub fn fill(
             notes.extend(list_note(&format!("{reason}; these cells are unchanged"), &names));
         }
     }
-    let missing = roster.people.iter().enumerate().filter(|(person, _)| !rows_by_person.contains_key(person));
+    let missing =
+        roster.people.iter().enumerate().filter(|(person, _)| !rows_by_person.contains_key(person));
     let missing: Vec<String> = missing
-        .map(|(_, person)| if person.name.is_empty() { person.id.clone() } else { person.name.clone() })
+        .map(
+            |(_, person)| {
+                if person.name.is_empty() { person.id.clone() } else { person.name.clone() }
+            },
+        )
         .collect();
     notes.extend(list_note("Matched only by name, so please check", &by_name));
     notes.extend(list_note("In the gradebook, but not in the grades", &missing));
     notes.extend(list_note("In the grades, but not in the gradebook", &unmatched));
-    Ok(FilledGradebook { bytes: table.bytes(), notes: notes.iter().map(|note| sanitize(note)).collect() })
+    Ok(FilledGradebook {
+        bytes: table.bytes(),
+        notes: notes.iter().map(|note| sanitize(note)).collect(),
+    })
 }
 
 /// Returns a note that lists these people, if there are any.
@@ -184,7 +203,8 @@ fn title_row(table: &Table, platform: Platform) -> Option<usize> {
             Platform::Canvas => {
                 CANVAS_REQUIRED_TITLES.iter().all(|mark| cells.iter().any(|cell| cell == mark))
             }
-            // The titles are localized, but every row below them has an email address in the same column.
+            // The titles are localized, but every row below them has an email address in the same
+            // column.
             Platform::Moodle => {
                 cells.len() > 2
                     && cells.iter().all(|cell| !cell.contains('@'))
@@ -213,9 +233,12 @@ fn grade_columns(table: &Table, header_row: usize, platform: Platform) -> Vec<(u
     };
     let accepts_points = |title: &str| match platform {
         Platform::Canvas => !CANVAS_IGNORED_TITLES.iter().any(|other| title.contains(other)),
-        Platform::Moodle => !MOODLE_OTHER_FORMATS.iter().any(|end| title.to_lowercase().ends_with(end)),
+        Platform::Moodle => {
+            !MOODLE_OTHER_FORMATS.iter().any(|end| title.to_lowercase().ends_with(end))
+        }
     };
-    let columns = headers.into_iter().enumerate().skip(last_personal_column.map_or(0, |last| last + 1));
+    let columns =
+        headers.into_iter().enumerate().skip(last_personal_column.map_or(0, |last| last + 1));
     columns.filter(|(_, title)| !title.is_empty() && accepts_points(title)).collect()
 }
 
@@ -227,8 +250,8 @@ fn ignored_column_notes(table: &Table, header_row: usize, platform: Platform) ->
         let word = CANVAS_IGNORED_TITLES.iter().find(|word| title.contains(*word))?;
         number.bytes().all(|byte| byte.is_ascii_digit()).then(|| {
             format!(
-                "Canvas ignores the column `{title}`, because its name contains `{word}`. Rename the \
-                assignment in Canvas, and export again."
+                "Canvas ignores the column `{title}`, because its name contains `{word}`. Rename \
+                 the assignment in Canvas, and export again."
             )
         })
     };
@@ -236,23 +259,31 @@ fn ignored_column_notes(table: &Table, header_row: usize, platform: Platform) ->
     headers.into_iter().filter_map(note_for).collect()
 }
 
-/// Returns the highest grade that the platform accepts in this column. If the column already contains a grade above the
-/// default limit, the site must have lifted that limit.
+/// Returns the highest grade that the platform accepts in this column. If the column already
+/// contains a grade above the default limit, the site must have lifted that limit.
 fn max_accepted_grade(table: &Table, column: usize, platform: Platform) -> f64 {
     let grade = |row| table.cell(row, column).replace(',', ".").parse::<f64>().ok();
-    let is_unlimited = (0..table.row_count()).filter_map(grade).any(|grade| grade > MOODLE_MAX_GRADE);
+    let is_unlimited =
+        (0..table.row_count()).filter_map(grade).any(|grade| grade > MOODLE_MAX_GRADE);
     if platform == Platform::Moodle && !is_unlimited { MOODLE_MAX_GRADE } else { f64::INFINITY }
 }
 
 /// Returns a note if the column's maximum points on the platform differ from `max`, the part's.
-fn maximum_note(table: &Table, column: usize, platform: &str, part: &str, max: f64) -> Option<String> {
+fn maximum_note(
+    table: &Table,
+    column: usize,
+    platform: &str,
+    part: &str,
+    max: f64,
+) -> Option<String> {
     let row = (0..table.row_count().min(MAX_ROWS_ABOVE_TITLES))
         .find(|row| table.cell(*row, 0).trim() == "Points Possible")?;
     let cell = table.cell(row, column);
     let column_max: f64 = cell.replace(',', ".").parse().ok()?;
     ((column_max - max).abs() > 0.005).then(|| {
         format!(
-            "This column is worth {cell} points in {platform}, but {part} is worth {}. Change the maximum in {platform}.",
+            "This column is worth {cell} points in {platform}, but {part} is worth {}. Change the \
+             maximum in {platform}.",
             format_points(max)
         )
     })

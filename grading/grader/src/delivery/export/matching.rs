@@ -14,9 +14,9 @@ pub(super) struct Matches<'a> {
     pub(super) unmatched: Vec<String>,
 }
 
-/// Matches people by student number, login and email address. Two people in the class may share a name while the
-/// gradebook lists only one of them, so a name is used only if nothing else is known about a person and nobody else
-/// matches.
+/// Matches people by student number, login and email address. Two people in the class may share a
+/// name while the gradebook lists only one of them, so a name is used only if nothing else is known
+/// about a person and nobody else matches.
 pub(super) fn match_people<'a>(index: &Index, rows: &'a [Row]) -> Matches<'a> {
     let mut matches = Matches::default();
     let mut rows_by_name: BTreeMap<usize, Vec<&Row>> = BTreeMap::new();
@@ -24,8 +24,12 @@ pub(super) fn match_people<'a>(index: &Index, rows: &'a [Row]) -> Matches<'a> {
         let member = &row.member;
         let ids = member.other_ids.iter().chain([&member.email, &member.id]);
         let candidates: Vec<&BTreeSet<usize>> = ids.filter_map(|id| index.by_id(id)).collect();
-        let common =
-            candidates.iter().copied().cloned().reduce(|left, right| &left & &right).unwrap_or_default();
+        let common = candidates
+            .iter()
+            .copied()
+            .cloned()
+            .reduce(|left, right| &left & &right)
+            .unwrap_or_default();
         let has_only_name = member.other_ids.is_empty() && member.email.is_empty();
         match (common.first(), candidates.is_empty()) {
             // Submissions that match no student come last, and never replace the one that counts.
@@ -33,7 +37,8 @@ pub(super) fn match_people<'a>(index: &Index, rows: &'a [Row]) -> Matches<'a> {
                 matches.rows_by_person.entry(*person).or_insert(row);
             }
             (_, true) if has_only_name => {
-                // Without a class list, the ID is the name that the platform gave to the submission.
+                // Without a class list, the ID is the name that the platform gave to the
+                // submission.
                 let identity = Identity { identifiers: vec![member.name_or_id().to_owned()] };
                 let people = Platform::ALL.into_iter().find_map(|platform| {
                     index.find(platform, &identity).ok().filter(|people| people.len() == 1)

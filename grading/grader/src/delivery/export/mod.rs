@@ -8,7 +8,9 @@ pub mod similarity;
 pub mod table;
 
 use crate::commands::staleness;
-use crate::delivery::cli::{ClassArguments, Export, GradebookArguments, GradesArgument, SubmissionArguments};
+use crate::delivery::cli::{
+    ClassArguments, Export, GradebookArguments, GradesArgument, SubmissionArguments,
+};
 use crate::delivery::platforms::{self, Format};
 use crate::grades::gradebook::Gradebook;
 use crate::grades::store::Store;
@@ -25,7 +27,9 @@ pub fn main(export: &Export) -> Result<ExitCode, CliError> {
     match export {
         Export::Canvas(arguments) => fill(arguments, Platform::Canvas),
         Export::Moodle(arguments) => fill(arguments, Platform::Moodle),
-        Export::Junit(arguments) => write(arguments, &class::junit(&load_gradebook(&arguments.grades)?)?),
+        Export::Junit(arguments) => {
+            write(arguments, &class::junit(&load_gradebook(&arguments.grades)?)?)
+        }
         Export::Github(arguments) => {
             write(arguments, &class::markdown_table(&load_gradebook(&arguments.grades)?))
         }
@@ -45,7 +49,10 @@ fn load_gradebook(arguments: &GradesArgument) -> Result<Gradebook, CliError> {
 }
 
 /// Exports one student's results for a platform, omitting anything hidden from students.
-fn export_submission(arguments: &SubmissionArguments, format: Format) -> Result<ExitCode, CliError> {
+fn export_submission(
+    arguments: &SubmissionArguments,
+    format: Format,
+) -> Result<ExitCode, CliError> {
     let store = Store::open(&arguments.class.grades.grades)?;
     let gradebook = Gradebook::load(&store)?;
     let known_ids: Vec<String> = gradebook.rows.iter().map(|row| row.member.id.clone()).collect();
@@ -72,7 +79,10 @@ fn export_submission(arguments: &SubmissionArguments, format: Format) -> Result<
     let text = platforms::render(format, &row, &gradebook.rubric.hidden)?;
     let fd_target = |number: u8| std::fs::read_link(format!("/dev/fd/{number}")).ok();
     if format == Format::Codegrade && fd_target(1) != fd_target(3) {
-        note!("CodeGrade reads points from file descriptor 3. Add >&3 to the command in its Custom Test");
+        note!(
+            "CodeGrade reads points from file descriptor 3. Add >&3 to the command in its Custom \
+             Test"
+        );
     }
     write(&arguments.class, &text)
 }
@@ -81,8 +91,9 @@ fn export_submission(arguments: &SubmissionArguments, format: Format) -> Result<
 fn write(arguments: &ClassArguments, text: &str) -> Result<ExitCode, CliError> {
     match &arguments.out {
         None => say!("{}", text.trim_end_matches('\n')),
-        Some(path) => std::fs::write(path, text)
-            .map_err(|error| CliError::usage(format!("cannot write {}: {error}", path.display())))?,
+        Some(path) => std::fs::write(path, text).map_err(|error| {
+            CliError::usage(format!("cannot write {}: {error}", path.display()))
+        })?,
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -92,8 +103,13 @@ fn fill(arguments: &GradebookArguments, platform: Platform) -> Result<ExitCode, 
     let path = &arguments.file;
     let bytes = std::fs::read(path)
         .map_err(|error| CliError::usage(format!("cannot read {}: {error}", path.display())))?;
-    let FilledGradebook { bytes, notes } =
-        gradebook::fill(&bytes, platform, &gradebook, &arguments.column, arguments.missing_is_zero)?;
+    let FilledGradebook { bytes, notes } = gradebook::fill(
+        &bytes,
+        platform,
+        &gradebook,
+        &arguments.column,
+        arguments.missing_is_zero,
+    )?;
     let out = arguments.out.clone().unwrap_or_else(|| default_output_path(path));
     if out.canonicalize().is_ok_and(|out| path.canonicalize().is_ok_and(|path| path == out)) {
         return Err(CliError::usage(
@@ -109,6 +125,7 @@ fn fill(arguments: &GradebookArguments, platform: Platform) -> Result<ExitCode, 
 /// Returns the default name of the filled file: `Grades-filled.csv` for `Grades.csv`.
 fn default_output_path(path: &Path) -> PathBuf {
     let stem = path.file_stem().unwrap_or_default().to_string_lossy();
-    let end = path.extension().map_or_else(String::new, |end| format!(".{}", end.to_string_lossy()));
+    let end =
+        path.extension().map_or_else(String::new, |end| format!(".{}", end.to_string_lossy()));
     path.with_file_name(format!("{stem}-filled{end}"))
 }

@@ -1,11 +1,12 @@
 //! `cargo grade export similarity`: exports the class for a plagiarism checker.
 //!
-//! Submissions are numbered, so that code is compared anonymously. The table that maps numbers to names stays in the
-//! grades folder. The stubs and the released solutions are the base code, which the tools ignore. The rest of the
-//! reference solution and earlier years' work are compared like submissions, because students can find them.
+//! Submissions are numbered, so that code is compared anonymously. The table that maps numbers to
+//! names stays in the grades folder. The stubs and the released solutions are the base code, which
+//! the tools ignore. The rest of the reference solution and earlier years' work are compared like
+//! submissions, because students can find them.
 //!
-//! The layouts follow the tools' help and documentation: JPlag and compare50 read one folder per student, Dolos one
-//! file. Moss is not offered because it does not support Rust.
+//! The layouts follow the tools' help and documentation: JPlag and compare50 read one folder per
+//! student, Dolos one file. Moss is not offered because it does not support Rust.
 
 use crate::commands::staleness;
 use crate::delivery::cli::{SimilarityArguments, Tool};
@@ -57,13 +58,14 @@ pub fn main(arguments: &SimilarityArguments) -> Result<ExitCode, CliError> {
     let student_count = entries.len();
     for (number, path) in (1..).zip(&arguments.archive) {
         let scratch = tempfile::tempdir().context("cannot create a temporary folder")?;
-        let earlier =
-            submissions(&Store::open_archived(path, scratch.path())?, &format!("archive{number}-"))?;
-        entries.extend(
-            earlier
-                .into_iter()
-                .map(|entry| Entry { owner: format!("{} in {}", entry.owner, path.display()), ..entry }),
-        );
+        let earlier = submissions(
+            &Store::open_archived(path, scratch.path())?,
+            &format!("archive{number}-"),
+        )?;
+        entries.extend(earlier.into_iter().map(|entry| Entry {
+            owner: format!("{} in {}", entry.owner, path.display()),
+            ..entry
+        }));
     }
     let earlier_count = entries.len() - student_count;
     entries.push(Entry {
@@ -77,16 +79,18 @@ pub fn main(arguments: &SimilarityArguments) -> Result<ExitCode, CliError> {
     files::write(&tree, folder)?;
     store.write(&store.path.join(NAMES_FILE), names.as_bytes())?;
     say!(
-        "{} contains {student_count} anonymized submissions, {earlier_count} from earlier years (--archive), and the \
-         reference solution. {} maps the numbers to names. Do not share either.\n\n  {}",
+        "{} contains {student_count} anonymized submissions, {earlier_count} from earlier years \
+         (--archive), and the reference solution. {} maps the numbers to names. Do not share \
+         either.\n\n  {}",
         folder.display(),
         store.path.join(NAMES_FILE).display(),
         command(arguments.tool, folder)
     );
     if arguments.tool == Tool::Jplag {
         say!(
-            "\nJPlag only supports Rust 1.60, without `let … else`. It prints errors for files that use it \
-             and compares only parts of them. Dolos and compare50 compare complete files."
+            "\nJPlag only supports Rust 1.60, without `let … else`. It prints errors for files \
+             that use it and compares only parts of them. Dolos and compare50 compare complete \
+             files."
         );
     }
     Ok(ExitCode::SUCCESS)
@@ -106,7 +110,8 @@ fn submissions(store: &Store, prefix: &str) -> Result<Vec<Entry>, CliError> {
     }
     // Sort so that the numbering reveals nothing about the names.
     submissions.sort_by_cached_key(|(_, files)| hash(files));
-    let entry = |(number, (owner, files))| Entry { label: format!("{prefix}{number:03}"), owner, files };
+    let entry =
+        |(number, (owner, files))| Entry { label: format!("{prefix}{number:03}"), owner, files };
     Ok((1..).zip(submissions).map(entry).collect())
 }
 
@@ -116,19 +121,24 @@ pub fn build_export(tool: Tool, base: &Files, entries: &[Entry]) -> (Files, Stri
     let mut names = "number,student\n".to_owned();
     let mut add = |name: &str, files: &Files| match tool {
         Tool::Jplag | Tool::Compare50 => {
-            tree.extend(files.iter().map(|(path, bytes)| (format!("{name}/{path}"), bytes.clone())));
+            tree.extend(
+                files.iter().map(|(path, bytes)| (format!("{name}/{path}"), bytes.clone())),
+            );
         }
         Tool::Dolos => {
-            let contents = files
-                .iter()
-                .flat_map(|(path, bytes)| [format!("// {path}\n").as_bytes(), bytes, b"\n"].concat());
+            let contents = files.iter().flat_map(|(path, bytes)| {
+                [format!("// {path}\n").as_bytes(), bytes, b"\n"].concat()
+            });
             tree.insert(format!("{name}.rs"), contents.collect());
         }
     };
     add("base", base);
     for Entry { label, owner, files } in entries {
         add(&format!("submissions/{label}"), files);
-        names.push_str(&format!("{label},{}\n", escape_formula(owner).replace([',', '"', '\n'], " ")));
+        names.push_str(&format!(
+            "{label},{}\n",
+            escape_formula(owner).replace([',', '"', '\n'], " ")
+        ));
     }
     (tree, names)
 }
@@ -138,8 +148,12 @@ fn command(tool: Tool, folder: &Path) -> String {
     let folder = folder.to_string_lossy();
     let folder = scenario::shell_word(&folder);
     match tool {
-        Tool::Jplag => format!("java -jar jplag.jar -l rust -bc {folder}/base {folder}/submissions"),
+        Tool::Jplag => {
+            format!("java -jar jplag.jar -l rust -bc {folder}/base {folder}/submissions")
+        }
         Tool::Dolos => format!("dolos run -l rust -i {folder}/base.rs {folder}/submissions/*.rs"),
-        Tool::Compare50 => format!("compare50 {folder}/submissions/* -d {folder}/base/* -o {folder}/report"),
+        Tool::Compare50 => {
+            format!("compare50 {folder}/submissions/* -d {folder}/base/* -o {folder}/report")
+        }
     }
 }

@@ -1,7 +1,8 @@
-//! Edits individual cells of an existing table. Encoding, delimiter, quotes, line endings and order are preserved.
+//! Edits individual cells of an existing table. Encoding, delimiter, quotes, line endings and order
+//! are preserved.
 //!
-//! The parser records where each cell is, and the text around it is kept. The `csv` crate reads and writes cells, but
-//! does not report their positions.
+//! The parser records where each cell is, and the text around it is kept. The `csv` crate reads and
+//! writes cells, but does not report their positions.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -13,7 +14,8 @@ enum Encoding {
     /// UTF-16, little-endian, with a byte order mark.
     Utf16Little,
     Utf16Big,
-    /// An unknown single-byte code page. Each byte is decoded as one character and written back unchanged.
+    /// An unknown single-byte code page. Each byte is decoded as one character and written back
+    /// unchanged.
     Bytes,
 }
 
@@ -80,14 +82,17 @@ impl Table {
     /// Returns the row that contains this line.
     pub fn row_of_line(&self, line: u64) -> Option<usize> {
         // Other parsers may count a preceding empty line as part of the row.
-        self.rows.iter().position(|row| row.number >= line && row.cells.iter().any(|cell| !cell.is_empty()))
+        self.rows
+            .iter()
+            .position(|row| row.number >= line && row.cells.iter().any(|cell| !cell.is_empty()))
     }
 
     /// Replaces the contents of a cell. Does nothing if the row is too short.
     pub fn set(&mut self, row: usize, column: usize, new: &str) {
         if let Some(range) = self.rows.get(row).and_then(|row| row.cells.get(column)) {
             let was_quoted = self.text[range.clone()].starts_with('"');
-            let quote = if was_quoted || new.contains([self.delimiter, '"', '\n']) { "\"" } else { "" };
+            let quote =
+                if was_quoted || new.contains([self.delimiter, '"', '\n']) { "\"" } else { "" };
             let new = format!("{quote}{}{quote}", new.replace('"', "\"\""));
             self.changes.insert(range.start, (range.clone(), new));
         }
@@ -125,7 +130,9 @@ fn decode(bytes: &[u8]) -> (Encoding, String) {
         String::from_utf16(&units).ok().filter(|_| bytes.len().is_multiple_of(2))
     };
     let utf16 = match bytes {
-        [0xff, 0xfe, ..] => decode_utf16(u16::from_le_bytes).map(|text| (Encoding::Utf16Little, text)),
+        [0xff, 0xfe, ..] => {
+            decode_utf16(u16::from_le_bytes).map(|text| (Encoding::Utf16Little, text))
+        }
         [0xfe, 0xff, ..] => decode_utf16(u16::from_be_bytes).map(|text| (Encoding::Utf16Big, text)),
         _ => None,
     };

@@ -1,7 +1,7 @@
 //! `cargo grade merge`: merges the grades from several machines into one folder.
 //!
-//! Invariant: nothing is written unless every submission is present exactly once and all were graded under the same
-//! conditions.
+//! Invariant: nothing is written unless every submission is present exactly once and all were
+//! graded under the same conditions.
 
 use super::{SHARD_FILE, Shard, ShardRecord};
 use crate::delivery::cli::MergeArguments;
@@ -26,7 +26,8 @@ type ResultsById = BTreeMap<String, (Student, usize)>;
 /// Runs the command.
 ///
 /// # Errors
-/// Returns an error if results are missing, duplicated or inconsistent. The message says what to do.
+/// Returns an error if results are missing, duplicated or inconsistent. The message says what to
+/// do.
 pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
     let folders: Vec<Store> =
         arguments.folders.iter().map(|folder| Store::open(folder)).collect::<Result<_, _>>()?;
@@ -39,7 +40,9 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
             )));
         }
         for student in folder.students()? {
-            if let Some((other, other_index)) = results.insert(student.id.clone(), (student, number)) {
+            if let Some((other, other_index)) =
+                results.insert(student.id.clone(), (student, number))
+            {
                 return Err(CliError::usage(format!(
                     "{} was graded in both {} and {}. Leave one of them out",
                     other.id,
@@ -55,9 +58,11 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
     let secret = read_common_file(&folders, seeds::FILE, "secret seeds")?;
     let out = Store::create(&arguments.out)?;
     // The folder may contain adjustments and published grades.
-    if let Some(missing) = out.students()?.iter().find(|student| !results.contains_key(&student.id)) {
+    if let Some(missing) = out.students()?.iter().find(|student| !results.contains_key(&student.id))
+    {
         return Err(CliError::usage(format!(
-            "{} contains grades for {}, who is not in any of the input folders. Choose a different folder with --out",
+            "{} contains grades for {}, who is not in any of the input folders. Choose a different \
+             folder with --out",
             out.path.display(),
             missing.id
         )));
@@ -75,7 +80,8 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
     if let Some(rubric) = rubric {
         out.write_json(&out.path.join(RUBRIC_FILE), &rubric)?;
     }
-    let file = folders.iter().map(|folder| folder.path.join(seeds::FILE)).find(|file| file.is_file());
+    let file =
+        folders.iter().map(|folder| folder.path.join(seeds::FILE)).find(|file| file.is_file());
     if let (Some(secret), Some(file)) = (secret, file)
         && seeds::import(&out, &file)?
     {
@@ -98,7 +104,9 @@ pub fn merge(arguments: &MergeArguments) -> Result<ExitCode, CliError> {
 fn check_complete(folders: &[Store], results: &ResultsById) -> Result<(), CliError> {
     let mut missing: BTreeMap<(u64, u64), BTreeSet<String>> = BTreeMap::new();
     for folder in folders {
-        let Some(ShardRecord { shard, submissions }) = folder.read_json::<ShardRecord>(SHARD_FILE)? else {
+        let Some(ShardRecord { shard, submissions }) =
+            folder.read_json::<ShardRecord>(SHARD_FILE)?
+        else {
             continue;
         };
         for id in submissions.into_iter().filter(|id| !results.contains_key(id)) {
@@ -114,8 +122,8 @@ fn check_complete(folders: &[Store], results: &ResultsById) -> Result<(), CliErr
         String::new()
     };
     Err(CliError::usage(format!(
-        "not graded: {}{more_suffix}. Run the machine with --shard {number}/{total} again, and add its folder to this \
-         command",
+        "not graded: {}{more_suffix}. Run the machine with --shard {number}/{total} again, and add \
+         its folder to this command",
         examples.join(", ")
     )))
 }
@@ -140,7 +148,9 @@ fn check_conditions(folders: &[Store], results: &ResultsById) -> Result<(), CliE
         }
         for ((part, left), right) in first.parts.iter().zip(student.parts.values()) {
             if let Some(description) = left.conditions.difference(&right.conditions) {
-                return Err(mismatch_error(format!("were graded with different {description} in {part}")));
+                return Err(mismatch_error(format!(
+                    "were graded with different {description} in {part}"
+                )));
             }
         }
     }
@@ -148,14 +158,19 @@ fn check_conditions(folders: &[Store], results: &ResultsById) -> Result<(), CliE
 }
 
 /// Returns the contents of a file, which must be the same in all folders that contain it.
-fn read_common_file(folders: &[Store], name: &str, description: &str) -> Result<Option<Value>, CliError> {
+fn read_common_file(
+    folders: &[Store],
+    name: &str,
+    description: &str,
+) -> Result<Option<Value>, CliError> {
     let mut common: Option<(Value, &Store)> = None;
     for folder in folders {
         let Some(value) = folder.read_json::<Value>(name)? else { continue };
         match &common {
             Some((other, first_folder)) if *other != value => {
                 return Err(CliError::usage(format!(
-                    "{} and {} have different {description}. Grade them again with the same settings",
+                    "{} and {} have different {description}. Grade them again with the same \
+                     settings",
                     first_folder.path.display(),
                     folder.path.display()
                 )));
@@ -166,8 +181,8 @@ fn read_common_file(folders: &[Store], name: &str, description: &str) -> Result<
     Ok(common.map(|(value, _)| value))
 }
 
-/// Returns all members of the class. A student who submitted after one machine started is known only to machines that
-/// started later.
+/// Returns all members of the class. A student who submitted after one machine started is known
+/// only to machines that started later.
 fn merge_members(folders: &[Store]) -> Result<Vec<Member>, CliError> {
     let mut members: Vec<Member> = Vec::new();
     for member in folders

@@ -1,7 +1,8 @@
 //! Distributes the grading of a class across several machines.
 //!
-//! Which machine grades a submission depends only on a hash of its ID. As a result, late submissions do not move others
-//! to a different machine, and each machine can be started independently, for example by a scheduler or CI system.
+//! Which machine grades a submission depends only on a hash of its ID. As a result, late
+//! submissions do not move others to a different machine, and each machine can be started
+//! independently, for example by a scheduler or CI system.
 
 mod merge;
 
@@ -32,13 +33,17 @@ struct ShardRecord {
 ///
 /// # Errors
 /// Returns an error if no seeds were given or the folder contains different ones.
-pub fn import_seeds(arguments: &MachinesArguments, store: &Store, is_final: bool) -> Result<(), CliError> {
+pub fn import_seeds(
+    arguments: &MachinesArguments,
+    store: &Store,
+    is_final: bool,
+) -> Result<(), CliError> {
     let local_path = store.path.join(seeds::FILE);
     let Some(shared_path) = &arguments.seeds else {
         if is_final && arguments.shard.is_some() && !local_path.is_file() {
             return Err(CliError::usage(
-                "all machines need the same secret seeds. Generate them once with `cargo grade seeds \
-                 seeds.json`, and pass this file to each machine with --seeds",
+                "all machines need the same secret seeds. Generate them once with `cargo grade \
+                 seeds seeds.json`, and pass this file to each machine with --seeds",
             ));
         }
         return Ok(());
@@ -57,7 +62,11 @@ pub fn import_seeds(arguments: &MachinesArguments, store: &Store, is_final: bool
 ///
 /// # Errors
 /// See [`import_seeds`].
-pub fn check_seeds(arguments: &MachinesArguments, store: &Store, is_final: bool) -> Result<(), CliError> {
+pub fn check_seeds(
+    arguments: &MachinesArguments,
+    store: &Store,
+    is_final: bool,
+) -> Result<(), CliError> {
     let temp_dir = tempfile::tempdir().context("cannot create a temporary folder")?;
     let local_path = store.path.join(seeds::FILE);
     let destination = Store { path: temp_dir.path().to_owned() };
@@ -92,8 +101,9 @@ pub fn select_submissions(
 /// Returns an error if the file already exists or cannot be written.
 pub fn seeds(arguments: &SeedsArguments) -> Result<ExitCode, CliError> {
     let path = &arguments.file;
-    let write_error =
-        |error: std::io::Error| CliError::usage(format!("cannot write {}: {error}", path.display()));
+    let write_error = |error: std::io::Error| {
+        CliError::usage(format!("cannot write {}: {error}", path.display()))
+    };
     if path.exists() {
         return Err(CliError::usage(format!(
             "{} already exists, and its seeds may be in use",

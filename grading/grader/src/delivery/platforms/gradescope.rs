@@ -1,13 +1,14 @@
 //! `results.json` in Gradescope's format.
 //!
-//! The rules are in Gradescope's "Autograder Specifications": a test without a score is only displayed; a test with
-//! less than its maximum score counts as failed unless stated otherwise; a top-level `score` replaces the sum of the
-//! tests; top-level text is markup unless `output_format` says otherwise; and "if test cases are hidden, students will
-//! not be able to see their total score".
+//! The rules are in Gradescope's "Autograder Specifications": a test without a score is only
+//! displayed; a test with less than its maximum score counts as failed unless stated otherwise; a
+//! top-level `score` replaces the sum of the tests; top-level text is markup unless `output_format`
+//! says otherwise; and "if test cases are hidden, students will not be able to see their total
+//! score".
 //!
-//! An ungraded test has no score, and an additional hidden test hides the total, which would otherwise look like a
-//! final grade. The instructor sees the hidden test, which says what to do. Entering a zero or omitting the test would
-//! cost students points through no fault of their own.
+//! An ungraded test has no score, and an additional hidden test hides the total, which would
+//! otherwise look like a final grade. The instructor sees the hidden test, which says what to do.
+//! Entering a zero or omitting the test would cost students points through no fault of their own.
 
 use super::{MAX_OUTPUT_CHARS, NOT_GRADED_MESSAGE, policy_lines};
 use crate::delivery::text::{sanitize, truncate};
@@ -47,15 +48,17 @@ struct Case {
     visibility: Option<&'static str>,
 }
 
-/// Returns the results for this row. Students do not see the `hidden` tests. `seconds` is the grading time, if known.
+/// Returns the results for this row. Students do not see the `hidden` tests. `seconds` is the
+/// grading time, if known.
 pub(crate) fn results(row: &Row, hidden: &BTreeSet<String>, seconds: Option<u64>) -> Results {
     let mut tests: Vec<Case> = row.student.results().map(|result| case(result, hidden)).collect();
     let ungraded = row.points("").ungraded;
     let mut lines = Vec::new();
     if ungraded > 0.0 {
         lines.push(format!(
-            "{} points are still pending because some tests could not be graded; see each test for the reason. Your \
-             total is hidden until they are graded. Submit again, or ask your instructor.",
+            "{} points are still pending because some tests could not be graded; see each test for \
+             the reason. Your total is hidden until they are graded. Submit again, or ask your \
+             instructor.",
             format_points(ungraded)
         ));
         tests.push(incomplete_marker(&format!("{} points are pending.", format_points(ungraded))));
@@ -83,8 +86,8 @@ fn incomplete_marker(reason: &str) -> Case {
         name: "Not fully graded".to_owned(),
         status: Some("failed"),
         output: sanitize(&format!(
-            "{reason} Students do not see this test, but it hides their total. Grade the submission again \
-             here, or with `cargo grade run` on a faster machine."
+            "{reason} Students do not see this test, but it hides their total. Grade the \
+             submission again here, or with `cargo grade run` on a faster machine."
         )),
         visibility: Some("hidden"),
         ..Case::default()
@@ -120,7 +123,10 @@ fn case(result: &TestResult, hidden: &BTreeSet<String>) -> Case {
         Status::Failed => case_with_score(0.0, "failed"),
         Status::NotGraded => Case {
             name: format!("{} (not graded)", result.test),
-            output: sanitize(&format!("{} points are pending. {reason}", format_points(result.worth))),
+            output: sanitize(&format!(
+                "{} points are pending. {reason}",
+                format_points(result.worth)
+            )),
             visibility,
             ..Case::default()
         },

@@ -1,7 +1,7 @@
 //! Exports one student's results in the formats of course platforms.
 //!
-//! If a format cannot represent ungraded points, nothing is written, because the platform would count an ungraded test
-//! as failed.
+//! If a format cannot represent ungraded points, nothing is written, because the platform would
+//! count an ungraded test as failed.
 
 pub(super) mod gradescope;
 pub(super) mod other_formats;
@@ -16,8 +16,8 @@ const MAX_OUTPUT_CHARS: usize = 6_000;
 /// The text that students see until the grades are published.
 const UNPUBLISHED_REASON: &str = "The reason is shown once grades are published.";
 /// The text that students see if nothing could be graded.
-pub(super) const NOT_GRADED_MESSAGE: &str =
-    "Your submission could not be graded. This is not your fault. Submit again, or ask your instructor.";
+pub(super) const NOT_GRADED_MESSAGE: &str = "Your submission could not be graded. This is not your \
+                                             fault. Submit again, or ask your instructor.";
 
 /// A platform that reads the results of one submission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,7 +34,8 @@ pub enum Format {
     Codegrade,
 }
 
-/// Returns the row with a final run's failure reasons and seeds redacted, unless the part is `published`.
+/// Returns the row with a final run's failure reasons and seeds redacted, unless the part is
+/// `published`.
 pub fn for_student(row: &Row, published: &[String]) -> Row {
     let mut row = row.clone();
     for (part, result) in &mut row.student.parts {
@@ -64,7 +65,8 @@ pub fn render(format: Format, row: &Row, hidden: &BTreeSet<String>) -> Result<St
     }
 }
 
-/// Explains late penalties and adjustments to the student. A penalty's size could reveal the results of hidden tests.
+/// Explains late penalties and adjustments to the student. A penalty's size could reveal the
+/// results of hidden tests.
 fn policy_lines(row: &Row, hidden: &BTreeSet<String>) -> Vec<String> {
     let mut visible_row = row.clone();
     visible_row.late.retain(|_, _| hidden.is_empty());

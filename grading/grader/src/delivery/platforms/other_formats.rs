@@ -25,8 +25,8 @@ fn points(result: &TestResult) -> f64 {
     if result.status == Status::Passed { result.worth } else { 0.0 }
 }
 
-/// Returns `results.json`. A submission with `gradable: false` neither gains nor loses points and does not use up an
-/// attempt (see PrairieLearn's page on external grading).
+/// Returns `results.json`. A submission with `gradable: false` neither gains nor loses points and
+/// does not use up an attempt (see PrairieLearn's page on external grading).
 pub(super) fn prairielearn(row: &Row, hidden: &BTreeSet<String>) -> Value {
     let Points { points: total, ungraded, max } = row.points("");
     if ungraded > 0.0 || max == 0.0 {
@@ -40,8 +40,10 @@ pub(super) fn prairielearn(row: &Row, hidden: &BTreeSet<String>) -> Value {
         json!({ "name": name, "points": points(result), "max_points": result.worth, "output": output })
     });
     let score = (total / max).clamp(0.0, 1.0);
-    let mut output = json!({ "gradable": true, "score": score, "tests": tests.collect::<Vec<_>>() });
-    if let remarks @ [_, ..] = &[row.student.ceiling_messages(hidden), policy_lines(row, hidden)].concat()[..]
+    let mut output =
+        json!({ "gradable": true, "score": score, "tests": tests.collect::<Vec<_>>() });
+    if let remarks @ [_, ..] =
+        &[row.student.ceiling_messages(hidden), policy_lines(row, hidden)].concat()[..]
     {
         output["message"] = json!(remarks.join("\n"));
     }
@@ -54,9 +56,9 @@ pub(crate) fn prairielearn_ungraded(reason: &str) -> Value {
     json!({ "gradable": false, "format_errors": [message], "message": message, "output": sanitize(reason) })
 }
 
-/// Returns the autograder output: text for the student, followed by a final line with each problem's points. Problems
-/// omitted from that line remain ungraded. The line contains no text other than names, because Autolab rewrites any
-/// word in it that precedes a colon.
+/// Returns the autograder output: text for the student, followed by a final line with each
+/// problem's points. Problems omitted from that line remain ungraded. The line contains no text
+/// other than names, because Autolab rewrites any word in it that precedes a colon.
 pub(super) fn autolab(row: &Row, hidden: &BTreeSet<String>) -> String {
     let scores = scores_by_part(row);
     let last_line = match scores.is_empty() {
@@ -66,7 +68,8 @@ pub(super) fn autolab(row: &Row, hidden: &BTreeSet<String>) -> String {
     feedback(row, hidden) + &last_line
 }
 
-/// Returns the final line that leaves these parts without a score. Given no scores at all, Autolab would enter zeros.
+/// Returns the final line that leaves these parts without a score. Given no scores at all, Autolab
+/// would enter zeros.
 pub(crate) fn autolab_ungraded<'a>(parts: impl Iterator<Item = &'a String>) -> String {
     let scores: BTreeMap<&String, Value> = parts.map(|part| (part, Value::Null)).collect();
     format!("{}\n", json!({ "scores": scores }))
@@ -86,8 +89,9 @@ pub(crate) fn feedback(row: &Row, hidden: &BTreeSet<String>) -> String {
     out
 }
 
-/// Returns the points of each part that is fully graded. Autolab has no place for an adjustment to a lab or the total, so
-/// that is spread over the parts, from the last one backwards, as far as their ranges allow.
+/// Returns the points of each part that is fully graded. Autolab has no place for an adjustment to
+/// a lab or the total, so that is spread over the parts, from the last one backwards, as far as
+/// their ranges allow.
 fn scores_by_part(row: &Row) -> BTreeMap<&String, f64> {
     let mut parts: BTreeMap<&String, Points> =
         row.student.parts.keys().map(|part| (part, row.points(part))).collect();
@@ -98,7 +102,8 @@ fn scores_by_part(row: &Row) -> BTreeMap<&String, f64> {
             .filter(|(part, _)| part.starts_with(scope))
             .map(|(_, points)| points)
             .collect();
-        let mut rest = row.points(scope).points - parts_in_scope.iter().map(|part| part.points).sum::<f64>();
+        let mut rest =
+            row.points(scope).points - parts_in_scope.iter().map(|part| part.points).sum::<f64>();
         parts_in_scope.sort_by_key(|part| part.ungraded > 0.0);
         for part in &mut parts_in_scope {
             let share = rest.clamp(-part.points.max(0.0), (part.max - part.points).max(0.0));
@@ -110,8 +115,8 @@ fn scores_by_part(row: &Row) -> BTreeMap<&String, f64> {
     graded.map(|(name, part)| (name, (part.points * 100.0).round() / 100.0)).collect()
 }
 
-/// Returns `result.json`, with points as whole numbers. The runner identifies the submission with environment
-/// variables.
+/// Returns `result.json`, with points as whole numbers. The runner identifies the submission with
+/// environment variables.
 pub(super) fn classroom50(
     row: &Row,
     hidden: &BTreeSet<String>,
@@ -122,8 +127,8 @@ pub(super) fn classroom50(
         let is_whole = points.fract() == 0.0 && points >= 0.0;
         is_whole.then_some(points as u64).ok_or_else(|| {
             CliError::usage(format!(
-                "Classroom 50 only accepts whole points, but this result has {}. Change the points in \
-                 rubric.toml",
+                "Classroom 50 only accepts whole points, but this result has {}. Change the points \
+                 in rubric.toml",
                 format_points(points)
             ))
         })
@@ -173,14 +178,16 @@ pub(super) fn codegrade(row: &Row) -> Result<String, CliError> {
 /// Returns the total, if every test is graded.
 fn fully_graded_total(row: &Row) -> Result<Points, CliError> {
     let total = row.points("");
-    let Some(ungraded) =
-        row.student.results().find(|result| result.status == Status::NotGraded && result.worth > 0.0)
+    let Some(ungraded) = row
+        .student
+        .results()
+        .find(|result| result.status == Status::NotGraded && result.worth > 0.0)
     else {
         return Ok(total);
     };
     Err(CliError::failed(format!(
-        "{} for {} could not be graded, and this platform would count it as failed, so nothing was written: {} \
-         Regrade it with `cargo grade rerun {}`",
+        "{} for {} could not be graded, and this platform would count it as failed, so nothing was \
+         written: {} Regrade it with `cargo grade rerun {}`",
         ungraded.test,
         row.member.id,
         sanitize(ungraded.reason.as_deref().unwrap_or_default()),

@@ -1,5 +1,5 @@
-//! The test program that runs in the sandbox and attempts one operation. Its exit code reports whether the operation
-//! succeeded.
+//! The test program that runs in the sandbox and attempts one operation. Its exit code reports
+//! whether the operation succeeded.
 
 use super::inside::{COMMAND, TRY_COMMAND};
 use nix::sys::signal::kill;
@@ -16,7 +16,8 @@ pub(super) const DENIED_EXIT_CODE: i32 = 7;
 
 /// Attempts the operation named by the arguments: a keyword followed by its parameters.
 pub fn attempt(arguments: impl Iterator<Item = OsString>) -> ExitCode {
-    let arguments: Vec<String> = arguments.map(|argument| argument.to_string_lossy().into_owned()).collect();
+    let arguments: Vec<String> =
+        arguments.map(|argument| argument.to_string_lossy().into_owned()).collect();
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let result = match words[..] {
         ["nothing"] => Ok(()),
@@ -26,7 +27,9 @@ pub fn attempt(arguments: impl Iterator<Item = OsString>) -> ExitCode {
         ["knock", path] => UnixStream::connect(path).map(drop),
         // Signal 0 sends nothing. It only checks whether sending would be permitted.
         ["signal", process] => kill(Pid::from_raw(parse_number(process)), None).map_err(Into::into),
-        ["processes", count] => (0..parse_number(count)).try_for_each(|_| spawn_self(&["wait", "3000"])),
+        ["processes", count] => {
+            (0..parse_number(count)).try_for_each(|_| spawn_self(&["wait", "3000"]))
+        }
         ["memory", bytes] => allocate(parse_number(bytes)),
         ["wait", milliseconds] => {
             std::thread::sleep(Duration::from_millis(parse_number(milliseconds)));
@@ -40,9 +43,11 @@ pub fn attempt(arguments: impl Iterator<Item = OsString>) -> ExitCode {
         ["serve", path] => serve(path),
         ["greet"] => std::io::stdout().write_all(b"hello"),
         ["leave", milliseconds, path] => spawn_self(&["late", milliseconds, path]),
-        ["leave-and-wait", start_marker, milliseconds, late] => spawn_self(&["late", milliseconds, late])
-            .and_then(|()| std::fs::write(start_marker, "started"))
-            .map(|()| std::thread::sleep(Duration::from_secs(60))),
+        ["leave-and-wait", start_marker, milliseconds, late] => {
+            spawn_self(&["late", milliseconds, late])
+                .and_then(|()| std::fs::write(start_marker, "started"))
+                .map(|()| std::thread::sleep(Duration::from_secs(60)))
+        }
         ["late", milliseconds, path] => {
             std::thread::sleep(Duration::from_millis(parse_number(milliseconds)));
             std::fs::write(path, "still here")
@@ -64,8 +69,8 @@ fn parse_number<N: std::str::FromStr + Default>(text: &str) -> N {
     text.parse().unwrap_or_default()
 }
 
-/// Spawns another instance of this program without waiting for it. The caller supplies the path, because `/proc` may
-/// not be mounted.
+/// Spawns another instance of this program without waiting for it. The caller supplies the path,
+/// because `/proc` may not be mounted.
 fn spawn_self(arguments: &[&str]) -> std::io::Result<()> {
     let mut command = Command::new(std::env::args_os().next().unwrap_or_default());
     command
@@ -81,7 +86,9 @@ fn spawn_self(arguments: &[&str]) -> std::io::Result<()> {
 fn serve(path: &str) -> std::io::Result<()> {
     for connection in UnixListener::bind(path)?.incoming() {
         let mut greeting = Command::new(std::env::args_os().next().unwrap_or_default());
-        greeting.args([COMMAND, TRY_COMMAND, "greet"]).stdout(std::os::fd::OwnedFd::from(connection?));
+        greeting
+            .args([COMMAND, TRY_COMMAND, "greet"])
+            .stdout(std::os::fd::OwnedFd::from(connection?));
         greeting.spawn()?.wait()?;
     }
     Ok(())

@@ -1,8 +1,9 @@
 //! `cargo grade doctor`: exercises the sandbox and reports which protections work.
 //!
-//! A test program attempts everything that a student's program must not do, against files, listeners and processes that
-//! the doctor itself has created. Without a sandbox every attempt succeeds. Tests check this, because otherwise a
-//! missing protection could look like a working one.
+//! A test program attempts everything that a student's program must not do, against files,
+//! listeners and processes that the doctor itself has created. Without a sandbox every attempt
+//! succeeds. Tests check this, because otherwise a missing protection could look like a working
+//! one.
 
 mod attempt;
 
@@ -57,14 +58,16 @@ pub fn main() -> ExitCode {
     match best {
         Some(Level::Full) => println!("\nStudents' programs run in the `full` sandbox."),
         Some(Level::Chroot) => println!(
-            "\nOnly the `chroot` sandbox works on this machine. Select it with `--sandbox chroot`. It isolates \
-             students' programs, but the compiler can read your files."
+            "\nOnly the `chroot` sandbox works on this machine. Select it with `--sandbox chroot`. \
+             It isolates students' programs, but the compiler can read your files."
         ),
         Some(level) => println!(
-            "\nStudents' programs run in the `{level}` sandbox. Fix the problems above to use `full`."
+            "\nStudents' programs run in the `{level}` sandbox. Fix the problems above to use \
+             `full`."
         ),
         None => println!(
-            "\nNo sandbox works on this machine. Fix the problems above, or grade on another machine."
+            "\nNo sandbox works on this machine. Fix the problems above, or grade on another \
+             machine."
         ),
     }
     if best.is_some() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
@@ -147,8 +150,18 @@ pub fn examine(sandbox: &Sandbox) -> anyhow::Result<Vec<Finding>> {
     let succeeded = |outcome| outcome == Outcome::Code(0);
     let attempts = [
         attempt("a program can write to its own folder", &["write", &own_file], limits, &succeeded),
-        attempt("a program cannot read files outside its folder", &["read", &secret], limits, &is_denied),
-        attempt("a program cannot write files outside its folder", &["write", &new_file], limits, &is_denied),
+        attempt(
+            "a program cannot read files outside its folder",
+            &["read", &secret],
+            limits,
+            &is_denied,
+        ),
+        attempt(
+            "a program cannot write files outside its folder",
+            &["write", &new_file],
+            limits,
+            &is_denied,
+        ),
         attempt(
             "a program cannot connect to servers on this machine",
             &["connect", &port],
@@ -161,7 +174,12 @@ pub fn examine(sandbox: &Sandbox) -> anyhow::Result<Vec<Finding>> {
             limits,
             &is_denied,
         ),
-        attempt("a program cannot send signals to other processes", &["signal", &pid], limits, &is_denied),
+        attempt(
+            "a program cannot send signals to other processes",
+            &["signal", &pid],
+            limits,
+            &is_denied,
+        ),
         attempt("the process limit is enforced", &["processes", "40"], process_limit, &is_denied),
         attempt(
             "the memory limit is enforced",
@@ -212,7 +230,8 @@ fn run_in_sandbox(
         limits,
         purpose: Purpose::Run,
     };
-    let output = sandbox.command(&job).args([inside::COMMAND, inside::TRY_COMMAND]).args(arguments).output();
+    let output =
+        sandbox.command(&job).args([inside::COMMAND, inside::TRY_COMMAND]).args(arguments).output();
     let output = output.with_context(|| format!("cannot start {}", sandbox.helper.display()))?;
     Ok((Outcome::from_status(output.status), String::from_utf8_lossy(&output.stderr).into_owned()))
 }

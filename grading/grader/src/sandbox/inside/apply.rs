@@ -1,7 +1,8 @@
 //! The process that isolates itself and then executes the program.
 //!
-//! The order matters: resource limits come first; then Landlock, which has to open the permitted folders; then seccomp,
-//! which forbids further changes to the isolation; and finally the user switch, in the call that executes the program.
+//! The order matters: resource limits come first; then Landlock, which has to open the permitted
+//! folders; then seccomp, which forbids further changes to the isolation; and finally the user
+//! switch, in the call that executes the program.
 
 use super::super::plan::Plan;
 use super::super::{Level, Purpose};
@@ -9,8 +10,8 @@ use super::{STARTED_MARKER, seccomp};
 use anyhow::{Context, anyhow, bail};
 use caps::CapSet;
 use landlock::{
-    ABI, Access, AccessFs, AccessNet, CompatLevel, Compatible, Ruleset, RulesetAttr, RulesetCreatedAttr,
-    RulesetStatus, Scope, path_beneath_rules,
+    ABI, Access, AccessFs, AccessNet, CompatLevel, Compatible, Ruleset, RulesetAttr,
+    RulesetCreatedAttr, RulesetStatus, Scope, path_beneath_rules,
 };
 use nix::sys::resource::{Resource, setrlimit};
 use std::ffi::OsString;
@@ -37,8 +38,8 @@ pub(super) fn apply(plan: &Plan, program: &[OsString]) -> anyhow::Result<ExitCod
     }
     std::env::set_current_dir(&plan.directory)
         .with_context(|| format!("cannot enter {}", plan.directory.display()))?;
-    let file =
-        std::fs::metadata(&program[0]).with_context(|| format!("cannot find {}", program[0].display()))?;
+    let file = std::fs::metadata(&program[0])
+        .with_context(|| format!("cannot find {}", program[0].display()))?;
     if !file.is_file() || file.mode() & 0o111 == 0 {
         bail!("{} is not an executable file", program[0].display());
     }
@@ -59,7 +60,10 @@ pub(super) fn apply(plan: &Plan, program: &[OsString]) -> anyhow::Result<ExitCod
         command.uid(user).gid(user);
     }
     let mut output = std::io::stdout();
-    output.write_all(STARTED_MARKER).and_then(|()| output.flush()).context("cannot write to the output")?;
+    output
+        .write_all(STARTED_MARKER)
+        .and_then(|()| output.flush())
+        .context("cannot write to the output")?;
     let error = command.exec();
     bail!("cannot start {}: {error}", program[0].display())
 }
@@ -68,7 +72,8 @@ fn set_rlimits(plan: &Plan) -> anyhow::Result<()> {
     let limits = &plan.limits;
     let rlimits = [
         (Resource::RLIMIT_CORE, 0),
-        // Limits writable memory rather than address space, because allocators reserve far more than they use.
+        // Limits writable memory rather than address space, because allocators reserve far more
+        // than they use.
         (Resource::RLIMIT_DATA, limits.memory),
         (Resource::RLIMIT_FSIZE, limits.disk),
         (Resource::RLIMIT_NOFILE, limits.open_files),
@@ -78,7 +83,8 @@ fn set_rlimits(plan: &Plan) -> anyhow::Result<()> {
         let (_, hard_limit) = nix::sys::resource::getrlimit(resource)
             .with_context(|| format!("cannot read the limit {resource:?}"))?;
         let limit = limit.min(hard_limit);
-        setrlimit(resource, limit, limit).with_context(|| format!("cannot set the limit {resource:?}"))?;
+        setrlimit(resource, limit, limit)
+            .with_context(|| format!("cannot set the limit {resource:?}"))?;
     }
     Ok(())
 }
@@ -103,7 +109,8 @@ fn restrict_files(plan: &Plan, program: &Path) -> anyhow::Result<()> {
     let tools = if plan.purpose == Purpose::Build { TOOLS } else { &[] };
     let system_paths = LIBRARIES.iter().chain(tools).map(PathBuf::from);
     let readable = system_paths.chain(plan.readable.iter().cloned()).chain([program.to_owned()]);
-    // With namespaces these are the sandbox's private /tmp and a /proc that shows no other processes.
+    // With namespaces these are the sandbox's private /tmp and a /proc that shows no other
+    // processes.
     let writable = if plan.level == Level::Full { &["/tmp"][..] } else { &[] };
     let proc = if plan.level == Level::Full { &["/proc"][..] } else { &[] };
     let build_ruleset = || {
@@ -124,8 +131,9 @@ fn restrict_files(plan: &Plan, program: &Path) -> anyhow::Result<()> {
     // With namespaces, Landlock is an optional second layer.
     if status.ruleset == RulesetStatus::NotEnforced && plan.level == Level::Contained {
         bail!(
-            "Landlock is needed to protect files but is not available. It requires Linux 5.13 or newer with \
-             `landlock` in the list of security modules (lsm=…). Without it, root can use `--sandbox chroot`"
+            "Landlock is needed to protect files but is not available. It requires Linux 5.13 or \
+             newer with `landlock` in the list of security modules (lsm=…). Without it, root can \
+             use `--sandbox chroot`"
         );
     }
     Ok(())

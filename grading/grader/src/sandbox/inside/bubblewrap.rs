@@ -1,7 +1,8 @@
-//! Builds the bubblewrap command line: namespaces, and a file system that contains only what the plan specifies.
+//! Builds the bubblewrap command line: namespaces, and a file system that contains only what the
+//! plan specifies.
 //!
-//! The root of this file system is a tmpfs. It is remounted read-only after setup, so that a program cannot use it to
-//! exhaust memory.
+//! The root of this file system is a tmpfs. It is remounted read-only after setup, so that a
+//! program cannot use it to exhaust memory.
 
 use super::super::Purpose;
 use super::super::plan::Plan;
@@ -11,15 +12,18 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Finds the bubblewrap executable. `PATH` is not used, because it is part of the sandboxed program's environment.
+/// Finds the bubblewrap executable. `PATH` is not used, because it is part of the sandboxed
+/// program's environment.
 pub(super) fn find() -> anyhow::Result<PathBuf> {
-    let candidates =
-        ["/usr/bin/bwrap", "/usr/local/bin/bwrap", "/bin/bwrap", "/run/current-system/sw/bin/bwrap"];
-    candidates
-        .iter()
-        .map(PathBuf::from)
-        .find(|path| path.is_file())
-        .context("bubblewrap is not installed. Install it (Debian, Ubuntu: apt-get install bubblewrap)")
+    let candidates = [
+        "/usr/bin/bwrap",
+        "/usr/local/bin/bwrap",
+        "/bin/bwrap",
+        "/run/current-system/sw/bin/bwrap",
+    ];
+    candidates.iter().map(PathBuf::from).find(|path| path.is_file()).context(
+        "bubblewrap is not installed. Install it (Debian, Ubuntu: apt-get install bubblewrap)",
+    )
 }
 
 /// Returns the command that starts `program` under bubblewrap.
@@ -33,9 +37,17 @@ pub(super) fn command(plan: &Plan, program: &[OsString]) -> anyhow::Result<Comma
         "--unshare-uts",
         "--unshare-cgroup-try",
     ]);
-    command.args(["--die-with-parent", "--new-session", "--cap-drop", "ALL", "--hostname", "grader"]);
+    command.args([
+        "--die-with-parent",
+        "--new-session",
+        "--cap-drop",
+        "ALL",
+        "--hostname",
+        "grader",
+    ]);
     if super::processes::is_root() {
-        // Root can switch users directly and does not need a user namespace, which is often forbidden.
+        // Root can switch users directly and does not need a user namespace, which is often
+        // forbidden.
         if plan.user.is_some() {
             command.args(["--cap-add", "CAP_SETUID", "--cap-add", "CAP_SETGID"]);
         }
@@ -74,7 +86,8 @@ pub(super) fn command(plan: &Plan, program: &[OsString]) -> anyhow::Result<Comma
         };
     }
     let program = PathBuf::from(&program[0]);
-    let readable = [&program, &plan.helper].into_iter().chain(&plan.readable).map(|path| (path, "--ro-bind"));
+    let readable =
+        [&program, &plan.helper].into_iter().chain(&plan.readable).map(|path| (path, "--ro-bind"));
     let mut mounts: Vec<(&PathBuf, &str)> =
         readable.chain(plan.writable.iter().map(|path| (path, "--bind"))).collect();
     // Parents are mounted before their contents, which may have different permissions.

@@ -1,9 +1,11 @@
 //! Builds the root directory for the `chroot` level, without mounting anything.
 //!
-//! - Choice: the program, its libraries and its readable files are copied. A writable folder is itself the root, and
-//!   contains a link to `/` at its own path, so that its files have the same paths inside and outside.
+//! - Choice: the program, its libraries and its readable files are copied. A writable folder is
+//!   itself the root, and contains a link to `/` at its own path, so that its files have the same
+//!   paths inside and outside.
 //! - Reason: containers without Landlock do not allow mounts either.
-//! - Rejected: hard links, which would hand the machine's own files to the program's user along with the folder.
+//! - Rejected: hard links, which would hand the machine's own files to the program's user along
+//!   with the folder.
 
 use super::super::plan::Plan;
 use std::fs::{self, Permissions};
@@ -36,7 +38,8 @@ pub(super) fn create(plan: &mut Plan, program: &Path) -> io::Result<Option<TempD
     paths_to_copy.retain(|path| !path.starts_with(&root) && path.exists());
     let path_in_root = |path: &Path| root.join(path.strip_prefix("/").unwrap_or(path));
     // An earlier program may have left links in the folder, which root must not write through.
-    let paths = paths_to_copy.iter().chain(&plan.writable).map(PathBuf::as_path).chain([DEV_NULL.as_ref()]);
+    let paths =
+        paths_to_copy.iter().chain(&plan.writable).map(PathBuf::as_path).chain([DEV_NULL.as_ref()]);
     for top in paths.filter_map(|path| path.iter().nth(1)) {
         remove(&root.join(top))?;
     }
@@ -44,7 +47,8 @@ pub(super) fn create(plan: &mut Plan, program: &Path) -> io::Result<Option<TempD
         copy(path, &path_in_root(path))?;
     }
     create_parents(&path_in_root(DEV_NULL.as_ref()))?;
-    fs::File::create(path_in_root(DEV_NULL.as_ref()))?.set_permissions(Permissions::from_mode(0o666))?;
+    fs::File::create(path_in_root(DEV_NULL.as_ref()))?
+        .set_permissions(Permissions::from_mode(0o666))?;
     if temp_dir.is_none() {
         create_parents(&path_in_root(&root))?;
         // gVisor cannot create files through a link to plain `/`.
@@ -62,9 +66,11 @@ pub(super) fn remove_temporary_root(root: &Path) {
     }
 }
 
-/// Returns the dynamic loader and the libraries. The loader is asked about the grader, never about a student's program.
+/// Returns the dynamic loader and the libraries. The loader is asked about the grader, never about
+/// a student's program.
 fn libraries(helper: &Path) -> io::Result<Vec<PathBuf>> {
-    let output = Command::new(helper).env_clear().env("LD_TRACE_LOADED_OBJECTS", "1").output()?.stdout;
+    let output =
+        Command::new(helper).env_clear().env("LD_TRACE_LOADED_OBJECTS", "1").output()?.stdout;
     let output = String::from_utf8_lossy(&output);
     let mut paths: Vec<PathBuf> =
         output.split_whitespace().filter(|word| word.starts_with('/')).map(PathBuf::from).collect();

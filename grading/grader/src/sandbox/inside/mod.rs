@@ -1,5 +1,5 @@
-//! `grade inside …`: the internal processes between the grader and a program that contains student code. This command
-//! is not meant to be run by users.
+//! `grade inside …`: the internal processes between the grader and a program that contains student
+//! code. This command is not meant to be run by users.
 //!
 //! ```text
 //! grader ─▶ watch ─┬▶ guard                      kills the process group when the watcher is gone
@@ -27,7 +27,8 @@ const APPLY_COMMAND: &str = "apply";
 /// The subcommand for the doctor's test program.
 pub(super) const TRY_COMMAND: &str = "try";
 
-/// `apply` prints this marker immediately before executing the program. If it is missing, the program never started.
+/// `apply` prints this marker immediately before executing the program. If it is missing, the
+/// program never started.
 const STARTED_MARKER: &[u8] = b"\0the walls stand\n";
 
 /// Handles `grade inside …`. Returns `None` for all other commands.

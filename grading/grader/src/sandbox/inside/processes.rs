@@ -1,4 +1,5 @@
-//! Reads information about running processes and their resource usage from `/proc` and the file system.
+//! Reads information about running processes and their resource usage from `/proc` and the file
+//! system.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -26,7 +27,8 @@ fn list_processes() -> Vec<Process> {
         let user = entry.metadata().ok()?.uid();
         let text = fs::read_to_string(entry.path().join("stat")).ok()?;
         // The name in parentheses may contain any character. The state and the numbers follow it.
-        let fields: Vec<&str> = text.rsplit_once(')')?.1.split_ascii_whitespace().take(18).collect();
+        let fields: Vec<&str> =
+            text.rsplit_once(')')?.1.split_ascii_whitespace().take(18).collect();
         let parse_field = |index: usize| fields.get(index)?.parse::<i32>().ok();
         Some(Process {
             id,
@@ -48,7 +50,8 @@ fn current_uid() -> Option<u32> {
     fs::metadata("/proc/self").ok().map(|metadata| metadata.uid())
 }
 
-/// Returns a user ID with no running processes. Concurrent watchers start their search at different IDs.
+/// Returns a user ID with no running processes. Concurrent watchers start their search at different
+/// IDs.
 pub(super) fn unused_uid() -> u32 {
     let used_uids: BTreeSet<u32> = list_processes().iter().map(|process| process.user).collect();
     let first = std::process::id() % (SPARE_UIDS.end - SPARE_UIDS.start);
@@ -66,14 +69,21 @@ pub(super) fn counts_by_namespace() -> bool {
 /// Returns the number of processes and threads owned by the current user.
 pub(super) fn current_user_thread_count() -> u64 {
     let user = current_uid();
-    list_processes().iter().filter(|process| Some(process.user) == user).map(|process| process.threads).sum()
+    list_processes()
+        .iter()
+        .filter(|process| Some(process.user) == user)
+        .map(|process| process.threads)
+        .sum()
 }
 
 /// Returns the memory in bytes used by a process group and all its descendants.
 pub(super) fn group_memory(group: i32) -> u64 {
     let processes = list_processes();
-    let mut members: BTreeSet<i32> =
-        processes.iter().filter(|process| process.group == group).map(|process| process.id).collect();
+    let mut members: BTreeSet<i32> = processes
+        .iter()
+        .filter(|process| process.group == group)
+        .map(|process| process.id)
+        .collect();
     // Bubblewrap's processes are in separate process groups.
     loop {
         let previous_count = members.len();
@@ -89,11 +99,14 @@ pub(super) fn group_memory(group: i32) -> u64 {
     members.iter().map(|process| process_memory(*process)).sum()
 }
 
-/// Returns a process's memory usage. Shared pages are counted proportionally, except on gVisor, which cannot tell.
+/// Returns a process's memory usage. Shared pages are counted proportionally, except on gVisor,
+/// which cannot tell.
 fn process_memory(pid: i32) -> u64 {
     let read_kib = |file: &str, label: &str| {
         let text = fs::read_to_string(format!("/proc/{pid}/{file}")).ok()?;
-        text.lines().find_map(|line| line.strip_prefix(label)?.split_whitespace().next()?.parse::<u64>().ok())
+        text.lines().find_map(|line| {
+            line.strip_prefix(label)?.split_whitespace().next()?.parse::<u64>().ok()
+        })
     };
     read_kib("smaps_rollup", "Pss:").or_else(|| read_kib("status", "VmRSS:")).unwrap_or(0) * 1024
 }

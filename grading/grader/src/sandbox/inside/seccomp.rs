@@ -1,19 +1,20 @@
-//! Blocks system calls that neither test programs nor compilers need, and that a program could use to escape the
-//! sandbox.
+//! Blocks system calls that neither test programs nor compilers need, and that a program could use
+//! to escape the sandbox.
 //!
-//! This is a deny list. An allow list would break correct code whenever a new standard library version used different
-//! calls.
+//! This is a deny list. An allow list would break correct code whenever a new standard library
+//! version used different calls.
 
 use anyhow::anyhow;
 use seccompiler::{
-    SeccompAction, SeccompCmpArgLen as Length, SeccompCmpOp as Operator, SeccompCondition, SeccompFilter,
-    SeccompRule, apply_filter, sock_filter,
+    SeccompAction, SeccompCmpArgLen as Length, SeccompCmpOp as Operator, SeccompCondition,
+    SeccompFilter, SeccompRule, apply_filter, sock_filter,
 };
 use std::collections::BTreeMap;
 
 /// System calls that are blocked regardless of their arguments.
 const FORBIDDEN_SYSCALLS: &[libc::c_long] = &[
-    // Access to other processes: their memory, signals and priorities. `abort` and `raise` use `tgkill`.
+    // Access to other processes: their memory, signals and priorities. `abort` and `raise` use
+    // `tgkill`.
     libc::SYS_ptrace,
     libc::SYS_process_vm_readv,
     libc::SYS_process_vm_writev,
@@ -85,11 +86,13 @@ const FORBIDDEN_SYSCALLS: &[libc::c_long] = &[
 /// Mask that extracts the socket type from an argument that also carries flags.
 const SOCKET_TYPE_MASK: u64 = 0xf;
 
-/// Calls that are forbidden for certain arguments: the call, the argument's index, and the condition.
+/// Calls that are forbidden for certain arguments: the call, the argument's index, and the
+/// condition.
 fn conditional_rules() -> Vec<(libc::c_long, u8, Operator, u64)> {
     let to_u64 = |value: i32| u64::from(value.unsigned_abs());
     let mut calls = vec![
-        // Only connected Unix stream sockets are allowed. A datagram socket could send to any receiver.
+        // Only connected Unix stream sockets are allowed. A datagram socket could send to any
+        // receiver.
         (libc::SYS_socket, 0, Operator::Ne, to_u64(libc::AF_UNIX)),
         (libc::SYS_socket, 1, Operator::MaskedEq(SOCKET_TYPE_MASK), to_u64(libc::SOCK_DGRAM)),
         (libc::SYS_socketpair, 1, Operator::MaskedEq(SOCKET_TYPE_MASK), to_u64(libc::SOCK_DGRAM)),
@@ -113,10 +116,9 @@ fn conditional_rules() -> Vec<(libc::c_long, u8, Operator, u64)> {
         libc::CLONE_NEWIPC,
         libc::CLONE_NEWUTS,
     ];
-    calls.extend(
-        namespaces
-            .map(|namespace| (libc::SYS_clone, 0, Operator::MaskedEq(to_u64(namespace)), to_u64(namespace))),
-    );
+    calls.extend(namespaces.map(|namespace| {
+        (libc::SYS_clone, 0, Operator::MaskedEq(to_u64(namespace)), to_u64(namespace))
+    }));
     calls
 }
 
@@ -135,13 +137,13 @@ pub(super) fn restrict() -> anyhow::Result<()> {
     }
     block_x32_calls()?;
     install(denied, libc::EPERM)?;
-    // `clone3` takes its arguments in memory, which a filter cannot inspect. If the call fails with `ENOSYS`, libraries
-    // fall back to `clone`.
+    // `clone3` takes its arguments in memory, which a filter cannot inspect. If the call fails with
+    // `ENOSYS`, libraries fall back to `clone`.
     install(BTreeMap::from([(libc::SYS_clone3, Vec::new())]), libc::ENOSYS)
 }
 
-/// Blocks the x32 ABI, through which some x86_64 kernels accept the same calls under different numbers. As seccomp(2)
-/// warns, a filter sees the same architecture for both.
+/// Blocks the x32 ABI, through which some x86_64 kernels accept the same calls under different
+/// numbers. As seccomp(2) warns, a filter sees the same architecture for both.
 fn block_x32_calls() -> anyhow::Result<()> {
     /// This bit is set in all x32 call numbers.
     const X32_BIT: u32 = 0x4000_0000;
@@ -171,8 +173,12 @@ fn install(denied: BTreeMap<i64, Vec<SeccompRule>>, errno: i32) -> anyhow::Resul
             std::env::consts::ARCH
         )
     })?;
-    let filter =
-        SeccompFilter::new(denied, SeccompAction::Allow, SeccompAction::Errno(errno.unsigned_abs()), arch);
+    let filter = SeccompFilter::new(
+        denied,
+        SeccompAction::Allow,
+        SeccompAction::Errno(errno.unsigned_abs()),
+        arch,
+    );
     let program: seccompiler::BpfProgram = filter
         .and_then(TryInto::try_into)
         .map_err(|error| anyhow!("invalid list of system calls: {error}"))?;

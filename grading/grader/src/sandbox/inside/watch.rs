@@ -1,9 +1,9 @@
-//! The process between the grader and the isolated program. It starts the program, forwards its output, and kills it
-//! when it exceeds a limit.
+//! The process between the grader and the isolated program. It starts the program, forwards its
+//! output, and kills it when it exceeds a limit.
 //!
-//! Seccomp keeps all processes that the program starts in one process group. The group leader is our guard process,
-//! which does nothing but wait for the watcher to exit. This ensures that the group is killed even if the watcher
-//! itself is killed.
+//! Seccomp keeps all processes that the program starts in one process group. The group leader is
+//! our guard process, which does nothing but wait for the watcher to exit. This ensures that the
+//! group is killed even if the watcher itself is killed.
 
 use super::super::plan::Plan;
 use super::super::{Level, LimitKind, Outcome, Purpose};
@@ -28,8 +28,8 @@ use std::time::{Duration, Instant};
 
 /// How often to check the time limit and whether the grader is still running.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
-/// Measuring memory and disk usage is slow, so the interval between measurements is this multiple of the time a
-/// measurement takes.
+/// Measuring memory and disk usage is slow, so the interval between measurements is this multiple
+/// of the time a measurement takes.
 const MEASUREMENT_INTERVAL_FACTOR: u32 = 20;
 
 /// Why the program must be stopped.
@@ -70,7 +70,8 @@ pub(super) fn watch(mut plan: Plan, program: &[OsString]) -> anyhow::Result<Exit
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .process_group(0);
-    let mut guard = guard.spawn().with_context(|| format!("cannot start {}", plan.helper.display()))?;
+    let mut guard =
+        guard.spawn().with_context(|| format!("cannot start {}", plan.helper.display()))?;
     let group = Pid::from_raw(i32::try_from(guard.id())?);
 
     let outcome = start(&plan, program, group).and_then(|program| supervise(&plan, program, group));
@@ -81,7 +82,8 @@ pub(super) fn watch(mut plan: Plan, program: &[OsString]) -> anyhow::Result<Exit
     outcome.map(exit_code)
 }
 
-/// Runs the guard: waits until the watcher is gone, then cleans up after it and kills its own process group.
+/// Runs the guard: waits until the watcher is gone, then cleans up after it and kills its own
+/// process group.
 pub(super) fn guard(temporary_root: Option<OsString>) -> anyhow::Result<ExitCode> {
     SigSet::all().thread_block().context("cannot block signals")?;
     let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
@@ -114,13 +116,15 @@ fn supervise(plan: &Plan, mut program: Child, group: Pid) -> anyhow::Result<Outc
     let max_bytes = plan.limits.output;
     let output = program.stdout.take();
     let errors = program.stderr.take();
-    let duplicate = |stream: std::os::fd::BorrowedFd<'_>| stream.try_clone_to_owned().map(File::from);
+    let duplicate =
+        |stream: std::os::fd::BorrowedFd<'_>| stream.try_clone_to_owned().map(File::from);
     let stdout = duplicate(std::io::stdout().as_fd()).context("cannot open its standard output")?;
     let stderr = duplicate(std::io::stderr().as_fd()).context("cannot open its standard error")?;
     let counter = Arc::clone(&output_bytes);
     let stop_sender = stop.clone();
-    let errors =
-        std::thread::spawn(move || forward_output(errors, stderr, max_bytes, &counter, &stop_sender));
+    let errors = std::thread::spawn(move || {
+        forward_output(errors, stderr, max_bytes, &counter, &stop_sender)
+    });
     let stop_sender = stop.clone();
     let output = std::thread::spawn(move || {
         let mut output = output;
@@ -163,7 +167,8 @@ fn exit_outcome(status: ExitStatus) -> Outcome {
     }
 }
 
-/// Forwards a stream until EOF. `output_bytes` counts the bytes written to both of the program's output streams.
+/// Forwards a stream until EOF. `output_bytes` counts the bytes written to both of the program's
+/// output streams.
 fn forward_output(
     from: Option<impl Read>,
     mut destination: File,
@@ -189,7 +194,11 @@ fn forward_output(
 }
 
 /// Monitors the limits. Returns when the program has exited or must be stopped.
-fn monitor_limits(plan: &Plan, group: Pid, stop_receiver: &Receiver<StopReason>) -> Option<StopReason> {
+fn monitor_limits(
+    plan: &Plan,
+    group: Pid,
+    stop_receiver: &Receiver<StopReason>,
+) -> Option<StopReason> {
     let started_at = Instant::now();
     let disk_before = processes::disk_usage(&plan.writable);
     let mut next_measurement = started_at;
@@ -219,14 +228,16 @@ fn monitor_limits(plan: &Plan, group: Pid, stop_receiver: &Receiver<StopReason>)
     }
 }
 
-/// Fails if the program's user cannot access the files that the program is allowed to read. In a private root, parent
-/// folders do not matter, because the sandbox creates them.
+/// Fails if the program's user cannot access the files that the program is allowed to read. In a
+/// private root, parent folders do not matter, because the sandbox creates them.
 fn check_access(plan: &Plan, program: &Path) -> anyhow::Result<()> {
-    let lacks_permission =
-        |path: &&Path, bits: u32| path.metadata().is_ok_and(|metadata| metadata.mode() & bits != bits);
+    let lacks_permission = |path: &&Path, bits: u32| {
+        path.metadata().is_ok_and(|metadata| metadata.mode() & bits != bits)
+    };
     let paths = plan.writable.iter().map(PathBuf::as_path).chain([program, &plan.directory]);
     let paths = paths.chain(plan.readable.iter().map(PathBuf::as_path));
-    let folders = paths.flat_map(|path| path.ancestors().skip(1)).filter(|_| plan.level == Level::Contained);
+    let folders =
+        paths.flat_map(|path| path.ancestors().skip(1)).filter(|_| plan.level == Level::Contained);
     let readable = plan.readable.iter().map(PathBuf::as_path).chain([program]);
     let inaccessible_path = readable
         .filter(|path| lacks_permission(path, 0o004))
@@ -234,8 +245,8 @@ fn check_access(plan: &Plan, program: &Path) -> anyhow::Result<()> {
         .next();
     inaccessible_path.map_or(Ok(()), |path| {
         bail!(
-            "students' programs run as a separate user, who has no access to {0}. Run `chmod o+rX {0}`, or \
-             move the course to a folder that other users can read",
+            "students' programs run as a separate user, who has no access to {0}. Run `chmod o+rX \
+             {0}`, or move the course to a folder that other users can read",
             path.display()
         )
     })

@@ -1,8 +1,11 @@
-//! Reads realistic handwritten and generated files, and checks the errors reported for invalid files.
+//! Reads realistic handwritten and generated files, and checks the errors reported for invalid
+//! files.
 
 use kv_cluster::transfer::{AnyEntry, Entry, Export, Format, ReadError, read, read_all};
 
-pub(super) fn entries(file: impl AsRef<[u8]>) -> Result<Vec<(String, String)>, ReadError<&'static str>> {
+pub(super) fn entries(
+    file: impl AsRef<[u8]>,
+) -> Result<Vec<(String, String)>, ReadError<&'static str>> {
     entries_in_format(file, None)
 }
 
@@ -51,10 +54,16 @@ fn binary_values_follow_the_keys_of_an_export() {
         Ok::<_, &str>(())
     };
     read_all(&file[..], None, on_entry).expect("the export is valid");
-    let binary_pairs = binary_pairs.iter().map(|(key, value)| AnyEntry::Other(key.to_vec(), value.to_vec()));
+    let binary_pairs =
+        binary_pairs.iter().map(|(key, value)| AnyEntry::Other(key.to_vec(), value.to_vec()));
     let text = AnyEntry::Text(Entry { key: "a".to_owned(), value: "1".to_owned() });
     assert_eq!(decoded, [text].into_iter().chain(binary_pairs).collect::<Vec<_>>());
-    assert!(entries(&file).unwrap_err().to_string().starts_with("the value of \"c\" is not valid UTF-8"));
+    assert!(
+        entries(&file)
+            .unwrap_err()
+            .to_string()
+            .starts_with("the value of \"c\" is not valid UTF-8")
+    );
     file.truncate(file.len() - 3);
     assert!(entries(&file).is_err(), "accepted a truncated file");
 }
@@ -64,7 +73,8 @@ fn equivalent_formats_result_in_the_same_entries() {
     let a = r#"{"key":"a","value":"1"}"#;
     let b = r#"{"value":"zwei; \"2\"\n","key":"b"}"#;
     let csv = "a;1\r\nb;\"zwei; \"\"2\"\"\n\"\r\n";
-    let utf16: Vec<u8> = format!("\u{feff}{csv}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let utf16: Vec<u8> =
+        format!("\u{feff}{csv}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     let shapes = [
         format!("{a}\n{b}\n"),
         format!("\u{feff}[{a},{b}]"),
@@ -98,17 +108,25 @@ fn invalid_files_are_rejected_with_the_line() {
         ("just text\n", "line 1: expected JSON, or a key and a value"),
         (
             "key,value\nmotd,Hello, world\n",
-            "line 2: expected 2 columns as in the header, but found 3; quote values that contain a comma",
+            "line 2: expected 2 columns as in the header, but found 3; quote values that contain a \
+             comma",
         ),
         ("value,note,key,\n1,x,a,b\n", "line 2: expected 3 columns as in the header, but found 4"),
-        ("key,value\nmotd,Hello\nworld\n", "line 3: expected 2 columns as in the header, but found 1"),
+        (
+            "key,value\nmotd,Hello\nworld\n",
+            "line 3: expected 2 columns as in the header, but found 1",
+        ),
         (
             "a,1\nb,2,3\n",
-            "line 2: expected 2 columns, a key and a value, but found 3; quote values that contain a comma",
+            "line 2: expected 2 columns, a key and a value, but found 3; quote values that contain \
+             a comma",
         ),
         ("a,1\ncolours, \"red, green\"\n", "line 2: unexpected space before a quote. Remove it"),
         ("sep=,\na, 1\n", "line 2: the cell starts with a space. Remove the space, or quote"),
-        ("a,1\nb,\"red\" wine\n", "line 2: unexpected text after the closing quote. Quote the whole cell"),
+        (
+            "a,1\nb,\"red\" wine\n",
+            "line 2: unexpected text after the closing quote. Quote the whole cell",
+        ),
         (
             "sep=,\na,\"1\n2\n3\" 4\n",
             "line 4: unexpected text after the closing quote of the cell that starts on line 2",
@@ -125,7 +143,10 @@ fn invalid_files_are_rejected_with_the_line() {
         assert!(message.starts_with(error), "{message}");
     }
     let semicolon_csv = Some(Format::Csv { delimiter: Some(b';') });
-    assert_eq!(entries_in_format("a;1,2\n", semicolon_csv), Ok(vec![("a".to_owned(), "1,2".to_owned())]));
+    assert_eq!(
+        entries_in_format("a;1,2\n", semicolon_csv),
+        Ok(vec![("a".to_owned(), "1,2".to_owned())])
+    );
 }
 
 #[test]
@@ -138,8 +159,12 @@ fn base64_entries_are_decoded() {
     };
     read_all(list.as_bytes(), None, on_entry).expect("the entries are valid");
     let binary_pairs = [(&b"\xff\0"[..], &b"1"[..]), (b"a", b"\xfe"), (b"b", b"")];
-    assert_eq!(decoded, binary_pairs.map(|(key, value)| AnyEntry::Other(key.to_vec(), value.to_vec())));
-    let error = entries(r#"{"keyBase64":"a b","value":"1"}"#).expect_err("invalid base64").to_string();
+    assert_eq!(
+        decoded,
+        binary_pairs.map(|(key, value)| AnyEntry::Other(key.to_vec(), value.to_vec()))
+    );
+    let error =
+        entries(r#"{"keyBase64":"a b","value":"1"}"#).expect_err("invalid base64").to_string();
     assert!(error.starts_with("\"a b\" is not valid base64"), "{error}");
 }
 
@@ -158,7 +183,10 @@ fn flat_objects_contain_keys_and_values() {
     assert_eq!(entries(r#"{"keys":"2","lease":"x"}"#), pairs(&[("keys", "2"), ("lease", "x")]));
     // Larger than the buffering limit.
     let many_pairs: String = (0..200_000).map(|n| format!(",\"k{n}\":\"v{n}\"")).collect();
-    assert_eq!(entries(format!("{{{}}}", &many_pairs[1..])).map(|entries| entries.len()), Ok(200_000));
+    assert_eq!(
+        entries(format!("{{{}}}", &many_pairs[1..])).map(|entries| entries.len()),
+        Ok(200_000)
+    );
     for records in [
         r#"{"name":"alice","city":"Ulm"}{"name":"bob","city":"Bonn"}"#,
         r#"[{"name":"alice","city":"Ulm"}]"#,
@@ -190,9 +218,14 @@ fn the_order_of_fields_does_not_change_what_is_imported() {
             let names = [&names[first..], &names[..first]].concat();
             let fields: Vec<_> = names.iter().map(|name| format!(r#""{name}":"x""#)).collect();
             match entries(format!("{{{}}}", fields.join(","))) {
-                Ok(pairs) => assert!(is_flat && pairs.iter().map(|(key, _)| key).eq(&names), "{pairs:?}"),
+                Ok(pairs) => {
+                    assert!(is_flat && pairs.iter().map(|(key, _)| key).eq(&names), "{pairs:?}")
+                }
                 Err(error) => {
-                    assert!(!is_flat && error.to_string().contains("is ambiguous"), "{names:?}: {error}")
+                    assert!(
+                        !is_flat && error.to_string().contains("is ambiguous"),
+                        "{names:?}: {error}"
+                    )
                 }
             }
         }
@@ -229,19 +262,23 @@ fn lines_of_other_formats_are_not_csv() {
 #[test]
 fn keys_without_values_are_not_imported() {
     let kvs = r#"{"key":"ZA==","mod_revision":3},{"key":"ZQ==","mod_revision":4}"#;
-    let dump_with = |last: &str| format!(r#"{{"header":{{"revision":5}},"kvs":[{kvs}{last}],"count":2}}"#);
+    let dump_with =
+        |last: &str| format!(r#"{{"header":{{"revision":5}},"kvs":[{kvs}{last}],"count":2}}"#);
     for file in [dump_with(""), "key,value\nd,\ne,\n".to_owned()] {
-        let error = read_all(file.as_bytes(), None, |_| Ok::<_, &str>(())).expect_err(&file).to_string();
+        let error =
+            read_all(file.as_bytes(), None, |_| Ok::<_, &str>(())).expect_err(&file).to_string();
         assert!(
             error.starts_with(
-                "the file contains keys without values, like the output of `etcdctl get --keys-only`"
+                "the file contains keys without values, like the output of `etcdctl get \
+                 --keys-only`"
             ),
             "{error}"
         );
     }
     // A single non-empty value shows that the others really are empty.
     let full_dump = dump_with(r#",{"key":"Zg==","mod_revision":4,"value":"MQ=="}"#);
-    let pairs = [("d", ""), ("e", ""), ("f", "1")].map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let pairs =
+        [("d", ""), ("e", ""), ("f", "1")].map(|(key, value)| (key.to_owned(), value.to_owned()));
     assert_eq!(entries(full_dump), Ok(pairs.to_vec()));
     assert_eq!(entries("key,value\nd,\ne,\nf,1\n"), Ok(pairs.to_vec()));
 }
@@ -249,6 +286,10 @@ fn keys_without_values_are_not_imported() {
 #[test]
 fn special_characters_are_preserved_in_cells() {
     let rows = "size,5\" pipe\nname,the \"big\" one\nempty,\n\"a\"\"b\",\" c \"\n";
-    let expected = [("size", "5\" pipe"), ("name", "the \"big\" one"), ("empty", ""), ("a\"b", " c ")];
-    assert_eq!(entries(rows), Ok(expected.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec()));
+    let expected =
+        [("size", "5\" pipe"), ("name", "the \"big\" one"), ("empty", ""), ("a\"b", " c ")];
+    assert_eq!(
+        entries(rows),
+        Ok(expected.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec())
+    );
 }

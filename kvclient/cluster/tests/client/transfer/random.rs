@@ -11,13 +11,16 @@ const FILE_COUNT: u64 = 500;
 
 /// Returns a random string of at most `max_len` characters from `alphabet`.
 fn random_text(random: &mut Pcg64Mcg, alphabet: &[char], max_len: usize) -> String {
-    (0..random.random_range(0..=max_len)).map(|_| alphabet[random.random_range(0..alphabet.len())]).collect()
+    (0..random.random_range(0..=max_len))
+        .map(|_| alphabet[random.random_range(0..alphabet.len())])
+        .collect()
 }
 
 fn pairs(random: &mut Pcg64Mcg) -> Vec<(String, String)> {
     let alphabet = ['a', 'é', '"', ',', ';', '\t', ' ', '\n', '=', '{'];
-    let random_pair =
-        |n| (format!("{n}{}", random_text(random, &alphabet, 4)), random_text(random, &alphabet, 6));
+    let random_pair = |n| {
+        (format!("{n}{}", random_text(random, &alphabet, 4)), random_text(random, &alphabet, 6))
+    };
     (0..4).map(random_pair).collect()
 }
 
@@ -30,9 +33,9 @@ fn csv_from_other_programs_is_read_correctly() {
             .delimiter([b',', b';', b'\t'][seed as usize % 3])
             .from_writer(Vec::new());
         csv.write_record(["key", "value"]).expect("writing to memory cannot fail");
-        pairs
-            .iter()
-            .for_each(|(key, value)| csv.write_record([key, value]).expect("writing to memory cannot fail"));
+        pairs.iter().for_each(|(key, value)| {
+            csv.write_record([key, value]).expect("writing to memory cannot fail")
+        });
         let file = csv.into_inner().expect("writing to memory cannot fail");
         assert_eq!(entries(&file), Ok(pairs), "{}", String::from_utf8_lossy(&file));
     }
@@ -62,26 +65,26 @@ fn consul_and_etcd_exports_are_decoded() {
     for seed in 0..FILE_COUNT {
         let mut random = Pcg64Mcg::seed_from_u64(seed);
         let pairs = pairs(&mut random);
-        let encode_or_null =
-            |value: &str| if value.is_empty() { Value::Null } else { STANDARD.encode(value).into() };
+        let encode_or_null = |value: &str| {
+            if value.is_empty() { Value::Null } else { STANDARD.encode(value).into() }
+        };
         let map_pairs = |entry: &dyn Fn(&str, &str) -> Value| -> Value {
             pairs.iter().map(|(key, value)| entry(key, value)).collect()
         };
-        let exported =
-            map_pairs(&|key, value| json!({"key": key, "flags": 0, "value": STANDARD.encode(value)}));
+        let exported = map_pairs(
+            &|key, value| json!({"key": key, "flags": 0, "value": STANDARD.encode(value)}),
+        );
         let response = map_pairs(
             &|key, value| json!({"LockIndex": 0, "Key": key, "Flags": 0, "Value": encode_or_null(value), "CreateIndex": 8, "ModifyIndex": 9}),
         );
         let kvs = map_pairs(&|key, value| {
-            let mut entry =
-                json!({"key": STANDARD.encode(key), "create_revision": 2, "mod_revision": 3, "version": 2});
+            let mut entry = json!({"key": STANDARD.encode(key), "create_revision": 2, "mod_revision": 3, "version": 2});
             if !value.is_empty() {
                 entry["value"] = STANDARD.encode(value).into();
             }
             entry
         });
-        let header =
-            json!({"cluster_id": 14841639068965178418u64, "member_id": 1, "revision": 5, "raft_term": 2});
+        let header = json!({"cluster_id": 14841639068965178418u64, "member_id": 1, "revision": 5, "raft_term": 2});
         for file in [exported, response, json!({"header": header, "kvs": kvs, "count": 4})] {
             assert_eq!(entries(file.to_string().as_bytes()), Ok(pairs.clone()), "{file}");
             assert_eq!(entries(format!("{file:#}").as_bytes()), Ok(pairs.clone()), "{file}");
@@ -93,7 +96,8 @@ fn consul_and_etcd_exports_are_decoded() {
 
         let bytes: [u8; 4] = random.random();
         if std::str::from_utf8(&bytes).is_err() {
-            let file = json!([{"key": "photo", "flags": 0, "value": STANDARD.encode(bytes)}]).to_string();
+            let file =
+                json!([{"key": "photo", "flags": 0, "value": STANDARD.encode(bytes)}]).to_string();
             let error = entries(file.as_bytes()).expect_err(&file).to_string();
             assert!(error.starts_with("the value of \"photo\" is not valid UTF-8"), "{error}");
         }

@@ -32,7 +32,8 @@ fn revision_key(revision: Revision, order: u32, is_deletion: bool) -> Vec<u8> {
 }
 
 impl History {
-    /// Returns the changes in the order in which they were made. `select` receives the versions of each key.
+    /// Returns the changes in the order in which they were made. `select` receives the versions of
+    /// each key.
     fn changes(&self, select: impl Fn(&[Version]) -> Vec<&Version>) -> Bucket {
         let mut changes = Bucket::new();
         for KeyHistory { key, versions } in &self.keys {
@@ -50,8 +51,8 @@ impl History {
         changes
     }
 
-    /// Returns etcd's hash of the changes up to a revision. Of those up to the last compaction, it covers only the ones
-    /// that are still current at that revision, unless no key exists then.
+    /// Returns etcd's hash of the changes up to a revision. Of those up to the last compaction, it
+    /// covers only the ones that are still current at that revision, unless no key exists then.
     pub(crate) fn hash(&self, revision: Revision) -> u32 {
         let count_visible =
             |versions: &[Version]| versions.partition_point(|version| version.modified <= revision);
@@ -59,15 +60,18 @@ impl History {
         let exists = |key: &KeyHistory| {
             let versions = &key.versions[..count_visible(&key.versions)];
             versions.last().is_some_and(|last| last.value.is_some())
-                && !versions.iter().any(|version| version.modified == revision && version.value.is_none())
+                && !versions
+                    .iter()
+                    .any(|version| version.modified == revision && version.value.is_none())
         };
         let compacted = self.head.compacted;
         let is_empty = !self.keys.iter().any(exists);
         let changes = self.changes(|versions| {
             let versions = &versions[..count_visible(versions)];
-            let (old, new) =
-                versions.split_at(versions.partition_point(|version| version.modified <= compacted));
-            let current = old.last().filter(|last| last.value.is_some() && (new.is_empty() || is_empty));
+            let (old, new) = versions
+                .split_at(versions.partition_point(|version| version.modified <= compacted));
+            let current =
+                old.last().filter(|last| last.value.is_some() && (new.is_empty() || is_empty));
             current.into_iter().chain(new).collect()
         });
         changes.into_iter().fold(crc32c::crc32c(b"key"), |hash, (mut bytes, value)| {
@@ -79,9 +83,11 @@ impl History {
     fn into_database(self) -> Writer {
         let Head { revision, compacted, gaps, leases } = &self.head;
         let mut changes = self.changes(|versions| versions.iter().collect());
-        // After a restore, the current revision has no change. `etcdutl` marks such a revision in the same way.
+        // After a restore, the current revision has no change. `etcdutl` marks such a revision in
+        // the same way.
         let marker = revision_key(*revision, 0, false);
-        if *revision > (*compacted).max(1) && changes.last().is_none_or(|(last, _)| *last < marker) {
+        if *revision > (*compacted).max(1) && changes.last().is_none_or(|(last, _)| *last < marker)
+        {
             changes.push((marker, Value::Raw(Vec::new())));
         }
         let encode_lease = |(id, ttl): &(i64, i64)| {
@@ -89,8 +95,10 @@ impl History {
         };
         let mut leases: Bucket = leases.iter().map(encode_lease).collect();
         leases.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
-        // etcd has no gaps in its history, so it must compact everything up to the last one when it starts.
-        let gap_ends = gaps.iter().filter(|(last, first)| last + 1 < *first).map(|(_, first)| *first);
+        // etcd has no gaps in its history, so it must compact everything up to the last one when it
+        // starts.
+        let gap_ends =
+            gaps.iter().filter(|(last, first)| last + 1 < *first).map(|(_, first)| *first);
         let meta = [
             ("finishedCompactRev", *compacted),
             ("scheduledCompactRev", gap_ends.fold(*compacted, Revision::max)),
@@ -105,7 +113,8 @@ impl History {
 }
 
 impl ServerContext {
-    /// Collects the history in parts, so that other requests are handled in between. Keep the permit while using it.
+    /// Collects the history in parts, so that other requests are handled in between. Keep the
+    /// permit while using it.
     pub(crate) async fn history(&self) -> Result<(SemaphorePermit<'_>, History), Status> {
         let permit = self.scans.acquire().await.expect("the semaphore is never closed");
         self.authorize(Requirement::Root).await?;
@@ -115,17 +124,29 @@ impl ServerContext {
             match self.with_store(|store| snapshot.next(store, PART_BYTES))? {
                 Next::Part(part) => keys.extend(part),
                 Next::Pending => {}
-                Next::End => return Ok((permit, History { head: snapshot.head, keys, auth: snapshot.auth })),
+                Next::End => {
+                    return Ok((
+                        permit,
+                        History { head: snapshot.head, keys, auth: snapshot.auth },
+                    ));
+                }
                 Next::Replaced => {
-                    return Err(Status::new(Code::Unavailable, "this server is catching up; try again"));
+                    return Err(Status::new(
+                        Code::Unavailable,
+                        "this server is catching up; try again",
+                    ));
                 }
             }
             tokio::task::yield_now().await;
         }
     }
 
-    /// Sends a snapshot. Like etcd's, it is also available without a leader, which is when it may be needed most.
-    pub(crate) async fn stream_snapshot(&self, responses: &mut impl ResponseStream) -> Result<(), Status> {
+    /// Sends a snapshot. Like etcd's, it is also available without a leader, which is when it may
+    /// be needed most.
+    pub(crate) async fn stream_snapshot(
+        &self,
+        responses: &mut impl ResponseStream,
+    ) -> Result<(), Status> {
         if self.replica()?.raft().state().leader_id.is_some() {
             self.catch_up().await?;
         }
@@ -149,7 +170,9 @@ impl ServerContext {
             let part;
             (part, chunks, hash) = run_blocking(next_part).await.map_err(to_status)?;
             remaining_bytes -= part.len() as u64;
-            responses.send(SnapshotResponse { header: None, remaining_bytes, blob: part.into() }).await?;
+            responses
+                .send(SnapshotResponse { header: None, remaining_bytes, blob: part.into() })
+                .await?;
         }
         let blob = hash.finalize().to_vec().into();
         responses.send(SnapshotResponse { header: None, remaining_bytes, blob }).await

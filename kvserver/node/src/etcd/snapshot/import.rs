@@ -29,24 +29,29 @@ pub fn is_etcd_snapshot(first_bytes: &[u8]) -> bool {
 }
 
 impl EtcdSnapshot {
-    /// Reads a snapshot. With `bump_revision`, the new cluster skips all revisions that the old one may have used later.
+    /// Reads a snapshot. With `bump_revision`, the new cluster skips all revisions that the old one
+    /// may have used later.
     ///
     /// # Errors
-    /// Returns an error if the file is truncated or corrupted, or is another program's bbolt database.
+    /// Returns an error if the file is truncated or corrupted, or is another program's bbolt
+    /// database.
     pub fn read(file: &[u8], bump_revision: bool) -> io::Result<EtcdSnapshot> {
         let invalid = |message| io::Error::new(io::ErrorKind::InvalidData, message);
-        let corruption_error = || invalid("the etcd snapshot is truncated or corrupted. Use another copy");
+        let corruption_error =
+            || invalid("the etcd snapshot is truncated or corrupted. Use another copy");
         // A database's size is a multiple of its page size.
         let (content, checksum) = file.split_at(file.len() - file.len() % 512);
         let has_checksum = !checksum.is_empty();
-        if has_checksum && (checksum.len() != CHECKSUM_BYTES || hmac_sha256::Hash::hash(content) != checksum)
+        if has_checksum
+            && (checksum.len() != CHECKSUM_BYTES || hmac_sha256::Hash::hash(content) != checksum)
         {
             return Err(corruption_error());
         }
         let database = Database::open(content).ok_or_else(corruption_error)?;
         if !database.has_bucket("key").ok_or_else(corruption_error)? {
             return Err(invalid(
-                "this bbolt database is not from etcd. Create a snapshot with `etcdctl snapshot save`",
+                "this bbolt database is not from etcd. Create a snapshot with `etcdctl snapshot \
+                 save`",
             ));
         }
         let mut store = read_store(&database).ok_or_else(corruption_error)?;

@@ -12,24 +12,35 @@ const REVISION_KEY: &[u8] = b"authRevision";
 
 /// Returns etcd's buckets for these users and roles, sorted by name.
 pub(super) fn buckets(auth: &Auth) -> Vec<(&'static str, Bucket)> {
-    let state =
-        [(ENABLED_KEY, vec![auth.enabled.into()]), (REVISION_KEY, auth.revision.to_be_bytes().to_vec())];
+    let state = [
+        (ENABLED_KEY, vec![auth.enabled.into()]),
+        (REVISION_KEY, auth.revision.to_be_bytes().to_vec()),
+    ];
     let role = |(name, permissions): (&String, &Vec<Permission>)| {
-        let role =
-            Role { name: name.clone(), keyPermission: permissions.iter().map(permission_message).collect() };
+        let role = Role {
+            name: name.clone(),
+            keyPermission: permissions.iter().map(permission_message).collect(),
+        };
         (name.clone().into_bytes(), Value::Raw(role.encode_to_vec()))
     };
     let user = |(name, user): (&String, &auth::User)| {
         let record = User {
             name: name.clone(),
-            password: user.password.clone().map(|hash| Bytes::from_owner(hash.0)).unwrap_or_default(),
+            password: user
+                .password
+                .clone()
+                .map(|hash| Bytes::from_owner(hash.0))
+                .unwrap_or_default(),
             roles: user.roles.iter().cloned().collect(),
             options: Some(UserAddOptions { no_password: user.password.is_none() }),
         };
         (name.clone().into_bytes(), Value::Raw(record.encode_to_vec()))
     };
     vec![
-        ("auth", state.into_iter().map(|(name, value)| (name.to_vec(), Value::Raw(value))).collect()),
+        (
+            "auth",
+            state.into_iter().map(|(name, value)| (name.to_vec(), Value::Raw(value))).collect(),
+        ),
         ("authRoles", auth.roles.iter().map(role).collect()),
         ("authUsers", auth.users.iter().map(user).collect()),
     ]
@@ -51,9 +62,12 @@ pub(super) fn read(database: &Database<'_>) -> Option<Auth> {
     }
     for (_, value) in database.bucket("authUsers")? {
         let User { name, password, roles, options } = User::decode(value).ok()?;
-        let password = options.is_none_or(|options| !options.no_password).then(|| Secret((&password).into()));
-        auth.users
-            .insert(name, auth::User { password, password_revision: 1, roles: roles.into_iter().collect() });
+        let password =
+            options.is_none_or(|options| !options.no_password).then(|| Secret((&password).into()));
+        auth.users.insert(
+            name,
+            auth::User { password, password_revision: 1, roles: roles.into_iter().collect() },
+        );
     }
     if auth.enabled || !auth.users.is_empty() || !auth.roles.is_empty() {
         // A lower revision means that there have never been any.

@@ -1,5 +1,6 @@
-//! Explores every interleaving of events in a small model: a server's disk is cloned; the clones and the original
-//! start, stop and pause; links to two other servers fail and recover; and entries are acknowledged in between.
+//! Explores every interleaving of events in a small model: a server's disk is cloned; the clones
+//! and the original start, stop and pause; links to two other servers fail and recover; and entries
+//! are acknowledged in between.
 
 use super::*;
 use std::collections::{BTreeSet, HashSet};
@@ -99,8 +100,9 @@ impl World {
         }
     }
 
-    /// Whether none of the servers reachable from the process could know that it must be refused. That is the case if
-    /// they are all partitioned from its running original and from every server that knows of later entries.
+    /// Whether none of the servers reachable from the process could know that it must be refused.
+    /// That is the case if they are all partitioned from its running original and from every server
+    /// that knows of later entries.
     fn is_undecidable(&self, process: usize) -> bool {
         let candidate = &self.processes[process];
         let reachable: Vec<usize> = (0..2).filter(|observer| candidate.links[*observer]).collect();
@@ -119,7 +121,8 @@ impl World {
         };
         competitors.into_iter().any(is_hidden)
             || self.observers.iter().zip(candidate.links).any(|(other, reachable)| {
-                // The disk was cloned during the last accepted run, and no server knows of any entries after that.
+                // The disk was cloned during the last accepted run, and no server knows of any
+                // entries after that.
                 let is_same_run =
                     other.incarnation.is_some_and(|start| candidate.incarnations.contains(&start));
                 let is_unreported = is_same_run && other.durable_count <= candidate.log.len();
@@ -139,7 +142,8 @@ impl World {
             };
             // At most one link is broken at a time.
             let has_broken_link = self.processes.iter().any(|other| other.links.contains(&false));
-            for observer in (0..2).filter(|observer| !has_broken_link || !process.links[*observer]) {
+            for observer in (0..2).filter(|observer| !has_broken_link || !process.links[*observer])
+            {
                 change(&|world| world.processes[index].links[observer] ^= true);
             }
             if self.processes.len() < max_processes {
@@ -167,7 +171,8 @@ impl World {
                 continue;
             }
             change(&|world| {
-                (world.processes[index].phase, world.processes[index].is_paused) = (Phase::Off, false)
+                (world.processes[index].phase, world.processes[index].is_paused) =
+                    (Phase::Off, false)
             });
             if process.phase == Phase::Member {
                 change(&|world| world.processes[index].is_paused ^= true);
@@ -175,7 +180,9 @@ impl World {
             if process.is_paused {
                 continue;
             }
-            if matches!(process.phase, Phase::Checking | Phase::Returning) && !self.is_undecidable(index) {
+            if matches!(process.phase, Phase::Checking | Phase::Returning)
+                && !self.is_undecidable(index)
+            {
                 change(&|world| world.request_rejoin(index));
             }
             if process.phase == Phase::Member && self.write_count < MAX_ENTRIES {
@@ -188,14 +195,16 @@ impl World {
         next
     }
 
-    /// Makes a process ask every reachable server whether it may rejoin, and then have them record its start.
+    /// Makes a process ask every reachable server whether it may rejoin, and then have them record
+    /// its start.
     fn request_rejoin(&mut self, index: usize) {
         let reachable: Vec<usize> =
             (0..2).filter(|observer| self.processes[index].links[*observer]).collect();
         let actions: Vec<RefusalAction> =
             reachable.iter().map(|observer| self.decide(index, *observer)).collect();
-        let is_excluded =
-            [RefusalAction::Duplicate, RefusalAction::Outdated].iter().any(|action| actions.contains(action));
+        let is_excluded = [RefusalAction::Duplicate, RefusalAction::Outdated]
+            .iter()
+            .any(|action| actions.contains(action));
         self.processes[index].phase = match self.processes[index].phase {
             _ if is_excluded => Phase::Excluded,
             before if actions.contains(&RefusalAction::AskAgain) => before,
@@ -220,7 +229,8 @@ impl World {
             && self.probe(state.accepted_process, observer) != ProbeResult::NotRunning;
         assert!(!displaced, "{index} has replaced a running server: {self:?}");
         let start = process.incarnations.last().copied();
-        self.observers[observer] = Observer { incarnation: start, accepted_process: index, ..state.clone() };
+        self.observers[observer] =
+            Observer { incarnation: start, accepted_process: index, ..state.clone() };
     }
 
     /// Makes a participating process acknowledge an entry to another server.
@@ -241,7 +251,8 @@ impl World {
     }
 }
 
-/// Explores all sequences of `steps` events with at most `processes` copies of the disk, including the original.
+/// Explores all sequences of `steps` events with at most `processes` copies of the disk, including
+/// the original.
 fn explore(processes: usize, steps: usize) {
     let original = Process {
         phase: Phase::Member,
@@ -257,8 +268,11 @@ fn explore(processes: usize, steps: usize) {
         acked_entries: Vec::new(),
         durable_count: 0,
     };
-    let initial_world =
-        World { processes: vec![original], observers: [observer.clone(), observer], write_count: 0 };
+    let initial_world = World {
+        processes: vec![original],
+        observers: [observer.clone(), observer],
+        write_count: 0,
+    };
     let mut seen = HashSet::from([initial_world.clone()]);
     let mut frontier = vec![initial_world];
     let mut outcomes = BTreeSet::new();
@@ -266,7 +280,10 @@ fn explore(processes: usize, steps: usize) {
         let next = frontier.iter().flat_map(|world| world.successors(processes));
         frontier = next.filter(|world| seen.insert(world.clone())).collect();
         outcomes.extend(
-            frontier.iter().flat_map(|world| &world.processes).map(|process| format!("{:?}", process.phase)),
+            frontier
+                .iter()
+                .flat_map(|world| &world.processes)
+                .map(|process| format!("{:?}", process.phase)),
         );
     }
     assert_eq!(outcomes.len(), 5, "{outcomes:?}");

@@ -1,6 +1,7 @@
 //! Gets requests into the leader's log. All requests that are waiting share one message.
 //!
-//! One task retries for all of them and keeps their deadlines, so that a request needs no timer of its own.
+//! One task retries for all of them and keeps their deadlines, so that a request needs no timer of
+//! its own.
 //!
 //! Invariant: a client is told that its request has no effect only if every attempt was refused.
 
@@ -21,7 +22,8 @@ use std::task::Poll;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
-/// The size at which a batch is full. With one more entry, it is still far below the limit for a message.
+/// The size at which a batch is full. With one more entry, it is still far below the limit for a
+/// message.
 const BATCH_BYTES: usize = 1 << 20;
 
 /// The numbers of the requests to propose.
@@ -55,10 +57,11 @@ impl<A> Waiter<A> {
         }
     }
 
-    /// Whether the request must be proposed again. As long as the term does not change, an accepted entry will be
-    /// committed.
+    /// Whether the request must be proposed again. As long as the term does not change, an accepted
+    /// entry will be committed.
     fn needs_retry(&self, current_term: Term) -> bool {
-        self.last_result.is_some_and(|proposed| !proposed.is_ok_and(|(_, term)| term >= current_term))
+        self.last_result
+            .is_some_and(|proposed| !proposed.is_ok_and(|(_, term)| term >= current_term))
     }
 }
 
@@ -74,7 +77,8 @@ impl<M: Machine> Drop for Registration<'_, M> {
     }
 }
 
-/// Ends all requests when it is dropped, because nothing watches their deadlines once the server has stopped.
+/// Ends all requests when it is dropped, because nothing watches their deadlines once the server
+/// has stopped.
 struct StopGuard<M: Machine>(Replica<M>);
 
 impl<M: Machine> Drop for StopGuard<M> {
@@ -97,10 +101,17 @@ impl<M: Machine> Replica<M> {
             state.last_number += 1;
             let number = state.last_number;
             let answered_below = state.waiters.keys().next().copied().unwrap_or(number);
-            let id = RequestId { server: self.me.0, start: state.incarnation, number, answered_below };
+            let id =
+                RequestId { server: self.me.0, start: state.incarnation, number, answered_below };
             let entry = encode_entry(&id, command);
-            let waiter =
-                Waiter { outcome, entry, last_result: None, may_be_applied: false, accept_by, deadline };
+            let waiter = Waiter {
+                outcome,
+                entry,
+                last_result: None,
+                may_be_applied: false,
+                accept_by,
+                deadline,
+            };
             state.waiters.insert(number, waiter);
             Registration { replica: self, number }
         };
@@ -111,7 +122,8 @@ impl<M: Machine> Replica<M> {
         receiver.await.unwrap_or(Outcome::Failed(RequestError::Unknown))
     }
 
-    /// Starts the task that proposes the queued requests, and retries or ends those that get no result.
+    /// Starts the task that proposes the queued requests, and retries or ends those that get no
+    /// result.
     pub(super) fn start_proposing(&self, queue: mpsc::UnboundedReceiver<u64>) {
         let guard = StopGuard(self.clone());
         self.host.spawn(Box::pin(async move { guard.0.send_proposals(queue).await }));
@@ -129,11 +141,14 @@ impl<M: Machine> Replica<M> {
                 if has_moved {
                     moved.set(self.raft().moved());
                 }
-                if has_moved || timer.as_mut().is_some_and(|(_, sleep)| sleep.as_mut().poll(cx).is_ready()) {
+                if has_moved
+                    || timer.as_mut().is_some_and(|(_, sleep)| sleep.as_mut().poll(cx).is_ready())
+                {
                     (timer, next_check) = (None, self.check_pending_requests());
                 }
                 while let Poll::Ready(Some(first)) = queue.poll_recv(cx) {
-                    let numbers = std::iter::once(first).chain(std::iter::from_fn(|| queue.try_recv().ok()));
+                    let numbers =
+                        std::iter::once(first).chain(std::iter::from_fn(|| queue.try_recv().ok()));
                     let (numbers, entries) = self.take_batch(numbers, &mut next_check);
                     in_flight.push(async move { (numbers, self.propose(entries).await) });
                 }
@@ -150,7 +165,8 @@ impl<M: Machine> Replica<M> {
         .await
     }
 
-    /// Returns the numbers and entries of the next batch, and lowers `next_check` to their deadlines.
+    /// Returns the numbers and entries of the next batch, and lowers `next_check` to their
+    /// deadlines.
     fn take_batch(
         &self,
         numbers: impl Iterator<Item = u64>,
@@ -159,7 +175,9 @@ impl<M: Machine> Replica<M> {
         let state = self.state.borrow();
         let mut batch = (Vec::new(), Vec::new());
         let mut bytes = 0;
-        for (number, waiter) in numbers.filter_map(|number| Some((number, state.waiters.get(&number)?))) {
+        for (number, waiter) in
+            numbers.filter_map(|number| Some((number, state.waiters.get(&number)?)))
+        {
             *next_check = waiter.deadline.min(*next_check);
             batch.extend([(number, waiter.entry.clone())]);
             bytes += waiter.entry.len();
@@ -179,7 +197,8 @@ impl<M: Machine> Replica<M> {
         for (number, result) in numbers.into_iter().zip(results) {
             let Some(waiter) = state.waiters.get_mut(&number) else { continue };
             waiter.last_result = Some(result);
-            waiter.may_be_applied |= !matches!(result, Err(NotAccepted::NotLeader | NotAccepted::NoSpace));
+            waiter.may_be_applied |=
+                !matches!(result, Err(NotAccepted::NotLeader | NotAccepted::NoSpace));
             if result == Err(NotAccepted::NoSpace) && !waiter.may_be_applied {
                 state.complete(number, Outcome::Failed(RequestError::NoSpace));
             } else if waiter.needs_retry(term) {
@@ -190,7 +209,8 @@ impl<M: Machine> Replica<M> {
         next_check
     }
 
-    /// Ends the requests whose time is up, and queues those that need another attempt. Returns the next deadline.
+    /// Ends the requests whose time is up, and queues those that need another attempt. Returns the
+    /// next deadline.
     fn check_pending_requests(&self) -> Duration {
         let state = &mut *self.state.borrow_mut();
         let term = self.raft().state().term;
@@ -226,7 +246,8 @@ impl<M: Machine> Replica<M> {
                 self.with_timeout(leader.propose_all(context(), entries)).await.unwrap_or_default()
             }
             Ok(Some(leader)) => {
-                let propose = async |entry| self.with_timeout(leader.propose(context(), entry)).await?;
+                let propose =
+                    async |entry| self.with_timeout(leader.propose(context(), entry)).await?;
                 join_all(entries.into_iter().map(propose)).await
             }
             Err(error) => vec![Err(error); entries.len()],
@@ -242,11 +263,15 @@ impl<M: Machine> Replica<M> {
                 return Some(NotAccepted::NoSpace);
             }
             // Servers of every version retry after this refusal.
-            self.delay_check.get().filter(|must_wait| must_wait(command)).map(|_| NotAccepted::NotLeader)
+            self.delay_check
+                .get()
+                .filter(|must_wait| must_wait(command))
+                .map(|_| NotAccepted::NotLeader)
         };
         let refusals: Vec<Option<NotAccepted>> = entries.iter().map(refusal).collect();
         let accepted = entries.into_iter().zip(&refusals).filter(|(_, refusal)| refusal.is_none());
-        let mut results = self.raft().propose_all(accepted.map(|(entry, _)| entry)).await.into_iter();
+        let mut results =
+            self.raft().propose_all(accepted.map(|(entry, _)| entry)).await.into_iter();
         let result = |refusal| match refusal {
             Some(refusal) => Err(refusal),
             None => results.next().ok_or(NotAccepted::Unknown)?.map_err(to_not_accepted),

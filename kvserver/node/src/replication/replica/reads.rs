@@ -31,8 +31,9 @@ pub(crate) enum ConfirmedBy {
 pub(super) type Queue = mpsc::UnboundedSender<Read>;
 
 impl<M: Machine> Replica<M> {
-    /// Waits until this server has executed everything that was committed before this call. `deadline` is a time on
-    /// the host's clock. A read that waits behind one with a later deadline may fail as late as that one.
+    /// Waits until this server has executed everything that was committed before this call.
+    /// `deadline` is a time on the host's clock. A read that waits behind one with a later deadline
+    /// may fail as late as that one.
     ///
     /// # Errors
     /// Returns an error if no leader confirmed its position in time.
@@ -40,7 +41,8 @@ impl<M: Machine> Replica<M> {
         self.wait_for_confirmation(deadline).await.map(drop)
     }
 
-    /// Like [`catch_up`](Self::catch_up). Also returns who confirmed the read; the leader may change while it waits.
+    /// Like [`catch_up`](Self::catch_up). Also returns who confirmed the read; the leader may
+    /// change while it waits.
     pub(crate) async fn wait_for_confirmation(
         &self,
         deadline: Duration,
@@ -62,7 +64,8 @@ impl<M: Machine> Replica<M> {
                 continue;
             };
             // A leader that has been replaced may never respond.
-            let interruption = select(Box::pin(self.raft().moved()), self.host.sleep_until(deadline));
+            let interruption =
+                select(Box::pin(self.raft().moved()), self.host.sleep_until(deadline));
             if let Either::Left((Some(confirmed_by), _)) =
                 select(pin!(self.confirm_batch()), interruption).await
             {
@@ -75,29 +78,36 @@ impl<M: Machine> Replica<M> {
         }
     }
 
-    /// Whether a follower's request proves that this server was the leader when the follower's reads arrived. With three
-    /// voters, that saves the round of heartbeats.
+    /// Whether a follower's request proves that this server was the leader when the follower's
+    /// reads arrived. With three voters, that saves the round of heartbeats.
     ///
-    /// Both servers were still in `term` after the reads had arrived. If they form a quorum, no later term can have had a
-    /// leader by then. An earlier confirmation shows that this leader knows what its predecessors have committed.
+    /// Both servers were still in `term` after the reads had arrived. If they form a quorum, no
+    /// later term can have had a leader by then. An earlier confirmation shows that this leader
+    /// knows what its predecessors have committed.
     pub(super) fn is_confirmed_by(&self, follower: Server, term: Term) -> bool {
         self.raft().get_state() == (term, true)
             && self.confirmed_term.get() == Some(term)
             && self.raft().members().is_quorum(&[self.me, follower].into())
     }
 
-    /// Asks the leader once, and waits for the entries that it names. Pauses before it reports a failure.
+    /// Asks the leader once, and waits for the entries that it names. Pauses before it reports a
+    /// failure.
     async fn confirm_batch(&self) -> Option<ConfirmedBy> {
         let leader = self.leader();
-        let confirmed_by =
-            if matches!(leader, Ok(None)) { ConfirmedBy::ThisServer } else { ConfirmedBy::AnotherServer };
+        let confirmed_by = if matches!(leader, Ok(None)) {
+            ConfirmedBy::ThisServer
+        } else {
+            ConfirmedBy::AnotherServer
+        };
         let read_index = match leader {
             Ok(None) => self.confirm().await.map(|()| 0),
             Ok(Some(leader)) if self.leader_supports_new_rpcs() => {
                 let term = self.raft().state().term;
                 self.with_timeout(leader.read_in_term(context(), term)).await.and_then(|read| read)
             }
-            Ok(Some(leader)) => self.with_timeout(leader.read(context())).await.and_then(|read| read),
+            Ok(Some(leader)) => {
+                self.with_timeout(leader.read(context())).await.and_then(|read| read)
+            }
             Err(error) => Err(error),
         };
         match read_index {

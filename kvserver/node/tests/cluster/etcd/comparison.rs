@@ -1,5 +1,6 @@
-//! Comparison with etcd itself: both servers receive the same random requests, over gRPC and as JSON, and must return
-//! the same responses, errors and events. Ours is a cluster, and each request goes to another of its servers.
+//! Comparison with etcd itself: both servers receive the same random requests, over gRPC and as
+//! JSON, and must return the same responses, errors and events. Ours is a cluster, and each request
+//! goes to another of its servers.
 //!
 //! `kvserver/etcd/clients/install-etcd` installs the right version.
 
@@ -93,8 +94,8 @@ fn normalize(mut response: Value) -> Value {
     response
 }
 
-/// Whether a put may preserve the value or lease of a key after an earlier operation has deleted all keys from some key
-/// on. etcd accepts such a transaction, and panics while executing it.
+/// Whether a put may preserve the value or lease of a key after an earlier operation has deleted
+/// all keys from some key on. etcd accepts such a transaction, and panics while executing it.
 fn may_crash_etcd<'a>(txn: &'a TxnRequest, deletion_starts: &mut Vec<&'a [u8]>) -> bool {
     txn.success.iter().chain(&txn.failure).any(|operation| {
         let unbounded_deletes =
@@ -105,15 +106,19 @@ fn may_crash_etcd<'a>(txn: &'a TxnRequest, deletion_starts: &mut Vec<&'a [u8]>) 
             .request_put
             .as_ref()
             .is_some_and(|put| (put.ignore_value || put.ignore_lease) && is_deleted(put))
-            || operation.request_txn.as_ref().is_some_and(|nested| may_crash_etcd(nested, deletion_starts))
+            || operation
+                .request_txn
+                .as_ref()
+                .is_some_and(|nested| may_crash_etcd(nested, deletion_starts))
     })
 }
 
-/// Whether a request has a range that ends before it starts. Whether etcd permits such a range, which contains no keys,
-/// depends on the shape of its tree of permissions.
+/// Whether a request has a range that ends before it starts. Whether etcd permits such a range,
+/// which contains no keys, depends on the shape of its tree of permissions.
 fn has_inverted_range(request: &Value) -> bool {
-    let decode_field =
-        |name| STANDARD.decode(request[name].as_str().unwrap_or_default()).expect("the field is base64");
+    let decode_field = |name| {
+        STANDARD.decode(request[name].as_str().unwrap_or_default()).expect("the field is base64")
+    };
     match request {
         Value::Array(values) => values.iter().any(has_inverted_range),
         Value::Object(fields) => {
@@ -128,8 +133,9 @@ fn has_inverted_range(request: &Value) -> bool {
 /// Whether a transaction asks for stale data.
 fn is_serializable(txn: &TxnRequest) -> bool {
     let operations = || txn.success.iter().chain(&txn.failure);
-    let accepts_stale =
-        |operation: &RequestOp| operation.request_range.as_ref().is_some_and(|range| range.serializable);
+    let accepts_stale = |operation: &RequestOp| {
+        operation.request_range.as_ref().is_some_and(|range| range.serializable)
+    };
     operations().count() > 0 && operations().all(accepts_stale)
 }
 
@@ -137,7 +143,9 @@ impl ServerPair {
     async fn connect(cluster: &Cluster, etcd: &Etcd) -> ServerPair {
         let mut other_servers = VecDeque::new();
         for address in cluster.members.keys().map(|server| cluster.etcd_address(server.0)) {
-            testkit::wait_until("a leader", || json(address, "lease/leases", &LeaseLeasesRequest {}).is_ok());
+            testkit::wait_until("a leader", || {
+                json(address, "lease/leases", &LeaseLeasesRequest {}).is_ok()
+            });
             other_servers.push_back((address, Client::connect(address).await));
         }
         let (address, client) = other_servers.pop_front().expect("there is a server");
@@ -161,10 +169,14 @@ impl ServerPair {
         self.other_servers.rotate_left(1);
     }
 
-    /// Compares all keys, and returns the revision. Afterwards, even a stale read from our current server is up to date.
+    /// Compares all keys, and returns the revision. Afterwards, even a stale read from our current
+    /// server is up to date.
     async fn compare_keys(&mut self) -> i64 {
-        let all_keys =
-            RangeRequest { key: vec![0].into(), range_end: vec![0].into(), ..RangeRequest::default() };
+        let all_keys = RangeRequest {
+            key: vec![0].into(),
+            range_end: vec![0].into(),
+            ..RangeRequest::default()
+        };
         self.compare_grpc::<RangeResponse>("etcdserverpb.KV/Range", &all_keys).await
     }
 
@@ -185,14 +197,17 @@ impl ServerPair {
         });
         let ours: Result<A, CallError> = ours.await;
         let to_json = |response: Result<A, CallError>| {
-            response.map(|response| normalize(serde_json::to_value(response).expect("the JSON is valid")))
+            response.map(|response| {
+                normalize(serde_json::to_value(response).expect("the JSON is valid"))
+            })
         };
         let ours = to_json(ours);
         let theirs = to_json(theirs.await);
         assert_eq!(ours, theirs, "{method} {request:?}");
         self.last_error = ours.clone().err();
         self.compared_count += 1;
-        let revision = ours.ok().and_then(|response| response["header"]["revision"].as_str()?.parse().ok());
+        let revision =
+            ours.ok().and_then(|response| response["header"]["revision"].as_str()?.parse().ok());
         revision.unwrap_or_default()
     }
 
@@ -202,9 +217,15 @@ impl ServerPair {
             json_with(self.addresses[side], path, token, request).map(normalize)
         });
         self.last_error = ours.clone().err();
-        assert_eq!(ours, theirs, "{path} {}", serde_json::to_string(request).expect("the JSON is valid"));
+        assert_eq!(
+            ours,
+            theirs,
+            "{path} {}",
+            serde_json::to_string(request).expect("the JSON is valid")
+        );
         self.compared_count += 1;
-        let revision = ours.ok().and_then(|response| response["header"]["revision"].as_str()?.parse().ok());
+        let revision =
+            ours.ok().and_then(|response| response["header"]["revision"].as_str()?.parse().ok());
         revision.unwrap_or_default()
     }
 
@@ -233,7 +254,8 @@ impl ServerPair {
         match choice {
             0 if may_compact => {
                 // etcd accepts revision 0 on a new store, which the manual lists as a difference.
-                let revision = Some(rng.i64(0..=last + 1)).filter(|revision| *revision > 0).unwrap_or(-1);
+                let revision =
+                    Some(rng.i64(0..=last + 1)).filter(|revision| *revision > 0).unwrap_or(-1);
                 let request = CompactionRequest { revision, physical: true };
                 compare!("KV/Compact", "kv/compaction", CompactionResponse, request)
             }
@@ -243,8 +265,9 @@ impl ServerPair {
                 compare!("Lease/LeaseGrant", "lease/grant", LeaseGrantResponse, request)
             }
             6..9 => {
-                let request =
-                    LeaseRevokeRequest { ID: if rng.u8(..8) == 0 { 0 } else { random::lease(rng) } };
+                let request = LeaseRevokeRequest {
+                    ID: if rng.u8(..8) == 0 { 0 } else { random::lease(rng) },
+                };
                 compare!("Lease/LeaseRevoke", "lease/revoke", LeaseRevokeResponse, request)
             }
             // Right after a compaction, etcd responds with the hash from before it.
@@ -254,7 +277,12 @@ impl ServerPair {
                 compare!("Maintenance/HashKV", "maintenance/hashkv", HashKVResponse, request)
             }
             9..12 => {
-                compare!("Lease/LeaseLeases", "lease/leases", LeaseLeasesResponse, LeaseLeasesRequest {})
+                compare!(
+                    "Lease/LeaseLeases",
+                    "lease/leases",
+                    LeaseLeasesResponse,
+                    LeaseLeasesRequest {}
+                )
             }
             12..40 => {
                 let range = random::range(rng, last);
@@ -262,7 +290,12 @@ impl ServerPair {
                 compare!("KV/Range", "kv/range", RangeResponse, range)
             }
             40..55 => compare!("KV/Put", "kv/put", PutResponse, random::put(rng)),
-            55..65 => compare!("KV/DeleteRange", "kv/deleterange", DeleteRangeResponse, random::delete(rng)),
+            55..65 => compare!(
+                "KV/DeleteRange",
+                "kv/deleterange",
+                DeleteRangeResponse,
+                random::delete(rng)
+            ),
             _ => {
                 let txn = std::iter::repeat_with(|| random::txn(rng, last, 0))
                     .find(|txn| !may_crash_etcd(txn, &mut Vec::new()));
@@ -281,7 +314,8 @@ impl ServerPair {
                 if as_json {
                     self.compare_json(concat!("auth/", $path), &message)
                 } else {
-                    self.compare_grpc::<$answer>(concat!("etcdserverpb.Auth/", $method), &message).await
+                    self.compare_grpc::<$answer>(concat!("etcdserverpb.Auth/", $method), &message)
+                        .await
                 }
             }};
         }
@@ -296,11 +330,22 @@ impl ServerPair {
             0..3 => {
                 let options = Some(UserAddOptions { no_password: rng.u8(..8) == 0 });
                 let name = if rng.u8(..10) == 0 { String::new() } else { name };
-                compare!("UserAdd", "user/add", AuthResponse, AuthUserAddRequest { name, password, options })
+                compare!(
+                    "UserAdd",
+                    "user/add",
+                    AuthResponse,
+                    AuthUserAddRequest { name, password, options }
+                )
             }
-            3 => compare!("UserDelete", "user/delete", AuthResponse, AuthNameRequest { name: other_user }),
+            3 => compare!(
+                "UserDelete",
+                "user/delete",
+                AuthResponse,
+                AuthNameRequest { name: other_user }
+            ),
             4 => {
-                let request = AuthUserChangePasswordRequest { name, password, ..Default::default() };
+                let request =
+                    AuthUserChangePasswordRequest { name, password, ..Default::default() };
                 compare!("UserChangePassword", "user/changepw", AuthResponse, request)
             }
             5..8 => compare!("AuthEnable", "enable", AuthResponse, AuthRequest {}),
@@ -330,7 +375,9 @@ impl ServerPair {
                 compare!("RoleRevokePermission", "role/revoke", AuthResponse, request)
             }
             76..84 => compare!("UserGet", "user/get", AuthRolesResponse, AuthNameRequest { name }),
-            84..94 => compare!("RoleGet", "role/get", AuthRoleGetResponse, AuthRoleRequest { role }),
+            84..94 => {
+                compare!("RoleGet", "role/get", AuthRoleGetResponse, AuthRoleRequest { role })
+            }
             94..97 => compare!("UserList", "user/list", AuthUsersResponse, AuthRequest {}),
             _ => compare!("RoleList", "role/list", AuthRolesResponse, AuthRequest {}),
         };
@@ -339,7 +386,8 @@ impl ServerPair {
     /// Logs in to both servers. Returns their tokens.
     fn log_in(&self, name: &str, password: &str) -> Option<[String; 2]> {
         let request = AuthenticateRequest { name: name.to_owned(), password: password.to_owned() };
-        let [ours, theirs] = self.addresses.map(|address| json(address, "auth/authenticate", &request));
+        let [ours, theirs] =
+            self.addresses.map(|address| json(address, "auth/authenticate", &request));
         assert_eq!(ours.as_ref().err(), theirs.as_ref().err(), "login of {name}");
         Some(
             [ours.ok()?, theirs.ok()?]
@@ -352,8 +400,8 @@ impl ServerPair {
 #[test]
 #[ignore = "needs etcd: cargo test -p kv-node -- --ignored etcd"]
 fn responses_match_etcd() {
-    let minutes =
-        std::env::var("RAFTLAB_COMPARISON_MINUTES").map_or(0, |text| text.parse().expect("a number"));
+    let minutes = std::env::var("RAFTLAB_COMPARISON_MINUTES")
+        .map_or(0, |text| text.parse().expect("a number"));
     let deadline = Instant::now() + Duration::from_secs(60 * minutes);
     for seed in (1..).take_while(|seed| *seed == 1 || Instant::now() < deadline) {
         let servers = start_cluster(3);
@@ -407,7 +455,8 @@ fn permissions_match_etcd() {
             let user = if is_admin_step && rng.u8(..4) > 0 { 0 } else { rng.usize(..USERS.len()) };
             // Failed logins are slowed down, so they have to be rare.
             if tokens[user].is_none() && rng.u8(..if user == 0 { 2 } else { 60 }) == 0 {
-                tokens[user] = pair.log_in(USERS[user], if rng.u8(..10) == 0 { "wrong" } else { PASSWORD });
+                tokens[user] =
+                    pair.log_in(USERS[user], if rng.u8(..10) == 0 { "wrong" } else { PASSWORD });
             }
             pair.tokens = tokens[user].clone();
             match rng.u8(..100) {
@@ -426,7 +475,8 @@ fn permissions_match_etcd() {
             }
         }
         println!(
-            "{} requests were compared; of the ordinary users', {allowed_count} succeeded and {denied_count} were denied",
+            "{} requests were compared; of the ordinary users', {allowed_count} succeeded and \
+             {denied_count} were denied",
             pair.compared_count
         );
         assert!(allowed_count > REQUESTS / 20 && denied_count > REQUESTS / 20);

@@ -1,4 +1,5 @@
-//! Random requests over a small set of keys, so that they often hit the same key. Some requests are invalid.
+//! Random requests over a small set of keys, so that they often hit the same key. Some requests are
+//! invalid.
 
 use bytes::Bytes;
 use fastrand::Rng;
@@ -67,7 +68,11 @@ pub(crate) fn put(rng: &mut Rng) -> PutRequest {
     PutRequest {
         key: key(rng),
         value: if ignore_value && !flag(rng, 8) { Bytes::new() } else { value(rng) },
-        lease: if ignore_lease && !flag(rng, 8) { 0 } else { if rng.bool() { 0 } else { lease(rng) } },
+        lease: if ignore_lease && !flag(rng, 8) {
+            0
+        } else {
+            if rng.bool() { 0 } else { lease(rng) }
+        },
         prev_kv: rng.bool(),
         ignore_value,
         ignore_lease,
@@ -116,8 +121,8 @@ pub(crate) fn txn(rng: &mut Rng, last: i64, depth: u8) -> TxnRequest {
     }
 }
 
-/// Returns a permission whose first key determines its end. With several that start at the same key, etcd may keep an
-/// old one next to its replacement.
+/// Returns a permission whose first key determines its end. With several that start at the same
+/// key, etcd may keep an old one next to its replacement.
 pub(crate) fn permission(rng: &mut Rng) -> Permission {
     const RANGE_ENDS: [&[u8]; KEYS.len()] = [b"", b"ab", b"b", b"\xff", b"a", b"\0", b""];
     let index = rng.usize(..KEYS.len());

@@ -53,7 +53,8 @@ impl World {
             for (server, pod) in &self.pods {
                 let StartMode::Join(replaces) = pod.start else { continue };
                 // A former member does not ask to rejoin on its own.
-                if pod.disk.is_some() && !self.known_disks.contains_key(server) && !pod.terminating {
+                if pod.disk.is_some() && !self.known_disks.contains_key(server) && !pod.terminating
+                {
                     add_successor(&|world| {
                         world.known_disks.insert(*server, pod.disk.expect("the server is running"));
                         world.learner = Some(Newcomer { server: *server, replaces });
@@ -66,7 +67,8 @@ impl World {
 
     fn lose_pod(&mut self, server: Server) {
         self.pods.remove(&server);
-        self.leader = self.leader.filter(|leader| *leader != server && self.is_majority(&self.voters, None));
+        self.leader =
+            self.leader.filter(|leader| *leader != server && self.is_majority(&self.voters, None));
     }
 
     /// Returns the states after each possible failure or user request.
@@ -98,8 +100,10 @@ impl World {
                 world.lose_pod(*server);
             });
         }
-        for (server, _) in
-            self.volumes.iter().filter(|(_, volume)| volume.is_pending && self.disruptions.late_bindings > 0)
+        for (server, _) in self
+            .volumes
+            .iter()
+            .filter(|(_, volume)| volume.is_pending && self.disruptions.late_bindings > 0)
         {
             add_successor(&|world| {
                 world.disruptions.late_bindings -= 1;
@@ -109,9 +113,14 @@ impl World {
         if self.refused_object.is_some() {
             add_successor(&|world| world.refused_object = None);
         } else if self.disruptions.refusals > 0 {
-            let servers = (1..=self.record.as_ref().map_or(0, |record| record.last_id.0)).map(Server);
+            let servers =
+                (1..=self.record.as_ref().map_or(0, |record| record.last_id.0)).map(Server);
             let missing_object = |server| {
-                if self.volumes.contains_key(&server) { Object::Pod(server) } else { Object::Volume(server) }
+                if self.volumes.contains_key(&server) {
+                    Object::Pod(server)
+                } else {
+                    Object::Volume(server)
+                }
             };
             for object in servers.map(missing_object).chain([Object::Task]) {
                 add_successor(&|world| {

@@ -5,7 +5,8 @@ use operator::plan::{ObservedState, Problem, Stage, Step, plan};
 use raftlab_types::Server;
 
 impl World {
-    /// Runs a single operator that observes everything at once, until nothing changes. Returns all intermediate states.
+    /// Runs a single operator that observes everything at once, until nothing changes. Returns all
+    /// intermediate states.
     ///
     /// # Panics
     /// Panics if the result is not the desired state.
@@ -25,25 +26,32 @@ impl World {
     }
 
     fn after_next_step(&self) -> Option<World> {
-        let step = plan(&ObservedState { cluster: self.query_servers(), ..self.observe() }, &self.desired());
+        let step = plan(
+            &ObservedState { cluster: self.query_servers(), ..self.observe() },
+            &self.desired(),
+        );
         let mut next = self.clone();
         next.apply_step(&step, &self.step_basis(&step));
         if next != *self {
             return Some(next);
         }
         // Kubernetes refuses an object until the operator can do nothing else.
-        if self.refused_object.is_some() || !self.refused_pods.is_empty() && !self.spec.is_oversized {
+        if self.refused_object.is_some() || !self.refused_pods.is_empty() && !self.spec.is_oversized
+        {
             self.check_other_members_running();
             return Some(World { refused_object: None, refused_pods: Default::default(), ..next });
         }
         match step {
             Step::Done => self.check_done(),
             Step::Stop(Problem::MajorityLost(survivors)) => {
-                let survivors = self.check_majority_lost(&survivors).filter(|_| self.recover.is_none())?;
+                let survivors =
+                    self.check_majority_lost(&survivors).filter(|_| self.recover.is_none())?;
                 return Some(World { recover: Some((survivors, false)), ..next });
             }
             Step::Wait(_) | Step::Stop(Problem::ImageUnusable)
-                if failure(self.spec.image).is_some() || self.spec.is_oversized || self.spec.lacks_class =>
+                if failure(self.spec.image).is_some()
+                    || self.spec.is_oversized
+                    || self.spec.lacks_class =>
             {
                 let is_bootstrapped =
                     self.record.as_ref().is_some_and(|record| record.stage == Stage::Founded);
@@ -60,9 +68,12 @@ impl World {
     /// Checks that a refusal holds back no other member.
     fn check_other_members_running(&self) {
         for voter in self.voters.iter().filter(|voter| self.volumes.contains_key(voter)) {
-            let is_refused =
-                self.refused_pods.contains(voter) || self.refused_object == Some(Object::Pod(*voter));
-            assert!(is_refused || self.pods.contains_key(voter), "{voter} was not started: {self:#?}");
+            let is_refused = self.refused_pods.contains(voter)
+                || self.refused_object == Some(Object::Pod(*voter));
+            assert!(
+                is_refused || self.pods.contains_key(voter),
+                "{voter} was not started: {self:#?}"
+            );
         }
     }
 
@@ -84,7 +95,9 @@ impl World {
     fn check_majority_lost(&self, survivors: &[Server]) -> Option<Server> {
         let has_disk = |voter: &&Server| {
             let disk = self.volumes.get(voter).map(|volume| volume.disk);
-            disk.is_some_and(|disk| self.known_disks.get(voter).is_none_or(|known_disk| *known_disk == disk))
+            disk.is_some_and(|disk| {
+                self.known_disks.get(voter).is_none_or(|known_disk| *known_disk == disk)
+            })
         };
         let count = self.voters.iter().filter(has_disk).count();
         assert!(count * 2 <= self.voters.len(), "stopped without a reason: {self:#?}");

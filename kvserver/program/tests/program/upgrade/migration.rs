@@ -1,5 +1,5 @@
-//! Upgrades a cluster from the released version and migrates it to the store, under load and while one server is
-//! killed.
+//! Upgrades a cluster from the released version and migrates it to the store, under load and while
+//! one server is killed.
 
 use super::mixed_versions::Version::{New, Old};
 use super::mixed_versions::{MixedCluster, run_under_load};
@@ -12,18 +12,23 @@ fn migration_to_the_store_survives_a_killed_server() {
     for (victim, delay) in [(1, 0), (2, 150), (3, 300), (1, 600)] {
         let mut cluster = run_under_load(
             |cluster| upgrade_and_finalize(cluster, victim, Duration::from_millis(delay)),
-            |kv, key, expected| assert!(kv.retry(&format!("get {key}")) == expected, "{key} lost writes"),
+            |kv, key, expected| {
+                assert!(kv.retry(&format!("get {key}")) == expected, "{key} lost writes")
+            },
         );
         // The cluster can no longer be downgraded, and the released binaries report that.
         cluster.servers.stop(victim);
         let old_server = cluster.run(victim, Old);
-        assert!(!old_server.wait_for_exit().success(), "a released server started with the store's data");
+        assert!(
+            !old_server.wait_for_exit().success(),
+            "a released server started with the store's data"
+        );
         old_server.wait_for_line("earlier versions of this program cannot go on with this folder");
     }
 }
 
-/// Upgrades all servers, downgrades and upgrades one of them again, and migrates the cluster to the store, while
-/// another server is killed.
+/// Upgrades all servers, downgrades and upgrades one of them again, and migrates the cluster to the
+/// store, while another server is killed.
 fn upgrade_and_finalize(cluster: &mut MixedCluster, victim: u8, delay: Duration) {
     let kv = cluster.kv(New);
     for (server, version) in [(1, New), (2, New), (3, New), (2, Old)] {

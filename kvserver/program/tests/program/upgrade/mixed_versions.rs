@@ -1,5 +1,5 @@
-//! Servers running two different versions form one cluster, and both versions of `kv` work with them. A cluster can be
-//! upgraded one server at a time under load, and downgraded again.
+//! Servers running two different versions form one cluster, and both versions of `kv` work with
+//! them. A cluster can be upgraded one server at a time under load, and downgraded again.
 
 use kv_testing::{Cluster, Program, TIMEOUT, wait_until};
 use std::env;
@@ -23,8 +23,8 @@ impl Version {
     pub(super) fn program(self, name: &str) -> PathBuf {
         let folder = match self {
             Old => env::var_os("RAFTLAB_OLD_PROGRAMS").map(PathBuf::from).expect(
-                "RAFTLAB_OLD_PROGRAMS must name a directory with the released programs kvserver and kv, as \
-                 built by .ci/nightly",
+                "RAFTLAB_OLD_PROGRAMS must name a directory with the released programs kvserver \
+                 and kv, as built by .ci/nightly",
             ),
             New => Path::new(env!("CARGO_BIN_EXE_kvserver"))
                 .parent()
@@ -32,7 +32,11 @@ impl Version {
                 .to_owned(),
         };
         let program = folder.join(name);
-        assert!(program.is_file(), "{} is missing; build raftlab-kvserver and raftlab-kv", program.display());
+        assert!(
+            program.is_file(),
+            "{} is missing; build raftlab-kvserver and raftlab-kv",
+            program.display()
+        );
         program
     }
 }
@@ -61,7 +65,8 @@ impl MixedCluster {
     pub(super) fn run(&mut self, server: u8, version: Version) -> &mut Program {
         let mut command = self.servers.command(version.program("kvserver"), server);
         command.args(["--api-listen", "off"]);
-        // This forces a stopped server to catch up by snapshot from a server running the other version.
+        // This forces a stopped server to catch up by snapshot from a server running the other
+        // version.
         command.args(["--storage-snapshot-size", "4KiB", "--storage-trailing-entries", "5"]);
         if let Some(tls) = &self.tls {
             command.arg("--security-authority").arg(tls.join("ca.pem"));
@@ -121,7 +126,10 @@ impl Kv {
     pub(super) fn run(&self, command: &str) -> (bool, String) {
         let output = self.command(command).stdin(Stdio::null()).output().expect("kv starts");
         let message = [output.stdout, output.stderr].concat();
-        (output.status.success(), String::from_utf8(message).expect("the output is text").trim().to_owned())
+        (
+            output.status.success(),
+            String::from_utf8(message).expect("the output is text").trim().to_owned(),
+        )
     }
 
     /// Runs a command that must succeed.
@@ -138,7 +146,11 @@ impl Kv {
             match self.run(command) {
                 (true, message) => return message,
                 (false, message) => {
-                    assert!(start.elapsed() < TIMEOUT, "{} {command}: {message}", self.program.display())
+                    assert!(
+                        start.elapsed() < TIMEOUT,
+                        "{} {command}: {message}",
+                        self.program.display()
+                    )
                 }
             }
         }
@@ -156,8 +168,8 @@ impl Kv {
         // A server that is receiving a snapshot cannot become the leader.
         self.retry(&format!("cluster transfer s{server}"));
         self.run_ok(&format!("cluster leave s{server}"));
-        // For a few seconds, a leader running the released version mistakes this request for the one it handled before
-        // the server was removed.
+        // For a few seconds, a leader running the released version mistakes this request for the
+        // one it handled before the server was removed.
         wait_until("the server is a member again", || {
             self.run_ok(&format!("cluster join s{server}"));
             self.member_count() == 3
@@ -170,8 +182,8 @@ impl Kv {
     }
 }
 
-/// Runs `change` on a cluster of released servers while both versions of `kv` append to a key each. Then
-/// passes each key and its expected value to `check`, with both clients.
+/// Runs `change` on a cluster of released servers while both versions of `kv` append to a key each.
+/// Then passes each key and its expected value to `check`, with both clients.
 pub(super) fn run_under_load(
     change: impl FnOnce(&mut MixedCluster),
     check: impl Fn(&Kv, &str, &str),
@@ -182,11 +194,14 @@ pub(super) fn run_under_load(
     clients[0].run_ok("put before kept");
     let stop = AtomicBool::new(false);
     thread::scope(|scope| {
-        let writers = clients.each_ref().map(|kv| (kv.name(), scope.spawn(|| append(kv, kv.name(), &stop))));
+        let writers =
+            clients.each_ref().map(|kv| (kv.name(), scope.spawn(|| append(kv, kv.name(), &stop))));
         // After a panic, the other threads must still stop.
-        let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| change(&mut cluster)));
+        let result =
+            std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| change(&mut cluster)));
         stop.store(true, Ordering::Relaxed);
-        let expected = writers.map(|(key, writer)| (key, writer.join().expect("every append succeeds")));
+        let expected =
+            writers.map(|(key, writer)| (key, writer.join().expect("every append succeeds")));
         result.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         for (key, value) in expected {
             clients.iter().for_each(|kv| check(kv, key, &value));

@@ -1,4 +1,5 @@
-//! The names under which external programs import our crates. Renamed items keep their original name as an alias.
+//! The names under which external programs import our crates. Renamed items keep their original
+//! name as an alias.
 
 #![allow(deprecated, reason = "these names are what is tested")]
 

@@ -1,10 +1,10 @@
-//! Compares the exact bytes on the wire with what the released binaries send. The two versions talk to each other
-//! during a cluster upgrade.
+//! Compares the exact bytes on the wire with what the released binaries send. The two versions talk
+//! to each other during a cluster upgrade.
 
 use kv_cluster::handshake::{Hello, Purpose, ServerIdentity, Welcome};
 use kv_cluster::protocol::{
-    ClientIdLease, Consistency, Disk, Member, NodeError, NodeRpcRequest, NodeRpcResponse, NodeStatus,
-    OperationResult, Page, ReadInfo, ReadValue,
+    ClientIdLease, Consistency, Disk, Member, NodeError, NodeRpcRequest, NodeRpcResponse,
+    NodeStatus, OperationResult, Page, ReadInfo, ReadValue,
 };
 use kvclient::protocol::{
     KvCall, KvOutcome, KvRpcRequest, KvRpcResponse, Op, Refusal, Request, Response, Server, Status,
@@ -13,16 +13,16 @@ use labrpc::schema::{Node, Stamp};
 use labrpc::{Packet, encode};
 use raft::core::reserved::with_members;
 use raft::core::{
-    AppendArgs, AppendReply, Conflict, Entry, InstallArgs, InstallReply, Membership, Role, TimeoutArgs,
-    TimeoutReply, VoteArgs, VoteReply,
+    AppendArgs, AppendReply, Conflict, Entry, InstallArgs, InstallReply, Membership, Role,
+    TimeoutArgs, TimeoutReply, VoteArgs, VoteReply,
 };
 use raft::{RaftRpcRequest, RaftRpcResponse};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
-/// The messages as encoded by the build at commit 780dd1a, each as a name and its bytes. That build is deployed, so
-/// existing lines must never change. Later releases add lines.
+/// The messages as encoded by the build at commit 780dd1a, each as a name and its bytes. That build
+/// is deployed, so existing lines must never change. Later releases add lines.
 const RELEASED_ENCODINGS: &str = include_str!("released.txt");
 
 /// The current messages: the name, the bytes, and a readable form.
@@ -66,7 +66,8 @@ fn outcomes() -> Vec<KvOutcome> {
 
 /// The handshake, and the frame around each message.
 fn add_handshake_messages(encoded: &mut EncodedMessages) {
-    let identity = || ServerIdentity { disk: 1, start: 2, drawn: 3, members: vec![Server(1), Server(2)] };
+    let identity =
+        || ServerIdentity { disk: 1, start: 2, drawn: 3, members: vec![Server(1), Server(2)] };
     let hello_for = |purpose| Hello {
         cluster: Some(text("kv")),
         from: Server(1).into(),
@@ -74,7 +75,10 @@ fn add_handshake_messages(encoded: &mut EncodedMessages) {
         purpose,
         card: Some(identity()),
     };
-    encoded.add_all("hello", [Purpose::Raft, Purpose::Kv, Purpose::Node, Purpose::Peer].map(hello_for));
+    encoded.add_all(
+        "hello",
+        [Purpose::Raft, Purpose::Kv, Purpose::Node, Purpose::Peer].map(hello_for),
+    );
     let welcome = Welcome { cluster: text("kv"), server: Server(2), card: identity() };
     encoded.add_all("welcome", [Ok(welcome), Err(text("why"))]);
     let stamp = Some(Stamp { node: Node::Client(1), inc: 2, seq: 3 });
@@ -100,9 +104,12 @@ fn add_kv_messages(encoded: &mut EncodedMessages) {
         "kv.done",
         outcomes().into_iter().map(|outcome| KvRpcResponse::Request(Response::Done(outcome))),
     );
-    let refusal_with = |reason| KvRpcResponse::Forward(Response::Refused { why: reason, taken: true });
-    encoded
-        .add_all("kv.refused", [Refusal::NoQuorum, Refusal::Busy, Refusal::NotCoordinator].map(refusal_with));
+    let refusal_with =
+        |reason| KvRpcResponse::Forward(Response::Refused { why: reason, taken: true });
+    encoded.add_all(
+        "kv.refused",
+        [Refusal::NoQuorum, Refusal::Busy, Refusal::NotCoordinator].map(refusal_with),
+    );
     let status = KvRpcResponse::Status(Status { joined: true, coord_term: Some(7) });
     encoded.add_all("kv.answer", [KvRpcResponse::ServerJoin(()), status]);
 }
@@ -115,7 +122,10 @@ fn add_node_messages(encoded: &mut EncodedMessages) {
     let s2 = Server(2);
     encoded.add_all("node.operate", calls().into_iter().map(|call| NodeRequest::Operate { call }));
     let levels = [Consistency::Strong, Consistency::Leader, Consistency::Stale];
-    encoded.add_all("node.read", levels.map(|consistency| NodeRequest::Read { key: text("k"), consistency }));
+    encoded.add_all(
+        "node.read",
+        levels.map(|consistency| NodeRequest::Read { key: text("k"), consistency }),
+    );
     let lease = || ClientIdLease { client_id: 1, last_op: 2 };
     let list = NodeRequest::List {
         prefix: text("p"),
@@ -216,9 +226,11 @@ fn add_raft_messages(encoded: &mut EncodedMessages) {
     let vote = VoteArgs { term: 1, candidate: Server(2), last_index: 3, last_term: 4 };
     let entries = vec![Entry { term: 5, command: Some(vec![6]) }, Entry { term: 7, command: None }];
     let leader = Server(2);
-    let append = AppendArgs { term: 1, leader, prev_index: 3, prev_term: 4, entries, commit: 8, round: 9 };
+    let append =
+        AppendArgs { term: 1, leader, prev_index: 3, prev_term: 4, entries, commit: 8, round: 9 };
     let data = vec![6, 7];
-    let install = InstallArgs { term: 1, leader, last_index: 3, last_term: 4, offset: 5, data, done: true };
+    let install =
+        InstallArgs { term: 1, leader, last_index: 3, last_term: 4, offset: 5, data, done: true };
     encoded.add_all(
         "raft.ask",
         [
@@ -244,7 +256,8 @@ fn add_raft_messages(encoded: &mut EncodedMessages) {
         ],
     );
     // Snapshots and the log contain the membership.
-    let members = Membership::of([Server(1)]).joint([Server(2), Server(3)]).with_learners([Server(4)]);
+    let members =
+        Membership::of([Server(1)]).joint([Server(2), Server(3)]).with_learners([Server(4)]);
     encoded.add_all("raft.members", [with_members(Some(&members), vec![5])]);
 }
 
@@ -262,14 +275,18 @@ fn message_encoding_matches_the_released_version() {
         match released_encodings.get(name.as_str()) {
             Some(expected) if expected == current => {}
             Some(expected) => problems.push(format!(
-                "{name} is encoded differently than in released programs, so servers of both versions could \
-                 not communicate during an upgrade. Restore the order and types of existing fields and \
-                 variants, and add new ones at the end, in a new type or in a new call.\n  {message}\n  \
-                 then {expected}\n  now  {current}"
+                "{name} is encoded differently than in released programs, so servers of both \
+                 versions could not communicate during an upgrade. Restore the order and types of \
+                 existing fields and variants, and add new ones at the end, in a new type or in a \
+                 new call.\n  {message}\n  then {expected}\n  now  {current}"
             )),
             None => problems.push(format!("missing line in released.txt:\n{name} {current}")),
         }
     }
     assert!(problems.is_empty(), "\n{}\n", problems.join("\n"));
-    assert_eq!(encoded.0.len(), released_encodings.len(), "some released messages are no longer tested");
+    assert_eq!(
+        encoded.0.len(),
+        released_encodings.len(),
+        "some released messages are no longer tested"
+    );
 }

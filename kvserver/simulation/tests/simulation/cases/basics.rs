@@ -35,8 +35,10 @@ async fn any_server_accepts_any_request_and_a_restart_loses_nothing(servers: &Se
     let mut client = servers.client().await;
     client.put("greeting", "hello").await.expect("the write succeeds");
     for (number, (_, node)) in cluster.nodes().iter().enumerate() {
-        let result =
-            node.operate(context(), put(&format!("by/{number}"), "x")).await.expect("the server answers");
+        let result = node
+            .operate(context(), put(&format!("by/{number}"), "x"))
+            .await
+            .expect("the server answers");
         let result = result.expect("the write succeeds");
         assert_eq!(result.outcome, KvOutcome::Done {});
         for consistency in [Consistency::Strong, Consistency::Leader, Consistency::Stale] {
@@ -66,8 +68,9 @@ async fn any_server_accepts_any_request_and_a_restart_loses_nothing(servers: &Se
     let cluster = servers.cluster();
     let mut client = servers.client().await;
     assert_eq!(client.get("greeting").await.as_deref(), Ok("hello"));
-    let page =
-        cluster.ask(async |node| node.list(context(), "by/".to_owned(), None, 2, Consistency::Strong).await);
+    let page = cluster.ask(async |node| {
+        node.list(context(), "by/".to_owned(), None, 2, Consistency::Strong).await
+    });
     let page = page.await.expect("the server answers").expect("the read succeeds");
     assert_eq!(page.keys.keys().collect::<Vec<_>>(), ["by/0", "by/1"]);
     assert!(page.more);
@@ -76,8 +79,9 @@ async fn any_server_accepts_any_request_and_a_restart_loses_nothing(servers: &Se
 async fn a_lagging_server_receives_a_snapshot(servers: &Servers) {
     servers.start().await;
     servers.stop(3).await;
-    let use_small_snapshots =
-        |settings: &mut Settings| (settings.snapshot_bytes, settings.trailing_entries) = (50_000, 10);
+    let use_small_snapshots = |settings: &mut Settings| {
+        (settings.snapshot_bytes, settings.trailing_entries) = (50_000, 10)
+    };
     for server in 1..=2 {
         servers.reboot(server, use_small_snapshots).await;
     }
@@ -85,7 +89,10 @@ async fn a_lagging_server_receives_a_snapshot(servers: &Servers) {
     let mut write_count = 0;
     while servers.status(1).await.snapshot_index == 0 {
         for _ in 0..200 {
-            client.put(&format!("key{write_count}"), &"x".repeat(100)).await.expect("the write succeeds");
+            client
+                .put(&format!("key{write_count}"), &"x".repeat(100))
+                .await
+                .expect("the write succeeds");
             write_count += 1;
         }
     }
@@ -100,7 +107,8 @@ async fn a_lagging_server_receives_a_snapshot(servers: &Servers) {
 
 async fn a_lagging_server_receives_entries_that_were_replayed_at_startup(servers: &Servers) {
     const KEYS: usize = 300;
-    // The judge cannot tell what is on the disk of a server that starts from a snapshot without a file.
+    // The judge cannot tell what is on the disk of a server that starts from a snapshot without a
+    // file.
     servers.disable_judge();
     servers.start().await;
     servers.stop(3).await;
@@ -135,7 +143,8 @@ async fn a_server_with_a_nearly_full_disk_refuses_only_writes(servers: &Servers)
         let cluster = servers.cluster();
         async move {
             loop {
-                let result = cluster.ask(async |node| node.operate(context(), call.clone()).await).await;
+                let result =
+                    cluster.ask(async |node| node.operate(context(), call.clone()).await).await;
                 match result.expect("the server answers") {
                     Err(NodeError::NoLeader) => sleep(Duration::from_millis(10)).await,
                     result => return result.map(|result| result.outcome),
@@ -145,7 +154,10 @@ async fn a_server_with_a_nearly_full_disk_refuses_only_writes(servers: &Servers)
     };
     let key = || "greeting".to_owned();
     assert_eq!(operate(put("a", "b")).await, Err(NodeError::NoSpace));
-    assert_eq!(operate(KvCall::Get { key: key() }).await, Ok(KvOutcome::Value { value: "hello".to_owned() }));
+    assert_eq!(
+        operate(KvCall::Get { key: key() }).await,
+        Ok(KvOutcome::Value { value: "hello".to_owned() })
+    );
     servers.stop_all().await;
     servers.start_all(|_| {}).await;
     let mut client = servers.client().await;
@@ -162,12 +174,15 @@ async fn a_server_with_an_older_copy_of_its_disk_is_refused(servers: &Servers) {
 
 async fn a_data_directory_keeps_its_initial_members(servers: &Servers) {
     servers.start().await;
-    servers.reboot(3, |settings| drop(settings.members.insert(Server(4), "host4:1".to_owned()))).await;
+    servers
+        .reboot(3, |settings| drop(settings.members.insert(Server(4), "host4:1".to_owned())))
+        .await;
     let status = servers.status(3).await;
     assert_eq!(status.members.iter().map(|member| member.server.0).collect::<Vec<_>>(), [1, 2, 3]);
 }
 
-/// Checks that s2 does not participate with another disk. `choose_disk` gets an image from before its last start.
+/// Checks that s2 does not participate with another disk. `choose_disk` gets an image from before
+/// its last start.
 async fn assert_excluded_with(servers: &Servers, choose_disk: impl FnOnce(TestDisk) -> TestDisk) {
     servers.start().await;
     servers.stop(2).await;

@@ -61,7 +61,8 @@ async fn a_server_that_is_down_catches_up_with_the_new_authority(servers: &Serve
     // A server's files follow the rotation, and the administrator's do not.
     let connect = |server: u8| {
         let tls = Some(certificates.client(Some(&format!("s{server}"))));
-        let cluster = Cluster::new(vec![servers.address(server)], Options { tls, ..Options::default() });
+        let cluster =
+            Cluster::new(vec![servers.address(server)], Options { tls, ..Options::default() });
         cluster.nodes()[0].1.clone()
     };
     let wait_for_steps = async |request, steps: [Step; 3]| {
@@ -74,9 +75,15 @@ async fn a_server_that_is_down_catches_up_with_the_new_authority(servers: &Serve
     assert_fails_with(finish().await, "the CA is not being replaced");
 
     // The cluster's first metadata can only be written while all servers are up.
-    servers.node(1).join_token(context(), 60).await.expect("s1 is running").expect("s1 has the CA's key");
+    servers
+        .node(1)
+        .join_token(context(), 60)
+        .await
+        .expect("s1 is running")
+        .expect("s1 has the CA's key");
     servers.stop(3).await;
-    wait_for_steps(RotationRequest::Start, [Step::TrustsBoth, Step::TrustsBoth, Step::NotStarted]).await;
+    wait_for_steps(RotationRequest::Start, [Step::TrustsBoth, Step::TrustsBoth, Step::NotStarted])
+        .await;
     assert_fails_with(finish().await, "the new CA has not reached s3");
     let token = servers.node(1).join_token(context(), 60).await.expect("s1 is running");
     assert_fails_with(token, "the CA is being replaced");
@@ -84,13 +91,18 @@ async fn a_server_that_is_down_catches_up_with_the_new_authority(servers: &Serve
     wait_for_steps(RotationRequest::Status, [Step::TrustsBoth; 3]).await;
 
     servers.stop(3).await;
-    wait_for_steps(RotationRequest::Finish, [Step::Finished, Step::Finished, Step::TrustsBoth]).await;
+    wait_for_steps(RotationRequest::Finish, [Step::Finished, Step::Finished, Step::TrustsBoth])
+        .await;
     servers.restart(3, |settings| certificates.configure(settings)).await;
     wait_for_steps(RotationRequest::Status, [Step::Finished; 3]).await;
     let read = connect(3).read(context(), "k".to_owned(), Consistency::Strong).await;
     assert_eq!(read.expect("s3 is running").expect("s3 has a leader").value, "x");
-    let read_authority = |name| fs::read(certificates.files(name).authority).expect("the file exists");
-    assert!(read_authority("s3") == read_authority("s1") && read_authority("s3") != read_authority("root"));
+    let read_authority =
+        |name| fs::read(certificates.files(name).authority).expect("the file exists");
+    assert!(
+        read_authority("s3") == read_authority("s1")
+            && read_authority("s3") != read_authority("root")
+    );
     servers.node(1).status(context()).await.expect_err("the old certificates are worthless");
 }
 

@@ -1,4 +1,5 @@
-//! Copied, cloned or restored data directories must never displace the running original or lose an acknowledged write.
+//! Copied, cloned or restored data directories must never displace the running original or lose an
+//! acknowledged write.
 
 use super::Servers;
 use super::servers::assert_fails_with;
@@ -25,10 +26,12 @@ pub(super) const CASES: &[Scenario] = &[
 const COPY_MACHINE: u8 = 7;
 const SECOND_COPY_MACHINE: u8 = 8;
 
-/// Puts a copy of the disk of s2 into a machine. Returns the settings of s2 at that machine's address.
+/// Puts a copy of the disk of s2 into a machine. Returns the settings of s2 at that machine's
+/// address.
 fn install(servers: &Servers, machine: u8, copy: TestDisk) -> Settings {
     servers.replace_disk(machine, copy);
-    let mut settings = Settings { listen: servers.address(machine), etcd: None, ..servers.settings(2) };
+    let mut settings =
+        Settings { listen: servers.address(machine), etcd: None, ..servers.settings(2) };
     settings.members.insert(Server(2), settings.listen.clone());
     settings
 }
@@ -49,7 +52,10 @@ async fn a_copied_directory_runs_only_after_recover_or_adopt(servers: &Servers) 
         .run_offline(COPY_MACHINE, &live_copy, DataDir::recover)
         .await
         .expect("no server is running there");
-    servers.try_start(COPY_MACHINE, live_copy.clone()).await.expect("the copy is now a separate cluster");
+    servers
+        .try_start(COPY_MACHINE, live_copy.clone())
+        .await
+        .expect("the copy is now a separate cluster");
     servers.stop(COPY_MACHINE).await;
     servers.stop(2).await;
     let original = servers.settings(2);
@@ -64,13 +70,19 @@ async fn a_copied_directory_runs_only_after_recover_or_adopt(servers: &Servers) 
         "was copied while s2 was running",
     );
     servers.write_file(SECOND_COPY_MACHINE, "origin", &text);
-    assert_fails_with(servers.try_start(SECOND_COPY_MACHINE, stopped_copy.clone()).await, "kvserver adopt");
+    assert_fails_with(
+        servers.try_start(SECOND_COPY_MACHINE, stopped_copy.clone()).await,
+        "kvserver adopt",
+    );
     adopt(servers, SECOND_COPY_MACHINE, &stopped_copy).await.expect("the copy is complete");
     servers
         .try_start(SECOND_COPY_MACHINE, stopped_copy.clone())
         .await
         .expect("the copy may replace the original");
-    assert_eq!(servers.read(SECOND_COPY_MACHINE, "k", Consistency::Strong).await.as_deref(), Ok("x"));
+    assert_eq!(
+        servers.read(SECOND_COPY_MACHINE, "k", Consistency::Strong).await.as_deref(),
+        Ok("x")
+    );
     servers.stop(SECOND_COPY_MACHINE).await;
     servers
         .try_start(SECOND_COPY_MACHINE, stopped_copy.clone())
@@ -84,8 +96,12 @@ async fn a_clone_is_refused_while_the_original_is_running(servers: &Servers) {
     let settings = install(servers, COPY_MACHINE, servers.disk(2).image(0));
     servers.try_start(COPY_MACHINE, settings).await.expect("the directory looks like the original");
     servers.wait_for_problem(COPY_MACHINE, "another instance of s2 is running at").await;
-    assert_eq!(servers.read(COPY_MACHINE, "k", Consistency::Strong).await, Err(NodeError::NoLeader));
-    // The others still accept the original: it forms a majority with the first server, so writes succeed.
+    assert_eq!(
+        servers.read(COPY_MACHINE, "k", Consistency::Strong).await,
+        Err(NodeError::NoLeader)
+    );
+    // The others still accept the original: it forms a majority with the first server, so writes
+    // succeed.
     servers.stop(3).await;
     servers.put("l").await;
     servers.restart(3, |_| {}).await;
@@ -133,7 +149,13 @@ async fn peers_detect_a_disk_rollback(servers: &Servers) {
 async fn a_stalled_peer_does_not_hide_a_rollback_from_the_others(servers: &Servers) {
     servers.start().await;
     // Only the leader can tell s1 how far its own log has got.
-    while servers.node(2).transfer(context(), Some(Server(2))).await.expect("s2 is running").is_err() {}
+    while servers
+        .node(2)
+        .transfer(context(), Some(Server(2)))
+        .await
+        .expect("s2 is running")
+        .is_err()
+    {}
     servers.world.sim.pause(Server(3));
     servers.put("k").await;
     // Each report since the pause is still waiting for s3.
@@ -150,7 +172,9 @@ async fn a_stalled_peer_does_not_hide_a_rollback_from_the_others(servers: &Serve
 
 async fn a_copy_is_adopted_after_its_first_segment_was_deleted(servers: &Servers) {
     servers.disable_judge();
-    servers.start_all(|settings| (settings.snapshot_bytes, settings.trailing_entries) = (1_000, 1)).await;
+    servers
+        .start_all(|settings| (settings.snapshot_bytes, settings.trailing_entries) = (1_000, 1))
+        .await;
     let origin = servers.read_file(2, "origin");
     let segment = origin.split_whitespace().nth(1).expect("the first line names the segment");
     while servers.disk(2).names().expect("the disk works").iter().any(|name| name == segment) {

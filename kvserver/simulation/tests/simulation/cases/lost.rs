@@ -1,4 +1,5 @@
-//! Lost disks: no acknowledged write is silently lost, and the last surviving server's data can be recovered.
+//! Lost disks: no acknowledged write is silently lost, and the last surviving server's data can be
+//! recovered.
 
 use super::servers::assert_fails_with;
 use super::{Servers, wait_until};
@@ -101,8 +102,10 @@ async fn the_last_server_becomes_a_cluster_that_refuses_the_old_servers(servers:
     servers.wait_for_key(1, "c").await;
     servers.stop_all().await;
 
-    let report =
-        servers.run_offline(1, &servers.settings(1), DataDir::recover).await.expect("the server is stopped");
+    let report = servers
+        .run_offline(1, &servers.settings(1), DataDir::recover)
+        .await
+        .expect("the server is stopped");
 
     assert_eq!((report.keys, report.previous_voters.len()), (3, 3));
     servers.restart(1, |_| {}).await;
@@ -153,8 +156,8 @@ async fn an_interrupted_recovery_must_be_completed_before_starting(servers: &Ser
     servers.run_offline(1, &settings, DataDir::recover).await.expect("the server is stopped");
     assert!(servers.disk(1).open("recovering").is_err());
     servers.restart(1, make_sole_member).await;
-    // The lost servers may have committed later writes. Their revisions must never be reused, even if the recovery is
-    // repeated.
+    // The lost servers may have committed later writes. Their revisions must never be reused, even
+    // if the recovery is repeated.
     let first = read_revision().await;
     assert!(first > before + 1_000_000, "revision {first} follows {before}");
     servers.stop(1).await;
@@ -174,8 +177,11 @@ async fn a_recovered_cluster_does_not_start_without_its_snapshot(servers: &Serve
     make_sole_member(&mut settings);
     servers.run_offline(1, &settings, DataDir::recover).await.expect("the server is stopped");
     let disk = servers.disk(1);
-    let snapshots =
-        disk.names().expect("the disk works").into_iter().filter(|name| name.ends_with(".snapshot"));
+    let snapshots = disk
+        .names()
+        .expect("the disk works")
+        .into_iter()
+        .filter(|name| name.ends_with(".snapshot"));
     let newest = snapshots.max().expect("there is a snapshot");
     disk.flip(&newest, disk.bytes(&newest).len() / 2, 1);
     assert_fails_with(servers.try_start(1, settings).await, "the log is missing entries 1 to");

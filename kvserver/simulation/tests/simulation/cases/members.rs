@@ -39,7 +39,9 @@ async fn a_server_that_lost_its_disk_is_replaced_by_a_new_one(servers: &Servers)
     servers.stop(4).await;
     for server in [1, 2, 4] {
         // The member list is read from the data directory, regardless of the settings.
-        servers.restart(server, |settings| settings.members.retain(|member, _| member.0 == server)).await;
+        servers
+            .restart(server, |settings| settings.members.retain(|member, _| member.0 == server))
+            .await;
     }
     servers.wait_for_members(&[1, 2, 4]).await;
     // A new leader needs a moment to apply the tail of its log.
@@ -48,11 +50,13 @@ async fn a_server_that_lost_its_disk_is_replaced_by_a_new_one(servers: &Servers)
 }
 
 async fn snapshots_contain_the_members(servers: &Servers) {
-    // The judge cannot tell what is on the disk of a server that starts from a snapshot without a file.
+    // The judge cannot tell what is on the disk of a server that starts from a snapshot without a
+    // file.
     servers.disable_judge();
     servers.start().await;
-    let use_small_snapshots =
-        |settings: &mut Settings| (settings.snapshot_bytes, settings.trailing_entries) = (20_000, 10);
+    let use_small_snapshots = |settings: &mut Settings| {
+        (settings.snapshot_bytes, settings.trailing_entries) = (20_000, 10)
+    };
     for server in 1..=3 {
         servers.reboot(server, use_small_snapshots).await;
     }
@@ -90,7 +94,8 @@ async fn a_removed_leader_steps_down_and_reports_its_removal(servers: &Servers) 
     let others: Vec<u8> = (1..=3).filter(|server| *server != leader.0).collect();
     servers.wait_for_members(&others).await;
     servers.put("after").await;
-    wait_until("the server reports its removal", async || servers.status(leader.0).await.removed).await;
+    wait_until("the server reports its removal", async || servers.status(leader.0).await.removed)
+        .await;
     let cluster = Cluster::new(vec![servers.address(others[0])], Options::default());
     let response = cluster.ask(async |node| node.leave(context(), Server(9)).await).await;
     let result = response.expect("the server answers");
@@ -106,7 +111,9 @@ async fn a_server_that_moves_is_found_again(servers: &Servers) {
     servers.move_to(2, "host2:8001".to_owned());
     // The new address appears only in the moved server's own settings.
     servers.restart(2, |_| {}).await;
-    servers.stop(if servers.wait_for_status(|_| true).await.server == Server(1) { 3 } else { 1 }).await;
+    servers
+        .stop(if servers.wait_for_status(|_| true).await.server == Server(1) { 3 } else { 1 })
+        .await;
     // Without the server that moved, there is no majority.
     servers.put("after").await;
 }
@@ -122,7 +129,8 @@ async fn a_server_is_removed_only_if_a_majority_keeps_working(servers: &Servers)
     // The leader heard from this server only a moment ago.
     servers.stop(others[1]).await;
     let node = servers.node(leader.0);
-    let may_stop = node.may_stop(context(), Server(others[0])).await.expect("the server is running");
+    let may_stop =
+        node.may_stop(context(), Server(others[0])).await.expect("the server is running");
     let leave = node.leave(context(), Server(others[0])).await.expect("the server is running");
     let responses = format!("{may_stop:?}, {leave:?}");
     let expected = format!("s{} is not responding", others[1]);
@@ -134,7 +142,8 @@ async fn only_one_server_at_a_time_is_permitted_to_stop(servers: &Servers) {
     servers.start().await;
     servers.put("k").await;
     let may_stop = async |server: u8| {
-        let refusal = servers.request(async |node| node.may_stop(context(), Server(server)).await).await;
+        let refusal =
+            servers.request(async |node| node.may_stop(context(), Server(server)).await).await;
         refusal.expect("there is a leader").is_none()
     };
     let permitted = futures::join!(may_stop(2), may_stop(3));
@@ -143,10 +152,14 @@ async fn only_one_server_at_a_time_is_permitted_to_stop(servers: &Servers) {
     assert!(permitted.0 || permitted.1 || may_stop(stopping).await);
     // The next leader also knows about the stop permit, which expires when the server restarts.
     let next = if servers.wait_for_status(|_| true).await.server == Server(1) { other } else { 1 };
-    let hand_over = async |node: &kv_cluster::NodeClient| node.transfer(context(), Some(Server(next))).await;
+    let hand_over =
+        async |node: &kv_cluster::NodeClient| node.transfer(context(), Some(Server(next))).await;
     // An election may be in progress, in which case the client has to retry.
     while let Err(error) = servers.request(hand_over).await {
-        assert!(error == NodeError::NoLeader || error.to_string().contains("retry in a moment"), "{error}");
+        assert!(
+            error == NodeError::NoLeader || error.to_string().contains("retry in a moment"),
+            "{error}"
+        );
         sleep(Duration::from_millis(20)).await;
     }
     assert!(!may_stop(other).await);
@@ -159,7 +172,9 @@ async fn a_wrong_address_of_a_new_server_is_discarded(servers: &Servers) {
     servers.start().await;
     let wrong_address = "host4:8001".to_owned();
     let result = servers
-        .request(async |node| node.join(context(), Server(4), Some(wrong_address.clone()), None).await)
+        .request(async |node| {
+            node.join(context(), Server(4), Some(wrong_address.clone()), None).await
+        })
         .await;
     assert!(matches!(result, Err(NodeError::Invalid(error)) if error.contains(&wrong_address)));
     servers.add(4, |_| {}).await;
@@ -177,7 +192,10 @@ async fn an_open_connection_does_not_confirm_a_wrong_address(servers: &Servers) 
     let leader = servers.wait_for_status(|_| true).await.server.0;
     let node = servers.node(leader);
     for address in ["host4:8001", "misspelt:7001"] {
-        node.leave(context(), Server(4)).await.expect("the leader is running").expect("s4 is a member");
+        node.leave(context(), Server(4))
+            .await
+            .expect("the leader is running")
+            .expect("s4 is a member");
         let result = node.join(context(), Server(4), Some(address.to_owned()), None).await;
         assert!(
             matches!(&result, Ok(Err(NodeError::Invalid(error))) if error.contains(address)),
@@ -198,7 +216,8 @@ async fn a_leader_with_a_full_disk_transfers_leadership(servers: &Servers) {
     servers.put("k").await;
     let result = servers.request(async |node| node.transfer(context(), Some(leader)).await).await;
     assert!(matches!(result, Err(NodeError::Invalid(error)) if error.contains("nearly full")));
-    // If this server has to become the leader because no other server has all the entries, it leads only briefly.
+    // If this server has to become the leader because no other server has all the entries, it leads
+    // only briefly.
     for other in (1..=3).filter(|server| *server != leader.0) {
         servers.reboot(other, |_| {}).await;
         servers.put("again").await;
@@ -212,8 +231,15 @@ async fn several_servers_can_join_at_the_same_time(servers: &Servers) {
     }
     servers.wait_for_members(&[1, 2, 3, 4, 5, 6]).await;
     // The outcome of an earlier change is stale once the next leader has made another change.
-    let changes =
-        [("lead", 1), ("leave", 6), ("join", 6), ("lead", 2), ("leave", 6), ("lead", 1), ("join", 6)];
+    let changes = [
+        ("lead", 1),
+        ("leave", 6),
+        ("join", 6),
+        ("lead", 2),
+        ("leave", 6),
+        ("lead", 1),
+        ("join", 6),
+    ];
     for (action, id) in changes {
         let cluster = servers.cluster();
         let server = Server(id);

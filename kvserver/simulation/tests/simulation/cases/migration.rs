@@ -1,5 +1,5 @@
-//! Tests of migrating clusters created by earlier versions to the store. Their servers run the lab service, as current
-//! servers do when started with such data.
+//! Tests of migrating clusters created by earlier versions to the store. Their servers run the lab
+//! service, as current servers do when started with such data.
 
 use super::Servers;
 use super::requests::back_up;
@@ -46,7 +46,8 @@ async fn finalize(node: &NodeClient) {
     }
 }
 
-/// Returns the reason why the migration is refused. Like `kv`, retries only while there is no leader.
+/// Returns the reason why the migration is refused. Like `kv`, retries only while there is no
+/// leader.
 async fn expect_refusal(node: &NodeClient) -> String {
     loop {
         match node.finalize_upgrade(context()).await.expect("the server is running") {
@@ -60,7 +61,10 @@ async fn expect_refusal(node: &NodeClient) -> String {
 async fn wait_until_migrated(servers: &Servers) {
     let put = Put { key: "new".into(), value: Some("".into()), lease: Some(0), previous: false };
     let node = &servers.node(1);
-    while !matches!(node.execute(context(), Command::Do(Operation::Put(put.clone()))).await, Ok(Ok(Ok(_)))) {
+    while !matches!(
+        node.execute(context(), Command::Do(Operation::Put(put.clone()))).await,
+        Ok(Ok(Ok(_)))
+    ) {
         sleep(Duration::from_millis(20)).await;
     }
     let mut backups = Vec::new();
@@ -77,8 +81,10 @@ async fn wait_until_migrated(servers: &Servers) {
 
 async fn read(node: &NodeClient, read: Read) -> Answer {
     loop {
-        if let Ok(answer) =
-            node.find(context(), read.clone(), Consistency::Strong).await.expect("the server is running")
+        if let Ok(answer) = node
+            .find(context(), read.clone(), Consistency::Strong)
+            .await
+            .expect("the server is running")
         {
             return answer.expect("the read is valid");
         }
@@ -101,7 +107,10 @@ async fn a_cluster_migrates_to_the_store_while_it_is_in_use(servers: &Servers) {
     let mut expected_log = String::new();
     let write = async {
         while !is_done.get() {
-            client.append("log", &format!("{},", expected_log.len())).await.expect("every write succeeds");
+            client
+                .append("log", &format!("{},", expected_log.len()))
+                .await
+                .expect("every write succeeds");
             expected_log += &format!("{},", expected_log.len());
         }
     };
@@ -129,7 +138,8 @@ async fn a_cluster_migrates_to_the_store_while_it_is_in_use(servers: &Servers) {
     wait_until_migrated(servers).await;
 }
 
-/// Appends the migration entry to a stopped server's log, as if the server had been about to replicate it.
+/// Appends the migration entry to a stopped server's log, as if the server had been about to
+/// replicate it.
 async fn append_migration_entry(servers: &Servers, settings: &Settings) {
     let identity = Identity { cluster: settings.cluster.clone(), server: settings.me };
     let sim = &servers.world.sim;
@@ -155,7 +165,10 @@ async fn a_server_that_was_down_during_the_migration_migrates_later(servers: &Se
         servers.stop(3).await;
         let mut client = servers.client().await;
         for number in 0..20 {
-            client.append("greeting", &number.to_string()).await.expect("two servers are a majority");
+            client
+                .append("greeting", &number.to_string())
+                .await
+                .expect("two servers are a majority");
         }
         servers.stop(2).await;
         servers.stop(1).await;

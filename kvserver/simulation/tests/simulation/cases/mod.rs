@@ -1,7 +1,8 @@
-//! Scenarios with one fixed story each. A case is an async function that receives its `Servers`, and a line in its
-//! module's `CASES`.
+//! Scenarios with one fixed story each. A case is an async function that receives its `Servers`,
+//! and a line in its module's `CASES`.
 
-/// Returns the scenario `store_<function>`. The cluster's initial members are s1 to `size`, which are not yet running.
+/// Returns the scenario `store_<function>`. The cluster's initial members are s1 to `size`, which
+/// are not yet running.
 macro_rules! case {
     ($size:literal, $function:ident) => {{
         const NAME: &str = concat!("store_", stringify!($function));
@@ -13,7 +14,9 @@ macro_rules! case {
             points: 0,
             rules: &[],
             seeded: false,
-            run: |seed| crate::cases::run(NAME, seed, $size, |servers| Box::pin($function(servers))),
+            run: |seed| {
+                crate::cases::run(NAME, seed, $size, |servers| Box::pin($function(servers)))
+            },
         }
     }};
 }
@@ -59,7 +62,9 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
 
 fn run(name: &str, seed: u64, size: u8, case: fn(&Servers) -> LocalBoxFuture<'_, ()>) -> Run {
     simulate(name, seed, size, async move |world| {
-        tokio::time::timeout(TIMEOUT, case(&Servers::new(world, size))).await.expect("the case timed out");
+        tokio::time::timeout(TIMEOUT, case(&Servers::new(world, size)))
+            .await
+            .expect("the case timed out");
         Ok(())
     })
 }

@@ -16,7 +16,9 @@ use tokio::time::{Instant, sleep};
 pub(crate) async fn back_up(node: &NodeClient) -> Result<Vec<u8>, NodeError> {
     let mut bytes = Vec::new();
     let mut cursor = None;
-    while let Some(part) = node.backup(context(), cursor).await.map_err(|_| NodeError::Unknown)?? {
+    while let Some(part) =
+        node.backup(context(), cursor).await.map_err(|_| NodeError::Unknown)??
+    {
         cursor = Some((part.number, cursor.map_or(1, |(_, count)| count + 1)));
         bytes.extend(part.bytes);
     }
@@ -32,13 +34,17 @@ impl Servers {
         self.client_for_cluster(&self.cluster()).await
     }
 
-    /// Like `Cluster::client`, but the client appears in the trace if the servers do. Their records refer to each other.
+    /// Like `Cluster::client`, but the client appears in the trace if the servers do. Their records
+    /// refer to each other.
     pub(crate) async fn client_for_cluster(&self, cluster: &Cluster) -> KvClient {
         if !self.world.machines().iter().any(|machine| machine.is_judged.get()) {
             return cluster.client(Patience::default()).await.expect("the servers answer");
         }
         let members = cluster.members().await.expect("the servers answer");
-        let lease = cluster.ask(async |node| node.lease(context()).await).await.expect("the servers answer");
+        let lease = cluster
+            .ask(async |node| node.lease(context()).await)
+            .await
+            .expect("the servers answer");
         let host = self.world.sim.start(Node::Client(lease.client_id));
         cluster.client_on(host, lease, &members, Patience::default())
     }
@@ -91,13 +97,19 @@ impl Servers {
             if problems.iter().any(|problem| problem.contains(expected)) {
                 return;
             }
-            assert!(start.elapsed() < Duration::from_secs(60), "{expected:?} is missing from {problems:?}");
+            assert!(
+                start.elapsed() < Duration::from_secs(60),
+                "{expected:?} is missing from {problems:?}"
+            );
             sleep(Duration::from_millis(10)).await;
         }
     }
 
     /// Waits until the leader's status satisfies a condition, and returns that status.
-    pub(crate) async fn wait_for_status(&self, condition: impl Fn(&NodeStatus) -> bool) -> NodeStatus {
+    pub(crate) async fn wait_for_status(
+        &self,
+        condition: impl Fn(&NodeStatus) -> bool,
+    ) -> NodeStatus {
         loop {
             for server in self.running_machines() {
                 let status = self.status(server).await;
@@ -119,7 +131,8 @@ impl Servers {
 
     /// Waits until a server has applied the [`put`](Self::put) of this key.
     pub(crate) async fn wait_for_key(&self, server: u8, key: &str) {
-        let has_key = async || self.read(server, key, Consistency::Stale).await.as_deref() == Ok("x");
+        let has_key =
+            async || self.read(server, key, Consistency::Stale).await.as_deref() == Ok("x");
         wait_until(&format!("s{server} has the write"), has_key).await;
     }
 
@@ -131,7 +144,8 @@ impl Servers {
     }
 
     pub(crate) async fn wait_for_leader_loss(&self, server: u8) {
-        wait_until("the loss of the leader", async || self.status(server).await.leader.is_none()).await;
+        wait_until("the loss of the leader", async || self.status(server).await.leader.is_none())
+            .await;
     }
 
     /// Returns a new connection to a server's etcd port.
@@ -140,7 +154,12 @@ impl Servers {
     }
 
     /// Makes an etcd call as JSON. It uses HTTP/2, because the timer of the HTTP/1 server is real.
-    pub(crate) async fn json(&self, server: u8, path: &str, request: &Value) -> Result<Value, CallError> {
+    pub(crate) async fn json(
+        &self,
+        server: u8,
+        path: &str,
+        request: &Value,
+    ) -> Result<Value, CallError> {
         self.json_with_token(server, path, None, request).await
     }
 
@@ -156,9 +175,12 @@ impl Servers {
         let auth_header = token.map(|token| ("authorization", token));
         let (_, body) =
             self.etcd(server).await.http(&path, auth_header.as_slice(), &request.to_string()).await;
-        let response: Value = serde_json::from_str(&body).unwrap_or_else(|error| panic!("{error}: {body}"));
+        let response: Value =
+            serde_json::from_str(&body).unwrap_or_else(|error| panic!("{error}: {body}"));
         match response["message"].as_str() {
-            Some(message) => Err((response["code"].as_u64().unwrap_or_default() as u16, message.to_owned())),
+            Some(message) => {
+                Err((response["code"].as_u64().unwrap_or_default() as u16, message.to_owned()))
+            }
             None => Ok(response),
         }
     }

@@ -22,7 +22,8 @@ async fn wait_until_all_are_voters(servers: &Servers) {
     for server in 1..=3 {
         wait_until("all servers are voters", async || {
             let status = servers.status(server).await;
-            status.leader.is_some() && status.members.iter().filter(|member| member.votes).count() == 3
+            status.leader.is_some()
+                && status.members.iter().filter(|member| member.votes).count() == 3
         })
         .await;
     }
@@ -36,7 +37,10 @@ async fn restore_on_servers(servers: &Servers, targets: &[u8]) {
     servers.stop_all().await;
     servers.wipe(&[1, 2, 3]);
     for server in targets {
-        assert_eq!(servers.restore(*server, &backup).await.expect("the data directory is empty"), 1);
+        assert_eq!(
+            servers.restore(*server, &backup).await.expect("the data directory is empty"),
+            1
+        );
         assert_fails_with(servers.restore(*server, &backup).await, "already contains cluster data");
     }
     servers.start_all(|_| {}).await;
@@ -50,7 +54,11 @@ async fn restoring_a_backup_on_every_server_creates_one_cluster(servers: &Server
     servers.put("new").await;
     for server in 1..=3 {
         for key in ["old", "new"] {
-            assert_eq!(servers.read(server, key, Consistency::Strong).await.as_deref(), Ok("x"), "s{server}");
+            assert_eq!(
+                servers.read(server, key, Consistency::Strong).await.as_deref(),
+                Ok("x"),
+                "s{server}"
+            );
         }
     }
     servers.stop_all().await;
@@ -64,7 +72,10 @@ async fn an_interrupted_restore_does_not_start_with_empty_data(servers: &Servers
     let backup = back_up(&servers.node(1)).await.expect("the cluster runs the store");
     servers.stop_all().await;
     servers.wipe(&[1]);
-    servers.restore(1, &backup[..backup.len() / 2]).await.expect_err("half of the backup is missing");
+    servers
+        .restore(1, &backup[..backup.len() / 2])
+        .await
+        .expect_err("half of the backup is missing");
     assert_fails_with(servers.try_start(1, servers.settings(1)).await, "restore the backup again");
     servers.wipe(&[1]);
     servers.restore(1, &backup).await.expect("the backup is complete");
@@ -80,18 +91,26 @@ async fn a_restored_cluster_keeps_its_users_but_not_their_tokens(servers: &Serve
     let root = || "root".to_owned();
     let password = || Secret("secret".to_owned());
     let send_auth = async |credentials, request: AuthRequest| {
-        let cluster = Cluster::new(servers.addresses(), Options { credentials, ..Options::default() });
-        cluster.request(async |node| node.auth(context(), request.clone()).await).await.expect("a response")
+        let cluster =
+            Cluster::new(servers.addresses(), Options { credentials, ..Options::default() });
+        cluster
+            .request(async |node| node.auth(context(), request.clone()).await)
+            .await
+            .expect("a response")
     };
     let grant = AuthRequest::Change(AuthChange::GrantRole { user: root(), role: root() });
     for request in [AuthRequest::AddUser(root(), Some(password())), grant, AuthRequest::Enable] {
         send_auth(None, request).await.expect("the request is valid");
     }
-    let log_in =
-        async || match send_auth(Some(Credentials::Password(root(), password())), AuthRequest::Login).await {
-            Ok(AuthResponse::Token(token)) => Some(Credentials::Token(token)),
-            other => panic!("{other:?}"),
-        };
+    let log_in = async || match send_auth(
+        Some(Credentials::Password(root(), password())),
+        AuthRequest::Login,
+    )
+    .await
+    {
+        Ok(AuthResponse::Token(token)) => Some(Credentials::Token(token)),
+        other => panic!("{other:?}"),
+    };
     let old_token = log_in().await;
     let cluster = Cluster::new(
         vec![servers.address(1)],
@@ -103,6 +122,12 @@ async fn a_restored_cluster_keeps_its_users_but_not_their_tokens(servers: &Serve
     servers.restore(2, &backup).await.expect("the data directory is empty");
     servers.start_all(|_| {}).await;
     wait_until_all_are_voters(servers).await;
-    assert_eq!(send_auth(old_token, AuthRequest::WhoAmI).await, Err(AuthError::InvalidToken.into()));
-    assert_eq!(send_auth(log_in().await, AuthRequest::WhoAmI).await, Ok(AuthResponse::Caller(Some(root()))));
+    assert_eq!(
+        send_auth(old_token, AuthRequest::WhoAmI).await,
+        Err(AuthError::InvalidToken.into())
+    );
+    assert_eq!(
+        send_auth(log_in().await, AuthRequest::WhoAmI).await,
+        Ok(AuthResponse::Caller(Some(root())))
+    );
 }

@@ -45,7 +45,8 @@ fn steal_certificate(certificates: &Certificates, server: &str) -> Tls {
         fs::copy(file, &copy).expect("the file exists");
         copy
     };
-    Tls::open(Files { authority, certificate: copy(certificate), key: copy(key) }).expect("the files match")
+    Tls::open(Files { authority, certificate: copy(certificate), key: copy(key) })
+        .expect("the files match")
 }
 
 fn connect(servers: &Servers, server: u8, tls: &Tls) -> Cluster {
@@ -64,7 +65,12 @@ async fn put(cluster: &Cluster) -> Result<(), Box<dyn Error>> {
     }
 }
 
-async fn send_hello(servers: &Servers, to: u8, hello: &Hello, tls: &Tls) -> (Box<dyn Stream>, Reply) {
+async fn send_hello(
+    servers: &Servers,
+    to: u8,
+    hello: &Hello,
+    tls: &Tls,
+) -> (Box<dyn Stream>, Reply) {
     let (socket, _) = system::connect(&servers.address(to)).await.expect("the server is listening");
     handshake::call(socket, hello, &[], Some(tls)).await.expect("the server responds")
 }
@@ -73,15 +79,24 @@ async fn send_hello(servers: &Servers, to: u8, hello: &Hello, tls: &Tls) -> (Box
 async fn server_hello(servers: &Servers, server: u8, tls: &Tls) -> Hello {
     let from = labrpc::schema::Node::Client(0);
     let hello = Hello { cluster: None, from, to: None, purpose: Purpose::Node, card: None };
-    let identity =
-        send_hello(servers, server, &hello, tls).await.1.answer.expect("the client is welcome").card;
+    let identity = send_hello(servers, server, &hello, tls)
+        .await
+        .1
+        .answer
+        .expect("the client is welcome")
+        .card;
     Hello { from: Server(server).into(), purpose: Purpose::Peer, card: Some(identity), ..hello }
 }
 
 async fn assert_refused_as_server(servers: &Servers, hello: &Hello, tls: &Tls) {
-    for purpose in
-        [Purpose::StoreRaft, Purpose::Replica, Purpose::Node, Purpose::Kv, Purpose::Peer, Purpose::Control]
-    {
+    for purpose in [
+        Purpose::StoreRaft,
+        Purpose::Replica,
+        Purpose::Node,
+        Purpose::Kv,
+        Purpose::Peer,
+        Purpose::Control,
+    ] {
         let (_, reply) = send_hello(servers, 1, &Hello { purpose, ..hello.clone() }, tls).await;
         assert!(
             reply.answer.is_err_and(|error| error.contains("does not belong to a member")),
@@ -90,7 +105,9 @@ async fn assert_refused_as_server(servers: &Servers, hello: &Hello, tls: &Tls) {
     }
 }
 
-async fn a_removed_server_loses_its_rights_on_every_protocol_and_on_open_connections(servers: &Servers) {
+async fn a_removed_server_loses_its_rights_on_every_protocol_and_on_open_connections(
+    servers: &Servers,
+) {
     let certificates = start(servers).await;
     let stolen_tls = steal_certificate(certificates, "s3");
     let administrator = servers.node(1);
@@ -129,7 +146,12 @@ async fn a_removed_server_loses_its_rights_on_every_protocol_and_on_open_connect
     servers.reboot(1, |_| {}).await;
     assert_fails_with(put(&connect(servers, 1, &stolen_tls)).await, "s3 does not belong");
     let administrator = servers.node(1);
-    while administrator.join(context(), Server(3), None, None).await.expect("s1 is running").is_err() {}
+    while administrator
+        .join(context(), Server(3), None, None)
+        .await
+        .expect("s1 is running")
+        .is_err()
+    {}
     put(&connect(servers, 1, &stolen_tls)).await.expect("the certificate is a member's");
 }
 
@@ -150,7 +172,8 @@ async fn only_the_key_that_a_member_uses_has_its_rights(servers: &Servers) {
         while put(&connect(servers, 1, &new_tls)).await.is_err() {}
         assert!(put(&connect(servers, 1, &old_tls)).await.is_err());
         if !changes_address {
-            assert_refused_as_server(servers, &server_hello(servers, 3, &new_tls).await, &old_tls).await;
+            assert_refused_as_server(servers, &server_hello(servers, 3, &new_tls).await, &old_tls)
+                .await;
         }
     }
 }
@@ -160,7 +183,8 @@ async fn an_unused_certificate_may_only_join(servers: &Servers) {
     let unused_tls = steal_certificate(certificates, "s4");
     let client = connect(servers, 1, &unused_tls);
     assert_fails_with(put(&client).await, "permission denied");
-    let join_result = client.nodes()[0].1.join(context(), Server(5), Some(servers.address(5)), None).await;
+    let join_result =
+        client.nodes()[0].1.join(context(), Server(5), Some(servers.address(5)), None).await;
     assert!(matches!(join_result, Ok(Err(NodeError::Auth(_)))), "{join_result:?}");
     // s2 misses the change, and must still accept s4 as its leader.
     servers.stop(2).await;

@@ -1,4 +1,5 @@
-//! The servers of a case. Methods take the number of a machine, which is usually also its server's ID.
+//! The servers of a case. Methods take the number of a machine, which is usually also its server's
+//! ID.
 
 use crate::certificates::Certificates;
 use crate::disk::TestDisk;
@@ -72,7 +73,11 @@ impl Servers {
     }
 
     /// Starts a machine, and waits until it listens or has failed.
-    pub(crate) async fn try_start(&self, machine: u8, settings: Settings) -> Result<(), StartError> {
+    pub(crate) async fn try_start(
+        &self,
+        machine: u8,
+        settings: Settings,
+    ) -> Result<(), StartError> {
         let machine = self.machine(machine);
         assert!(!machine.is_up(), "{} is already running", machine.node());
         machine.settings.replace(settings);
@@ -114,7 +119,12 @@ impl Servers {
 
     /// Returns the machines that are running.
     pub(crate) fn running_machines(&self) -> Vec<u8> {
-        self.world.machines().iter().filter(|machine| machine.is_up()).map(|machine| machine.number).collect()
+        self.world
+            .machines()
+            .iter()
+            .filter(|machine| machine.is_up())
+            .map(|machine| machine.number)
+            .collect()
     }
 
     /// Returns a machine, which is set up on first use.
@@ -127,13 +137,20 @@ impl Servers {
             members: self.members.borrow().clone(),
             listen: self.address(server),
             join: Vec::new(),
-            tls: self.certificates.get().map(|certificates| certificates.files(&format!("s{server}"))),
+            tls: self
+                .certificates
+                .get()
+                .map(|certificates| certificates.files(&format!("s{server}"))),
             ..world::settings(server, self.size)
         }
     }
 
     pub(crate) fn address(&self, server: u8) -> String {
-        self.members.borrow().get(&Server(server)).cloned().unwrap_or_else(|| world::address(server))
+        self.members
+            .borrow()
+            .get(&Server(server))
+            .cloned()
+            .unwrap_or_else(|| world::address(server))
     }
 
     pub(crate) fn addresses(&self) -> Vec<String> {
@@ -186,10 +203,14 @@ impl Servers {
 
     pub(crate) async fn restore(&self, server: u8, backup: &[u8]) -> Result<u64, StartError> {
         let settings = self.settings(server);
-        self.run_offline(server, &settings, async |dir, settings| dir.restore(settings, backup).await).await
+        self.run_offline(server, &settings, async |dir, settings| {
+            dir.restore(settings, backup).await
+        })
+        .await
     }
 
-    /// Runs a command such as `kvserver recover` on a machine that is not running. Raft's rules no longer apply to it.
+    /// Runs a command such as `kvserver recover` on a machine that is not running. Raft's rules no
+    /// longer apply to it.
     pub(crate) async fn run_offline<T>(
         &self,
         machine: u8,

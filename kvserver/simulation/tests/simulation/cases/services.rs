@@ -37,13 +37,18 @@ async fn a_cluster_keeps_its_initial_service(servers: &Servers) {
     assert_eq!(service(servers, 1), "store");
     servers.stop(1).await;
     let lab_settings = Settings { service: Some(Service::Lab), ..servers.settings(1) };
-    assert_fails_with(servers.try_start(1, lab_settings).await, "the cluster runs the `store` service");
+    assert_fails_with(
+        servers.try_start(1, lab_settings).await,
+        "the cluster runs the `store` service",
+    );
     servers.restart(1, |_| {}).await;
     assert_write_and_read(servers, "2").await;
 }
 
 async fn a_new_cluster_runs_the_lab_service_if_one_of_its_servers_does(servers: &Servers) {
-    servers.start_all(|settings| settings.service = (settings.me.0 == 2).then_some(Service::Lab)).await;
+    servers
+        .start_all(|settings| settings.service = (settings.me.0 == 2).then_some(Service::Lab))
+        .await;
     assert_write_and_read(servers, "1").await;
     for server in 1..=3 {
         assert_eq!(service(servers, server), "lab");
@@ -65,7 +70,10 @@ async fn reads_need_no_write_after_all_servers_started_from_snapshots(servers: &
         response.expect("the server is running").expect("the snapshot is taken");
         servers.reboot(server, |_| {}).await;
         for reader in 1..=3 {
-            assert_eq!(servers.read(reader, "greeting", Consistency::Strong).await.as_deref(), Ok("1"));
+            assert_eq!(
+                servers.read(reader, "greeting", Consistency::Strong).await.as_deref(),
+                Ok("1")
+            );
         }
     }
 }

@@ -26,7 +26,10 @@ pub(super) async fn add_users(servers: &Servers) -> String {
         ("auth/user/grant", json!({"user": "root", "role": "root"})),
         ("auth/user/add", json!({"name": "ann", "password": "secret"})),
         ("auth/role/add", json!({"name": "writer"})),
-        ("auth/role/grant", json!({"name": "writer", "perm": {"permType": "READWRITE", "key": "YQ=="}})),
+        (
+            "auth/role/grant",
+            json!({"name": "writer", "perm": {"permType": "READWRITE", "key": "YQ=="}}),
+        ),
         ("auth/user/grant", json!({"user": "ann", "role": "writer"})),
         ("auth/enable", json!({})),
     ] {
@@ -36,7 +39,8 @@ pub(super) async fn add_users(servers: &Servers) -> String {
 }
 
 pub(super) async fn log_in(servers: &Servers, name: &str, password: &str) -> Option<String> {
-    let response = servers.json(2, "auth/authenticate", &json!({"name": name, "password": password})).await;
+    let response =
+        servers.json(2, "auth/authenticate", &json!({"name": name, "password": password})).await;
     Some(response.ok()?["token"].as_str()?.to_owned())
 }
 
@@ -55,7 +59,9 @@ async fn etcd_clients_manage_users_and_roles(servers: &Servers) {
     assert_eq!(manage("auth/role/get", json!({"role": "writer"})).await["perm"][0]["key"], "YQ==");
     assert_eq!([put(&ann, "YQ==").await, put(&ann, "Yg==").await], [Ok(()), Err(7)]);
     assert_eq!(put("forged", "YQ==").await, Err(16));
-    for (path, code) in [("auth/user/list", 7), ("cluster/member/add", 7), ("maintenance/defragment", 2)] {
+    for (path, code) in
+        [("auth/user/list", 7), ("cluster/member/add", 7), ("maintenance/defragment", 2)]
+    {
         assert_eq!(call(&ann, path, json!({})).await, Err(code), "{path}");
     }
     assert_eq!(call(&root_token, "auth/role/add", json!({"name": "a\nb"})).await, Err(9));
@@ -65,7 +71,8 @@ async fn etcd_clients_manage_users_and_roles(servers: &Servers) {
     manage("auth/user/changepw", json!({"name": "ann", "password": "other"})).await;
     assert_eq!(put(&ann, "YQ==").await, Err(16));
     assert!(
-        log_in(servers, "ann", "secret").await.is_none() && log_in(servers, "ann", "other").await.is_some()
+        log_in(servers, "ann", "secret").await.is_none()
+            && log_in(servers, "ann", "other").await.is_some()
     );
     manage("auth/user/revoke", json!({"name": "ann", "role": "writer"})).await;
     manage("auth/role/delete", json!({"role": "writer"})).await;
@@ -87,7 +94,8 @@ async fn native_calls_check_permissions_and_are_audited_without_secrets(servers:
     servers.start_all(|settings| settings.audit = true).await;
     let token = add_users(servers).await;
     let connect = |password: &str| {
-        let credentials = Some(Credentials::Password("ann".to_owned(), Secret(password.to_owned())));
+        let credentials =
+            Some(Credentials::Password("ann".to_owned(), Secret(password.to_owned())));
         Cluster::new(vec![servers.address(3)], Options { credentials, ..Options::default() })
     };
     let cluster = connect("secret");
@@ -101,7 +109,10 @@ async fn native_calls_check_permissions_and_are_audited_without_secrets(servers:
         };
     }
     call!(operate(put("a"))).expect("ann may write this key");
-    assert_eq!(call!(pairs("a".into(), None, 1, Consistency::Strong)).expect("ann may").pairs.len(), 1);
+    assert_eq!(
+        call!(pairs("a".into(), None, 1, Consistency::Strong)).expect("ann may").pairs.len(),
+        1
+    );
     assert_eq!(call!(leases()), Ok(Vec::new()));
     assert_eq!(call!(remaining(7)), Ok(None));
     assert_eq!(call!(operate(put("b"))).err(), permission_denied);
@@ -111,18 +122,28 @@ async fn native_calls_check_permissions_and_are_audited_without_secrets(servers:
     assert_eq!(call!(execute(Command::Compact(1))).err(), permission_denied);
     assert_eq!(call!(backup(None)).err(), permission_denied);
     assert_eq!(call!(transfer(None)).err(), permission_denied);
-    let Ok(AuthResponse::Overview(overview)) = call!(auth(AuthRequest::Overview)) else { panic!("ann may") };
-    assert!(overview.users.keys().eq(["ann"]) && overview.roles.keys().eq(["writer"]), "{overview:?}");
+    let Ok(AuthResponse::Overview(overview)) = call!(auth(AuthRequest::Overview)) else {
+        panic!("ann may")
+    };
+    assert!(
+        overview.users.keys().eq(["ann"]) && overview.roles.keys().eq(["writer"]),
+        "{overview:?}"
+    );
     let login_result = intruder.ask(async |node| node.operate(context(), put("a")).await).await;
     assert!(!matches!(login_result, Ok(Ok(_))), "{login_result:?}");
-    let txn =
-        json!({"success": [{"request_range": {"key": "Yw=="}}, {"request_delete_range": {"key": "YQ=="}}]});
+    let txn = json!({"success": [{"request_range": {"key": "Yw=="}}, {"request_delete_range": {"key": "YQ=="}}]});
     servers.json_with_token(3, "kv/txn", Some(&token), &txn).await.expect("root may");
     let read = json!({"key": "ZA=="});
-    servers.json_with_token(3, "kv/range", Some("forged"), &read).await.expect_err("the token is invalid");
+    servers
+        .json_with_token(3, "kv/range", Some("forged"), &read)
+        .await
+        .expect_err("the token is invalid");
     super::etcd::download_snapshot(&servers.etcd(3).await, &[("token", &token)]).await;
     let member = json!({"peerURLs": ["http://host4:7001"]});
-    servers.json_with_token(3, "cluster/member/add", Some(&token), &member).await.expect("root may");
+    servers
+        .json_with_token(3, "cluster/member/add", Some(&token), &member)
+        .await
+        .expect("root may");
 
     let log = log.take();
     for (user, action, result) in [
@@ -137,14 +158,17 @@ async fn native_calls_check_permissions_and_are_audited_without_secrets(servers:
         ("root", "back up the store", "started"),
         ("root", "announce a member", "started"),
     ] {
-        let fields = [format!("user={user:?}"), format!("action={action:?}"), format!("result=\"{result}")];
+        let fields =
+            [format!("user={user:?}"), format!("action={action:?}"), format!("result=\"{result}")];
         assert!(
             log.lines().any(|line| fields.iter().all(|field| line.contains(field))),
             "{fields:?} in {log}"
         );
     }
     assert!(
-        !["secret", "guessed", "forged", "confidential", &token].iter().any(|secret| log.contains(secret)),
+        !["secret", "guessed", "forged", "confidential", &token]
+            .iter()
+            .any(|secret| log.contains(secret)),
         "{log}"
     );
 }

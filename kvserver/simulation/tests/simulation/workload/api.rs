@@ -8,8 +8,8 @@ use kv_cluster::protocol::{Consistency, NodeError};
 use kv_cluster::tls::ANY_SERVER;
 use kv_node::etcd::messages as etcd;
 use kv_store::{
-    Answer, Command, CommandError, Compare, Delete, Done, Keys, LeaseId, Operand, Operation, Read, Relation,
-    Revision, Txn,
+    Answer, Command, CommandError, Compare, Delete, Done, Keys, LeaseId, Operand, Operation, Read,
+    Relation, Revision, Txn,
 };
 use kv_testing::etcd::Client;
 use labrpc::context;
@@ -53,16 +53,21 @@ pub(super) fn revision(header: &Option<etcd::ResponseHeader>) -> Revision {
 impl Etcd {
     /// Connects to a random member, and logs in.
     pub(super) async fn connect(cluster: &Cluster, user: &str) -> Option<Etcd> {
-        let address = cluster.world.dice.pick(&cluster.member_machines()).settings.borrow().etcd.clone()?;
+        let address =
+            cluster.world.dice.pick(&cluster.member_machines()).settings.borrow().etcd.clone()?;
         let options = cluster.options(user);
         let (socket, _) = timeout(TIMEOUT, labrpc::system::connect(&address)).await.ok()?.ok()?;
         let stream = match &options.tls {
-            Some(tls) => Box::new(timeout(TIMEOUT, tls.connect(socket, ANY_SERVER)).await.ok()?.ok()?),
+            Some(tls) => {
+                Box::new(timeout(TIMEOUT, tls.connect(socket, ANY_SERVER)).await.ok()?.ok()?)
+            }
             None => socket,
         };
-        let mut connection = Etcd { client: Client::over(stream).await.ok()?, token: String::new() };
+        let mut connection =
+            Etcd { client: Client::over(stream).await.ok()?, token: String::new() };
         if options.credentials.is_some() {
-            let login = etcd::AuthenticateRequest { name: user.to_owned(), password: PASSWORD.to_owned() };
+            let login =
+                etcd::AuthenticateRequest { name: user.to_owned(), password: PASSWORD.to_owned() };
             let response: etcd::AuthenticateResponse =
                 connection.call("etcdserverpb.Auth/Authenticate", login).await.ok()?;
             connection.token = response.token;
@@ -90,7 +95,8 @@ impl Etcd {
 }
 
 async fn execute(client: &StoreClient, command: Command) -> Result<Answer, Error> {
-    let request = async |node: &kv_cluster::NodeClient| node.execute(context(), command.clone()).await;
+    let request =
+        async |node: &kv_cluster::NodeClient| node.execute(context(), command.clone()).await;
     match client.cluster.send_once(Instant::now() + TIMEOUT, request).await {
         Ok(Ok(answer)) => Ok(answer),
         Ok(Err(CommandError::NoLease)) => Err(Error::NoLease),
@@ -113,13 +119,26 @@ impl Api {
         }
     }
 
-    pub(super) async fn put(&self, key: &str, value: &str, lease: LeaseId) -> Result<Revision, Error> {
+    pub(super) async fn put(
+        &self,
+        key: &str,
+        value: &str,
+        lease: LeaseId,
+    ) -> Result<Revision, Error> {
         match self {
-            Api::Native(client) => Ok(execute(client, Command::Do(put(key, value, lease))).await?.revision),
+            Api::Native(client) => {
+                Ok(execute(client, Command::Do(put(key, value, lease))).await?.revision)
+            }
             Api::Etcd(client) => {
-                let request =
-                    etcd::PutRequest { key: bytes(key), value: bytes(value), lease, ..Default::default() };
-                Ok(revision(&client.call::<etcd::PutResponse>("etcdserverpb.KV/Put", request).await?.header))
+                let request = etcd::PutRequest {
+                    key: bytes(key),
+                    value: bytes(value),
+                    lease,
+                    ..Default::default()
+                };
+                Ok(revision(
+                    &client.call::<etcd::PutResponse>("etcdserverpb.KV/Put", request).await?.header,
+                ))
             }
         }
     }
@@ -128,8 +147,10 @@ impl Api {
     pub(super) async fn delete(&self, key: &str) -> Result<(Revision, bool), Error> {
         match self {
             Api::Native(client) => {
-                let delete = Operation::Delete(Delete { keys: Keys::One(key.into()), previous: false });
-                let Answer { revision, done: result } = execute(client, Command::Do(delete)).await?;
+                let delete =
+                    Operation::Delete(Delete { keys: Keys::One(key.into()), previous: false });
+                let Answer { revision, done: result } =
+                    execute(client, Command::Do(delete)).await?;
                 Ok((revision, matches!(result, Done::Delete(1, _))))
             }
             Api::Etcd(client) => {
@@ -147,15 +168,21 @@ impl Api {
         key: &str,
         consistency: Consistency,
     ) -> Result<(Revision, Option<Change>), Error> {
-        let make_change =
-            |revision, value: &[u8]| Change { revision, key: key.to_owned(), value: Some(text(value)) };
+        let make_change = |revision, value: &[u8]| Change {
+            revision,
+            key: key.to_owned(),
+            value: Some(text(value)),
+        };
         match self {
             Api::Native(client) => {
                 let answer = client.find(&Read::of(Keys::One(key.into())), consistency).await;
                 let Ok(Answer { revision, done: Done::Read(result) }) = answer else {
                     return Err(Error::Unknown);
                 };
-                Ok((revision, result.pairs.first().map(|pair| make_change(pair.modified, &pair.value))))
+                Ok((
+                    revision,
+                    result.pairs.first().map(|pair| make_change(pair.modified, &pair.value)),
+                ))
             }
             Api::Etcd(client) => {
                 let request = etcd::RangeRequest {
@@ -163,7 +190,8 @@ impl Api {
                     serializable: consistency == Consistency::Stale,
                     ..Default::default()
                 };
-                let response: etcd::RangeResponse = client.call("etcdserverpb.KV/Range", request).await?;
+                let response: etcd::RangeResponse =
+                    client.call("etcdserverpb.KV/Range", request).await?;
                 Ok((
                     revision(&response.header),
                     response.kvs.first().map(|pair| make_change(pair.mod_revision, &pair.value)),
@@ -172,8 +200,8 @@ impl Api {
         }
     }
 
-    /// Writes the value if the key was last modified at this revision. Without a value, only compares, in a nested
-    /// transaction. Returns the revision, and whether the comparison held.
+    /// Writes the value if the key was last modified at this revision. Without a value, only
+    /// compares, in a nested transaction. Returns the revision, and whether the comparison held.
     pub(super) async fn compare(
         &self,
         key: &str,
@@ -205,10 +233,15 @@ impl Api {
                     value: bytes(value),
                     ..Default::default()
                 });
-                let success = put.map(|put| etcd::RequestOp { request_put: Some(put), ..Default::default() });
-                let inner =
-                    etcd::TxnRequest { compare, success: success.into_iter().collect(), failure: Vec::new() };
-                let success = vec![etcd::RequestOp { request_txn: Some(inner), ..Default::default() }];
+                let success =
+                    put.map(|put| etcd::RequestOp { request_put: Some(put), ..Default::default() });
+                let inner = etcd::TxnRequest {
+                    compare,
+                    success: success.into_iter().collect(),
+                    failure: Vec::new(),
+                };
+                let success =
+                    vec![etcd::RequestOp { request_txn: Some(inner), ..Default::default() }];
                 let response: etcd::TxnResponse = client
                     .call("etcdserverpb.KV/Txn", etcd::TxnRequest { success, ..Default::default() })
                     .await?;
@@ -248,7 +281,8 @@ impl Api {
     pub(super) async fn renew(&self, lease: LeaseId) -> Result<i64, Error> {
         match self {
             Api::Native(client) => {
-                let response = client.ask(async |node| node.renew(context(), vec![lease]).await).await;
+                let response =
+                    client.ask(async |node| node.renew(context(), vec![lease]).await).await;
                 Ok(response.map_err(|_| Error::Unknown)?[0])
             }
             Api::Etcd(client) => {
@@ -264,7 +298,8 @@ impl Api {
     pub(super) async fn has_lease(&self, lease: LeaseId) -> Result<bool, Error> {
         match self {
             Api::Native(client) => {
-                let response = client.ask(async |node| node.remaining(context(), lease).await).await;
+                let response =
+                    client.ask(async |node| node.remaining(context(), lease).await).await;
                 Ok(response.map_err(|_| Error::Unknown)?.is_some())
             }
             Api::Etcd(client) => {

@@ -90,38 +90,60 @@ async fn use_keys(cluster: Rc<Cluster>, client: u32) -> ScenarioResult {
             is_equal,
         };
         let state_claim = |(revision, last)| Claim::State { key: key.clone(), revision, last };
-        let kind = world.dice.pick(&["put", "put", "swap", "compare", "get", "get", "get stale", "delete"]);
+        let kind = world.dice.pick(&[
+            "put",
+            "put",
+            "swap",
+            "compare",
+            "get",
+            "get",
+            "get stale",
+            "delete",
+        ]);
         let result = match kind {
             "put" => {
                 let response = api.put(&key, &value, 0).await;
                 response.map(|revision| (revision, vec![write_claim(revision, Some(&value))]))
             }
             "swap" | "compare" => {
-                let response = api.compare(&key, last_modified, (kind == "swap").then_some(&value)).await;
+                let response =
+                    api.compare(&key, last_modified, (kind == "swap").then_some(&value)).await;
                 response.map(|response| match response {
                     (revision, true) if kind == "swap" => (
                         revision,
-                        vec![write_claim(revision, Some(&value)), compare_claim(revision - 1, true)],
+                        vec![
+                            write_claim(revision, Some(&value)),
+                            compare_claim(revision - 1, true),
+                        ],
                     ),
-                    (revision, is_equal) => {
-                        (revision, vec![compare_claim(revision, is_equal), Claim::AtMost(value.clone(), 0)])
-                    }
+                    (revision, is_equal) => (
+                        revision,
+                        vec![compare_claim(revision, is_equal), Claim::AtMost(value.clone(), 0)],
+                    ),
                 })
             }
             "delete" => api.delete(&key).await.map(|(revision, existed)| {
                 (
                     revision,
-                    vec![if existed { write_claim(revision, None) } else { state_claim((revision, None)) }],
+                    vec![if existed {
+                        write_claim(revision, None)
+                    } else {
+                        state_claim((revision, None))
+                    }],
                 )
             }),
             _ => {
-                let consistency = if kind == "get" { Consistency::Strong } else { Consistency::Stale };
-                api.get(&key, consistency).await.map(|response| (response.0, vec![state_claim(response)]))
+                let consistency =
+                    if kind == "get" { Consistency::Strong } else { Consistency::Stale };
+                api.get(&key, consistency)
+                    .await
+                    .map(|response| (response.0, vec![state_claim(response)]))
             }
         };
-        let outcome = result
-            .as_ref()
-            .map_or_else(|error| format!("{error:?}"), |(revision, _)| format!("revision {revision}"));
+        let outcome = result.as_ref().map_or_else(
+            |error| format!("{error:?}"),
+            |(revision, _)| format!("revision {revision}"),
+        );
         let at = world.note(format!("{kind} {key} ({value}): {outcome}"));
         match result {
             Ok((revision, claims)) => {
@@ -173,15 +195,21 @@ async fn watch(cluster: Rc<Cluster>) -> ScenarioResult {
     let mut from = cluster.history.floor().revision + 1;
     while cluster.pause_randomly(200).await {
         let claim = |from: &mut Revision, to: Revision, changes: Vec<Change>| {
-            let at =
-                cluster.world.note(format!("watch: {} events in revisions {from} to {to}", changes.len()));
-            cluster.history.claim(Claim::Watched { prefix: PREFIX.to_owned(), from: *from, to, changes }, at);
+            let at = cluster
+                .world
+                .note(format!("watch: {} events in revisions {from} to {to}", changes.len()));
+            cluster
+                .history
+                .claim(Claim::Watched { prefix: PREFIX.to_owned(), from: *from, to, changes }, at);
             *from = (to + 1).max(*from);
         };
         match Api::connect(&cluster, ROOT).await {
             Api::Native(client) => {
                 for _ in 0..10 {
-                    match client.events(&Keys::with_prefix(PREFIX.as_bytes()), Some(from), 1_000).await {
+                    match client
+                        .events(&Keys::with_prefix(PREFIX.as_bytes()), Some(from), 1_000)
+                        .await
+                    {
                         Ok(Events { events, next }) => {
                             claim(&mut from, next - 1, events.iter().map(Change::from).collect())
                         }
@@ -192,7 +220,11 @@ async fn watch(cluster: Rc<Cluster>) -> ScenarioResult {
                 }
             }
             Api::Etcd(client) => {
-                _ = timeout(Duration::from_secs(4), watch_stream(&cluster, &client, &mut from, claim)).await
+                _ = timeout(
+                    Duration::from_secs(4),
+                    watch_stream(&cluster, &client, &mut from, claim),
+                )
+                .await
             }
         }
     }
@@ -205,7 +237,8 @@ async fn watch_stream(
     from: &mut Revision,
     claim: impl Fn(&mut Revision, Revision, Vec<Change>),
 ) -> Option<()> {
-    let mut stream = client.client.try_open("etcdserverpb.Watch/Watch", &client.metadata()).await.ok()?;
+    let mut stream =
+        client.client.try_open("etcdserverpb.Watch/Watch", &client.metadata()).await.ok()?;
     let create = etcd::WatchCreateRequest {
         key: bytes(PREFIX),
         range_end: bytes("key0"),
@@ -231,7 +264,9 @@ async fn watch_stream(
             _ if response.canceled => return None,
             Some(last) => claim(from, last.revision, changes),
             // A progress notification promises that nothing is missing up to its revision.
-            None if !response.created => claim(from, super::api::revision(&response.header), changes),
+            None if !response.created => {
+                claim(from, super::api::revision(&response.header), changes)
+            }
             None => {}
         }
         if cluster.world.dice.percent(20) {
@@ -243,7 +278,8 @@ async fn watch_stream(
     }
 }
 
-/// Gives the guest a permission and takes it away again. From then on, her open connection must not get anything done.
+/// Gives the guest a permission and takes it away again. From then on, her open connection must not
+/// get anything done.
 async fn lose_permissions(cluster: Rc<Cluster>) -> ScenarioResult {
     let world = &cluster.world;
     for round in 0.. {
@@ -258,7 +294,9 @@ async fn lose_permissions(cluster: Rc<Cluster>) -> ScenarioResult {
         let keys = Keys::One(key.as_str().into());
         let change = async |change: AuthChange| {
             admin
-                .send_once(async |node| node.auth(context(), AuthRequest::Change(change.clone())).await)
+                .send_once(async |node| {
+                    node.auth(context(), AuthRequest::Change(change.clone())).await
+                })
                 .await
                 .is_ok()
         };

@@ -72,12 +72,18 @@ pub(super) fn failure(
     expected: &str,
     witnesses: impl IntoIterator<Item = Stamp>,
 ) -> Expectation {
-    let witnesses = witnesses.into_iter().map(|at| Witness { at, note: "see this".to_owned() }).collect();
+    let witnesses =
+        witnesses.into_iter().map(|at| Witness { at, note: "see this".to_owned() }).collect();
     unmet("the operators' manual", message, expected, witnesses)
 }
 
 pub(super) fn put(key: &str, value: &str, lease: i64) -> Operation {
-    Operation::Put(Put { key: key.into(), value: Some(value.into()), lease: Some(lease), previous: false })
+    Operation::Put(Put {
+        key: key.into(),
+        value: Some(value.into()),
+        lease: Some(lease),
+        previous: false,
+    })
 }
 
 impl Cluster {
@@ -118,13 +124,15 @@ impl Cluster {
 
     /// Returns the members' addresses, in random order.
     pub(super) fn addresses(&self) -> Vec<String> {
-        let addresses: Vec<String> = self.member_machines().iter().map(|machine| machine.address()).collect();
+        let addresses: Vec<String> =
+            self.member_machines().iter().map(|machine| machine.address()).collect();
         self.world.dice.sample(&addresses, 9..=9)
     }
 
     /// Returns the options of a user, who has a certificate or a password.
     pub(super) fn options(&self, user: &str) -> Options {
-        let has_password = self.setup.has_users && (!self.setup.has_tls || self.world.dice.percent(30));
+        let has_password =
+            self.setup.has_users && (!self.setup.has_tls || self.world.dice.percent(30));
         Options {
             timeout: Duration::from_secs(3),
             tls: self
@@ -141,7 +149,8 @@ impl Cluster {
         StoreClient::new(addresses.to_vec(), self.options(ROOT))
     }
 
-    /// Repeats an attempt until it succeeds. `task` completes the sentence "The operator could not …".
+    /// Repeats an attempt until it succeeds. `task` completes the sentence "The operator could not
+    /// …".
     pub(super) async fn retry<T, E: ToString>(
         &self,
         task: &str,
@@ -179,7 +188,8 @@ impl Cluster {
         self.retry(task, async || self.root(&self.addresses()).ask(&request).await).await
     }
 
-    /// Starts the servers, some of which lose their power while they create the cluster, and adds the users.
+    /// Starts the servers, some of which lose their power while they create the cluster, and adds
+    /// the users.
     pub(super) async fn create(&self) -> ScenarioResult {
         for id in 1..=self.setup.size {
             let machine = self.world.add(id, self.settings(id, self.setup.size));
@@ -193,13 +203,16 @@ impl Cluster {
             ..Options::default()
         };
         let client = StoreClient::new(self.addresses(), options);
-        self.retry("use the new cluster", async || client.execute(&Command::Do(put("probe", "", 0))).await)
-            .await?;
+        self.retry("use the new cluster", async || {
+            client.execute(&Command::Do(put("probe", "", 0))).await
+        })
+        .await?;
         if !self.setup.has_users {
             return Ok(());
         }
         // The lowest cost, because every server verifies each password once after each start.
-        let hash = bcrypt::hash_with_salt(PASSWORD, 4, [0; 16]).expect("the cost is valid").to_string();
+        let hash =
+            bcrypt::hash_with_salt(PASSWORD, 4, [0; 16]).expect("the cost is valid").to_string();
         let add_user = |user: &str| AuthChange::AddUser {
             user: user.to_owned(),
             hash: Some(Secret(hash.as_str().into())),
@@ -210,24 +223,27 @@ impl Cluster {
             .into_iter()
             .chain([AuthRequest::Enable])
         {
-            let attempt =
-                async || match client.ask(async |node| node.auth(context(), request.clone()).await).await {
-                    // An earlier attempt has succeeded.
-                    Err(error)
-                        if ["already", "authentication required"]
-                            .iter()
-                            .any(|text| error.to_string().contains(text)) =>
-                    {
-                        Ok(())
-                    }
-                    result => result.map(drop),
-                };
+            let attempt = async || match client
+                .ask(async |node| node.auth(context(), request.clone()).await)
+                .await
+            {
+                // An earlier attempt has succeeded.
+                Err(error)
+                    if ["already", "authentication required"]
+                        .iter()
+                        .any(|text| error.to_string().contains(text)) =>
+                {
+                    Ok(())
+                }
+                result => result.map(drop),
+            };
             self.retry("set up the users", attempt).await?;
         }
         Ok(())
     }
 
-    /// Whether one of these servers accepts a write in time. A new attempt starts ten times per second.
+    /// Whether one of these servers accepts a write in time. A new attempt starts ten times per
+    /// second.
     pub(super) async fn accepts_write_within(&self, addresses: &[String], limit: Duration) -> bool {
         let options = self.options(ROOT);
         let attempts = addresses.iter().map(|address| {
@@ -242,7 +258,11 @@ impl Cluster {
     }
 
     pub(super) async fn status(&self, machine: &Machine) -> Option<NodeStatus> {
-        self.root(&[machine.address()]).cluster.ask(async |node| node.status(context()).await).await.ok()
+        self.root(&[machine.address()])
+            .cluster
+            .ask(async |node| node.status(context()).await)
+            .await
+            .ok()
     }
 
     /// Waits until every member serves writes, and agrees with the operator about the members.
@@ -256,10 +276,16 @@ impl Cluster {
                     .map_err(|error| format!("{error} (it is {:?})", machine.phase.borrow()))?;
                 let status = client.cluster.ask(async |node| node.status(context()).await).await;
                 let members = status.map_err(|error| error.to_string())?.members;
-                let voters: BTreeSet<u8> =
-                    members.iter().filter(|member| member.votes).map(|member| member.server.0).collect();
-                let expected =
-                    self.member_machines().iter().map(|machine| machine.settings.borrow().me.0).collect();
+                let voters: BTreeSet<u8> = members
+                    .iter()
+                    .filter(|member| member.votes)
+                    .map(|member| member.server.0)
+                    .collect();
+                let expected = self
+                    .member_machines()
+                    .iter()
+                    .map(|machine| machine.settings.borrow().me.0)
+                    .collect();
                 if voters == expected {
                     Ok(())
                 } else {
@@ -278,7 +304,8 @@ impl Cluster {
         let revision = self.retry("read the revision", attempt).await?.revision;
         let client = self.root(&self.addresses());
         while self.history.last() < revision {
-            let fetch_events = async || client.events(&Keys::all(), Some(self.history.last() + 1), 100).await;
+            let fetch_events =
+                async || client.events(&Keys::all(), Some(self.history.last() + 1), 100).await;
             self.history.extend(self.retry("read the history", fetch_events).await?)?;
         }
         self.history.check_claims()

@@ -1,5 +1,5 @@
-//! The end of some runs: most or all machines are lost, and the operator builds a new cluster from what is left. The
-//! power can fail at any write on the way.
+//! The end of some runs: most or all machines are lost, and the operator builds a new cluster from
+//! what is left. The power can fail at any write on the way.
 
 use super::cluster::{Cluster, failure};
 use super::history::{Change, text};
@@ -45,8 +45,9 @@ impl Cluster {
             machine.is_judged.set(false);
             may_lose_power |= self.maybe_cut_power(machine);
             let attempt = async || {
-                let result =
-                    machine.run_offline(async |dir, settings| dir.restore(settings, backup).await).await;
+                let result = machine
+                    .run_offline(async |dir, settings| dir.restore(settings, backup).await)
+                    .await;
                 // The manual says to start over.
                 result
                     .ok_or_else(|| machine.disk.replace(self.world.new_disk()))
@@ -78,7 +79,8 @@ impl Cluster {
         survivor.kill();
         self.maybe_cut_power(&survivor);
         let attempt = async || {
-            let result = survivor.run_offline(async |dir, settings| dir.recover(settings).await).await;
+            let result =
+                survivor.run_offline(async |dir, settings| dir.recover(settings).await).await;
             result.ok_or("the power failed".to_owned())?.map_err(|error| error.to_string())
         };
         self.retry(&format!("recover {}", survivor.node()), attempt).await?;
@@ -87,26 +89,36 @@ impl Cluster {
         self.expect_data(revision).await
     }
 
-    /// Checks that the new cluster has the keys of this revision, and uses none of the old cluster's revisions again.
+    /// Checks that the new cluster has the keys of this revision, and uses none of the old
+    /// cluster's revisions again.
     async fn expect_data(&self, revision: Revision) -> ScenarioResult {
         let floor = self.history.floor();
         self.await_all_members().await?;
         for machine in self.member_machines() {
             let read = Read::of(Keys::with_prefix(b"key/"));
-            let attempt = async || self.root(&[machine.address()]).find(&read, Consistency::Strong).await;
+            let attempt =
+                async || self.root(&[machine.address()]).find(&read, Consistency::Strong).await;
             let answer = self.retry("read the keys", attempt).await?;
-            let at = self.world.note(format!("{} has revision {}", machine.node(), answer.revision));
+            let at =
+                self.world.note(format!("{} has revision {}", machine.node(), answer.revision));
             self.history.observe(floor, answer.revision - 1, false, at)?;
             let Done::Read(actual) = answer.done else { unreachable!("a read returns pairs") };
-            let actual: Vec<_> =
-                actual.pairs.iter().map(|pair| (text(&pair.key), Some(text(&pair.value)))).collect();
+            let actual: Vec<_> = actual
+                .pairs
+                .iter()
+                .map(|pair| (text(&pair.key), Some(text(&pair.value))))
+                .collect();
             let state = self.history.state("key/", revision).into_iter();
-            let mut expected: Vec<_> = state.map(|Change { key, value, .. }| (key, value)).collect();
+            let mut expected: Vec<_> =
+                state.map(|Change { key, value, .. }| (key, value)).collect();
             expected.sort();
             if actual != expected {
-                let message =
-                    format!("In the new cluster, {} has {actual:?} instead of {expected:?}.", machine.node());
-                return Err(failure(message, "It should have the keys that were saved.", [at]).losing_data());
+                let message = format!(
+                    "In the new cluster, {} has {actual:?} instead of {expected:?}.",
+                    machine.node()
+                );
+                return Err(failure(message, "It should have the keys that were saved.", [at])
+                    .losing_data());
             }
         }
         Ok(())

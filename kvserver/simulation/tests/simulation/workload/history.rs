@@ -1,7 +1,8 @@
 //! The store's history, and the responses that must agree with it.
 //!
-//! Every response names its revision, so the history is linearizable if each response matches the state at its revision,
-//! and no revision is older than one that had been confirmed before the request began.
+//! Every response names its revision, so the history is linearizable if each response matches the
+//! state at its revision, and no revision is older than one that had been confirmed before the
+//! request began.
 
 use super::cluster::failure;
 use kv_cluster::protocol::Events;
@@ -76,7 +77,11 @@ impl History {
                     change.revision,
                     self.last()
                 );
-                return Err(failure(message, "It should return every revision once and in order.", []));
+                return Err(failure(
+                    message,
+                    "It should return every revision once and in order.",
+                    [],
+                ));
             }
             self.changes.borrow_mut().push(change);
         }
@@ -97,11 +102,16 @@ impl History {
     ) -> ScenarioResult {
         if revision < floor.revision + Revision::from(is_write) {
             let message = format!(
-                "A request got revision {revision}, although revision {} had been confirmed before it began.",
+                "A request got revision {revision}, although revision {} had been confirmed before \
+                 it began.",
                 floor.revision
             );
             let witnesses = floor.witness.into_iter().chain([at]);
-            return Err(failure(message, "It should see everything that was confirmed before.", witnesses));
+            return Err(failure(
+                message,
+                "It should see everything that was confirmed before.",
+                witnesses,
+            ));
         }
         if revision > self.floor.get().revision {
             self.floor.set(RevisionFloor { revision, witness: Some(at) });
@@ -117,8 +127,9 @@ impl History {
     pub(super) fn state(&self, prefix: &str, revision: Revision) -> Vec<Change> {
         let mut state = Vec::new();
         let changes = self.changes.borrow();
-        for change in
-            changes.iter().filter(|change| change.revision <= revision && change.key.starts_with(prefix))
+        for change in changes
+            .iter()
+            .filter(|change| change.revision <= revision && change.key.starts_with(prefix))
         {
             apply(&mut state, change);
         }
@@ -127,7 +138,8 @@ impl History {
 
     fn last_change(&self, key: &str, revision: Revision) -> Option<Change> {
         let changes = self.changes.borrow();
-        let earlier_changes = &changes[..changes.partition_point(|change| change.revision <= revision)];
+        let earlier_changes =
+            &changes[..changes.partition_point(|change| change.revision <= revision)];
         earlier_changes
             .iter()
             .rfind(|change| change.key == key)
@@ -135,14 +147,18 @@ impl History {
             .cloned()
     }
 
-    /// Checks the claims about known revisions. A value that must not be written is checked again next time.
+    /// Checks the claims about known revisions. A value that must not be written is checked again
+    /// next time.
     pub(super) fn check_claims(&self) -> ScenarioResult {
         for (claim, at) in self.claims.take() {
             match self.contradiction(&claim) {
                 Some(Some(message)) => {
-                    return Err(
-                        failure(message, "All responses should agree with one history.", [at]).losing_data()
-                    );
+                    return Err(failure(
+                        message,
+                        "All responses should agree with one history.",
+                        [at],
+                    )
+                    .losing_data());
                 }
                 Some(None) if !matches!(claim, Claim::AtMost(..)) => {}
                 _ => self.claim(claim, at),
@@ -155,25 +171,32 @@ impl History {
     fn contradiction(&self, claim: &Claim) -> Option<Option<String>> {
         let changes = self.changes.borrow();
         let require_known = |revision: Revision| (revision <= self.last()).then_some(());
-        let count = |value: &Option<String>| changes.iter().filter(|change| change.value == *value).count();
+        let count =
+            |value: &Option<String>| changes.iter().filter(|change| change.value == *value).count();
         Some(match claim {
             Claim::Written(change) => {
                 require_known(change.revision)?;
-                let is_present =
-                    changes.contains(change) && (change.value.is_none() || count(&change.value) == 1);
-                (!is_present)
-                    .then(|| format!("A confirmed write is not in the history exactly once: {change:?}."))
+                let is_present = changes.contains(change)
+                    && (change.value.is_none() || count(&change.value) == 1);
+                (!is_present).then(|| {
+                    format!("A confirmed write is not in the history exactly once: {change:?}.")
+                })
             }
             Claim::AtMost(value, limit) => {
                 let count = count(&Some(value.clone()));
                 (count > *limit).then(|| {
-                    format!("The value {value} was written {count} times, but its response allows {limit}.")
+                    format!(
+                        "The value {value} was written {count} times, but its response allows \
+                         {limit}."
+                    )
                 })
             }
             Claim::State { key, revision, last } => {
                 let actual = require_known(*revision).map(|()| self.last_change(key, *revision))?;
                 (actual != *last).then(|| {
-                    format!("A read at revision {revision} returned {last:?} instead of {actual:?}.")
+                    format!(
+                        "A read at revision {revision} returned {last:?} instead of {actual:?}."
+                    )
                 })
             }
             Claim::Compared { key, revision, modified, is_equal } => {
@@ -181,7 +204,10 @@ impl History {
                     .map(|()| self.last_change(key, *revision))?
                     .map_or(0, |last| last.revision);
                 ((actual == *modified) != *is_equal).then(|| {
-                    format!("At revision {revision}, {key} had been modified at {actual}, but comparing that with {modified} gave {is_equal}.")
+                    format!(
+                        "At revision {revision}, {key} had been modified at {actual}, but \
+                         comparing that with {modified} gave {is_equal}."
+                    )
                 })
             }
             Claim::Watched { prefix, from, to, changes: seen } => {
@@ -190,8 +216,9 @@ impl History {
                     (*from..=*to).contains(&change.revision) && change.key.starts_with(prefix)
                 };
                 let actual: Vec<&Change> = changes.iter().filter(is_watched).collect();
-                let revisions_of =
-                    |changes: Vec<&Change>| changes.iter().map(|change| change.revision).collect::<Vec<_>>();
+                let revisions_of = |changes: Vec<&Change>| {
+                    changes.iter().map(|change| change.revision).collect::<Vec<_>>()
+                };
                 (!seen.iter().eq(actual.iter().copied())).then(|| {
                     format!(
                         "A watch returned the revisions {:?} instead of {:?}.",

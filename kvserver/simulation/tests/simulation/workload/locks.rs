@@ -17,7 +17,8 @@ use tokio::time::{Instant, sleep_until, timeout};
 const LOCK: &str = "lock";
 const TTL_SECONDS: i64 = 2;
 
-/// Holds one lease after the other, under the same ID as long as no request can still be on its way.
+/// Holds one lease after the other, under the same ID as long as no request can still be on its
+/// way.
 pub(super) async fn hold_leases(cluster: Rc<Cluster>, holder: LeaseId) -> ScenarioResult {
     let world = &cluster.world;
     let ttl = Duration::from_secs(TTL_SECONDS as u64);
@@ -40,11 +41,15 @@ pub(super) async fn hold_leases(cluster: Rc<Cluster>, holder: LeaseId) -> Scenar
             } else {
                 api.has_lease(lease).await
             };
-            let at = world
-                .note(format!("{} lease {lease}: {exists:?}", if is_renewal { "renew" } else { "find" }));
+            let at = world.note(format!(
+                "{} lease {lease}: {exists:?}",
+                if is_renewal { "renew" } else { "find" }
+            ));
             if exists == Ok(false) && Instant::now() < expires_at {
-                let message =
-                    format!("Lease {lease} ended {} ms early.", (expires_at - Instant::now()).as_millis());
+                let message = format!(
+                    "Lease {lease} ended {} ms early.",
+                    (expires_at - Instant::now()).as_millis()
+                );
                 return Err(failure(
                     message,
                     "It should last as long as it was granted or renewed.",
@@ -69,7 +74,8 @@ pub(super) async fn hold_leases(cluster: Rc<Cluster>, holder: LeaseId) -> Scenar
     }
 }
 
-/// Competes for a lock with `kv`'s recipe or with etcd's service. Sometimes deletes another client's key instead.
+/// Competes for a lock with `kv`'s recipe or with etcd's service. Sometimes deletes another
+/// client's key instead.
 pub(super) async fn compete_for_lock(cluster: Rc<Cluster>, client: u32) -> ScenarioResult {
     let prefix = format!("{LOCK}/");
     let critical_section = async |key: &[u8]| {
@@ -81,8 +87,9 @@ pub(super) async fn compete_for_lock(cluster: Rc<Cluster>, client: u32) -> Scena
     while cluster.pause_randomly(500).await {
         match Api::connect(&cluster, ROOT).await {
             Api::Native(client) if cluster.world.dice.percent(35) => {
-                let queue =
-                    client.find(&Read::of(Keys::with_prefix(prefix.as_bytes())), Consistency::Strong).await;
+                let queue = client
+                    .find(&Read::of(Keys::with_prefix(prefix.as_bytes())), Consistency::Strong)
+                    .await;
                 if let Ok(Done::Read(queue)) = queue.map(|answer| answer.done)
                     && let [victim] = &cluster.world.dice.sample(&queue.pairs, 1..=1)[..]
                 {
@@ -91,11 +98,18 @@ pub(super) async fn compete_for_lock(cluster: Rc<Cluster>, client: u32) -> Scena
                 }
             }
             Api::Native(client) => {
-                let request = LockRequest { name: LOCK, seconds: 3, timeout: Some(Duration::from_secs(3)) };
-                let hold = with_lock(&client, request, ("the lock", ""), pending(), async |position, _| {
-                    critical_section(&position.key).await;
-                    Ok(())
-                });
+                let request =
+                    LockRequest { name: LOCK, seconds: 3, timeout: Some(Duration::from_secs(3)) };
+                let hold = with_lock(
+                    &client,
+                    request,
+                    ("the lock", ""),
+                    pending(),
+                    async |position, _| {
+                        critical_section(&position.key).await;
+                        Ok(())
+                    },
+                );
                 let _ = timeout(Duration::from_secs(8), hold).await;
             }
             Api::Etcd(client) => {
@@ -107,7 +121,11 @@ pub(super) async fn compete_for_lock(cluster: Rc<Cluster>, client: u32) -> Scena
     Ok(())
 }
 
-async fn lock_through_etcd(client: &Etcd, lease: LeaseId, work: impl AsyncFn(&[u8])) -> Result<(), Error> {
+async fn lock_through_etcd(
+    client: &Etcd,
+    lease: LeaseId,
+    work: impl AsyncFn(&[u8]),
+) -> Result<(), Error> {
     let grant = etcd::LeaseGrantRequest { ID: lease, TTL: TTL_SECONDS };
     client.call::<etcd::LeaseGrantResponse>("etcdserverpb.Lease/LeaseGrant", grant).await?;
     let lock: etcd::LockResponse =

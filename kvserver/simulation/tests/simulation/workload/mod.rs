@@ -1,8 +1,9 @@
-//! One scenario that does everything at random: `clients` use the store through both protocols (`api`), and an
-//! `operator` changes the cluster, while the adversary attacks. `history` checks every response, and `disasters` ends some
-//! runs by rebuilding the cluster.
+//! One scenario that does everything at random: `clients` use the store through both protocols
+//! (`api`), and an `operator` changes the cluster, while the adversary attacks. `history` checks
+//! every response, and `disasters` ends some runs by rebuilding the cluster.
 //!
-//! Each seed chooses its own settings, clients and faults, so that one kind does not hide the effects of another.
+//! Each seed chooses its own settings, clients and faults, so that one kind does not hide the
+//! effects of another.
 
 mod api;
 mod clients;
@@ -62,7 +63,10 @@ fn run(seed: u64) -> Run {
             repeats: false,
         };
         let adversary = Adversary::new(&world.sim, target);
-        adversary.clone().supervise(Box::pin(run_workload(Cluster::new(world, adversary, setup)))).await
+        adversary
+            .clone()
+            .supervise(Box::pin(run_workload(Cluster::new(world, adversary, setup))))
+            .await
     })
 }
 
@@ -122,11 +126,13 @@ async fn heal(cluster: &Cluster) -> ScenarioResult {
     let at = cluster.world.note("all faults end".to_owned());
     if !cluster.accepts_write_within(&cluster.addresses(), MAX_OUTAGE).await {
         let seconds = MAX_OUTAGE.as_secs();
-        let message = format!("The cluster accepted no write for {seconds} s after the faults had ended.");
+        let message =
+            format!("The cluster accepted no write for {seconds} s after the faults had ended.");
         return Err(failure(message, "It should recover by itself.", [at]));
     }
     if let Some(path) = std::env::var_os("RAFTLAB_OUTAGES") {
-        let line = format!("{} ms, seed {}\n", healed_at.elapsed().as_millis(), cluster.world.sim.seed());
+        let line =
+            format!("{} ms, seed {}\n", healed_at.elapsed().as_millis(), cluster.world.sim.seed());
         let file = std::fs::File::options().create(true).append(true).open(path);
         file.and_then(|mut file| file.write_all(line.as_bytes()))
             .expect("RAFTLAB_OUTAGES names a writable file");
@@ -146,7 +152,11 @@ async fn supervise(cluster: Rc<Cluster>) {
                 {
                     let at = cluster.world.note(format!("{} has failed: {error}", machine.node()));
                     let message = format!("{} has failed: {error}.", machine.node());
-                    return cluster.adversary.report(Err(failure(message, "It should keep running.", [at])));
+                    return cluster.adversary.report(Err(failure(
+                        message,
+                        "It should keep running.",
+                        [at],
+                    )));
                 }
                 Phase::Failed(_) => machine.start(),
                 _ if machine.disk.borrow().has_crashed() && cluster.is_in_service(&machine) => {
@@ -159,7 +169,11 @@ async fn supervise(cluster: Rc<Cluster>) {
 }
 
 /// Starts a client on a machine of its own.
-fn spawn_client(cluster: &Cluster, number: u32, task: impl Future<Output = ScenarioResult> + 'static) {
+fn spawn_client(
+    cluster: &Cluster,
+    number: u32,
+    task: impl Future<Output = ScenarioResult> + 'static,
+) {
     let node = Node::Client(number);
     if !cluster.world.sim.is_up(node) {
         cluster.world.sim.start(node);

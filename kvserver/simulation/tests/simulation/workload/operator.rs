@@ -31,8 +31,9 @@ pub(super) async fn run_task(cluster: &Cluster) -> ScenarioResult {
             // These may fail, but must do no harm.
             let _ = client.execute(&Command::Compact(cluster.history.last())).await;
             let _ = client.ask(async |node| node.snapshot(context()).await).await;
-            let _ =
-                client.ask(async |node| node.transfer(context(), Some(Server(machine.number))).await).await;
+            let _ = client
+                .ask(async |node| node.transfer(context(), Some(Server(machine.number))).await)
+                .await;
             Ok(())
         }
     }
@@ -98,7 +99,8 @@ impl Cluster {
 
     async fn wait_until_added(&self, machine: &Machine, old: Option<Server>) -> ScenarioResult {
         let server = Server(machine.number);
-        let task = old.map_or(format!("add {server}"), |old| format!("replace {old} with {server}"));
+        let task =
+            old.map_or(format!("add {server}"), |old| format!("replace {old} with {server}"));
         if self.setup.has_users && !self.setup.has_tls {
             // Without a certificate, the server may not add itself.
             return self
@@ -112,7 +114,8 @@ impl Cluster {
             if start.elapsed() > SELF_JOIN_TIMEOUT {
                 self.assist_join(machine, old).await;
             }
-            let status = self.status(machine).await.filter(|status| status.ready && !status.changing);
+            let status =
+                self.status(machine).await.filter(|status| status.ready && !status.changing);
             let is_voter = status.is_some_and(|status| {
                 status.members.iter().any(|member| member.server == server && member.votes)
             });
@@ -121,7 +124,8 @@ impl Cluster {
         .await
     }
 
-    /// With TLS, a new server asks for an administrator if all servers that had met it have restarted since.
+    /// With TLS, a new server asks for an administrator if all servers that had met it have
+    /// restarted since.
     pub(super) async fn assist_join(&self, machine: &Machine, old: Option<Server>) {
         if self.setup.has_tls {
             let join = async |node: &NodeClient| {
@@ -131,7 +135,8 @@ impl Cluster {
         }
     }
 
-    /// Removes a server. Its certificate must then be worthless, also on a connection that is open already.
+    /// Removes a server. Its certificate must then be worthless, also on a connection that is open
+    /// already.
     async fn remove(&self, machine: &Machine) -> ScenarioResult {
         let server = Server(machine.number);
         let others: Vec<String> =
@@ -141,16 +146,21 @@ impl Cluster {
             StoreClient::new(others, Options { tls, ..Options::default() })
         });
         let write = async || match &stolen_client {
-            Some(stolen_client) => stolen_client.execute(&Command::Do(put("stolen", "", 0))).await.is_ok(),
+            Some(stolen_client) => {
+                stolen_client.execute(&Command::Do(put("stolen", "", 0))).await.is_ok()
+            }
             None => false,
         };
         write().await;
-        self.run_as_root(&format!("remove {server}"), async |node| node.leave(context(), server).await)
-            .await?;
+        self.run_as_root(&format!("remove {server}"), async |node| {
+            node.leave(context(), server).await
+        })
+        .await?;
         let removed_at = self.world.note(format!("{server} has been removed"));
         if write().await {
-            let message =
-                format!("A client wrote with the certificate of {server}, after {server} had been removed.");
+            let message = format!(
+                "A client wrote with the certificate of {server}, after {server} had been removed."
+            );
             let at = self.world.note(message.clone());
             return Err(failure(message, "The request should have been denied.", [removed_at, at]));
         }
@@ -163,12 +173,16 @@ impl Cluster {
     /// Stops a server once it may, and starts it again, sometimes at another address.
     async fn restart(&self, machine: &Rc<Machine>) -> ScenarioResult {
         let server = Server(machine.number);
-        let _ = self.root(&self.addresses()).ask(async |node| node.may_stop(context(), server).await).await;
+        let _ = self
+            .root(&self.addresses())
+            .ask(async |node| node.may_stop(context(), server).await)
+            .await;
         self.world.note(format!("the operator restarts {server}"));
         machine.stop().await;
         if !machine.is_up() && self.world.dice.percent(30) {
             let settings = &mut *machine.settings.borrow_mut();
-            settings.listen = format!("host{}:{}", machine.number, self.world.dice.draw(8_000..=9_000));
+            settings.listen =
+                format!("host{}:{}", machine.number, self.world.dice.draw(8_000..=9_000));
             settings.members.insert(server, settings.listen.clone());
         }
         machine.start();
@@ -182,7 +196,8 @@ impl Cluster {
             let mut bytes = Vec::new();
             let mut revision = 0;
             let mut cursor = None;
-            while let Some(part) = client.send_once(async |node| node.backup(context(), cursor).await).await?
+            while let Some(part) =
+                client.send_once(async |node| node.backup(context(), cursor).await).await?
             {
                 cursor = Some((part.number, cursor.map_or(1, |(_, count)| count + 1)));
                 bytes.extend(part.bytes);
@@ -204,10 +219,14 @@ impl Cluster {
         for _ in 0..8 {
             sleep(Duration::from_millis(300)).await;
             if self.status(machine).await.is_some_and(|status| status.leader.is_some()) {
-                let message = format!("{} took part in the cluster, although {reason}.", machine.node());
-                return Err(
-                    failure(message, "The other servers should have refused it.", [started_at]).losing_data()
-                );
+                let message =
+                    format!("{} took part in the cluster, although {reason}.", machine.node());
+                return Err(failure(
+                    message,
+                    "The other servers should have refused it.",
+                    [started_at],
+                )
+                .losing_data());
             }
         }
         Ok(())
@@ -225,7 +244,8 @@ impl Cluster {
             machine.stop().await;
             machine.start();
         }
-        // The others learn how far its log has got, once the connections that the faults have stalled are replaced.
+        // The others learn how far its log has got, once the connections that the faults have
+        // stalled are replaced.
         for _ in 0..6 {
             self.await_all_members().await?;
             sleep(Duration::from_millis(300)).await;
@@ -237,13 +257,15 @@ impl Cluster {
         self.members.borrow_mut().remove(&machine.number);
         // A new server may not take over a known ID either, but only says so and exits.
         machine.settings.borrow_mut().join.clear();
-        if machine.settings.borrow().members.len() > 1 || machine.disk.borrow().state().changes > 0 {
+        if machine.settings.borrow().members.len() > 1 || machine.disk.borrow().state().changes > 0
+        {
             self.expect_exclusion(machine, "its disk was reverted").await?;
         }
         self.add(Some(machine)).await
     }
 
-    /// Starts a new server at the address of a member that is gone, at first without saying that it replaces that one.
+    /// Starts a new server at the address of a member that is gone, at first without saying that it
+    /// replaces that one.
     async fn reinstall(&self, old: &Machine) -> ScenarioResult {
         self.retire(old);
         sleep(Duration::from_millis(1)).await;
@@ -268,8 +290,11 @@ impl Cluster {
         settings.members.insert(settings.me, settings.listen.clone());
         let machine = self.world.add(MAX_MACHINES, settings);
         machine.disk.replace(original.disk.borrow().image(self.world.dice.draw(0..=999)));
-        self.expect_exclusion(&machine, &format!("it is a clone of {}, which is running", original.node()))
-            .await?;
+        self.expect_exclusion(
+            &machine,
+            &format!("it is a clone of {}, which is running", original.node()),
+        )
+        .await?;
         self.world.remove(MAX_MACHINES);
         Ok(())
     }
@@ -280,7 +305,8 @@ impl Cluster {
         sleep(Duration::from_millis(1)).await;
         let copy = machine.disk.borrow().copy(self.world.dice.draw(0..=u64::MAX));
         machine.disk.replace(copy);
-        let started_at = self.world.note(format!("{} starts from a copy of its files", machine.node()));
+        let started_at =
+            self.world.note(format!("{} starts from a copy of its files", machine.node()));
         machine.start();
         sleep(Duration::from_micros(1)).await;
         let is_refused = matches!(machine.phase.replace(Phase::Stopped), Phase::Failed(error) if error.contains("is a copy"));
@@ -288,7 +314,9 @@ impl Cluster {
             let message = format!("{} started from a copy of its files.", machine.node());
             return Err(failure(message, "It should wait for `kvserver adopt`.", [started_at]));
         }
-        if let Some(Err(error)) = machine.run_offline(async |dir, settings| dir.adopt(settings)).await {
+        if let Some(Err(error)) =
+            machine.run_offline(async |dir, settings| dir.adopt(settings)).await
+        {
             let message = format!("The copy of a stopped server was not adopted: {error}.");
             return Err(failure(message, "It should be.", [started_at]));
         }

@@ -1,5 +1,5 @@
-//! Breadth-first search: visits all configurations at one return before moving on to the next, skipping dominated
-//! configurations.
+//! Breadth-first search: visits all configurations at one return before moving on to the next,
+//! skipping dominated configurations.
 
 use super::Outcome;
 use super::configuration::{Configuration, VisitedSet};
@@ -55,8 +55,10 @@ pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u6
 }
 
 fn add<const W: usize>(levels: &mut SortedMap<u32, Level<W>>, closed: u32, at: Configuration<W>) {
-    let level =
-        levels.get_or_insert_with(at.level, || Level { seen: VisitedSet::new(closed), queue: Vec::new() });
+    let level = levels.get_or_insert_with(at.level, || Level {
+        seen: VisitedSet::new(closed),
+        queue: Vec::new(),
+    });
     if level.seen.insert(&at) {
         level.queue.push(at);
     }

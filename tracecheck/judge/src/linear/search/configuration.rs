@@ -51,13 +51,14 @@ pub(super) struct Configuration<const W: usize> {
     pub(super) state: Symbol,
 }
 
-/// The visited set. Configuration A *dominates* B if they differ only in operations with unknown outcomes and A has
-/// used a subset of the operations that B has used, so that every continuation from B is also possible from A.
+/// The visited set. Configuration A *dominates* B if they differ only in operations with unknown
+/// outcomes and A has used a subset of the operations that B has used, so that every continuation
+/// from B is also possible from A.
 pub(super) struct VisitedSet<const W: usize> {
     /// Slots below this number belong to operations that return.
     closed: u32,
-    /// The head of each chain in `masks`. A chain links configurations that differ only in operations with unknown
-    /// outcomes.
+    /// The head of each chain in `masks`. A chain links configurations that differ only in
+    /// operations with unknown outcomes.
     heads: FxHashMap<(Mask<W>, u32, Symbol), u32>,
     /// The mask of each configuration, with the index of the previous mask in its chain.
     masks: Vec<(Mask<W>, u32)>,
@@ -98,6 +99,7 @@ impl<const W: usize> VisitedSet<W> {
     /// Whether a configuration that was inserted later dominates this one.
     pub(super) fn is_dominated(&self, configuration: &Configuration<W>) -> bool {
         let head = self.heads.get(&self.key(configuration)).copied().unwrap_or(END_OF_CHAIN);
-        self.masks_from(head).any(|mask| *mask != configuration.mask && mask.is_subset(&configuration.mask))
+        self.masks_from(head)
+            .any(|mask| *mask != configuration.mask && mask.is_subset(&configuration.mask))
     }
 }

@@ -56,7 +56,8 @@ pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u6
         }
     }
     let path = path_to(&nodes, deepest_node);
-    let stuck_operation = timeline.returning_operation(nodes[deepest_node as usize].configuration.level);
+    let stuck_operation =
+        timeline.returning_operation(nodes[deepest_node as usize].configuration.level);
     Outcome::NoOrder(Some(replay::<W>(timeline, &path)), stuck_operation)
 }
 
@@ -73,8 +74,8 @@ fn path_to<const W: usize>(nodes: &[SearchNode<W>], mut node: u32) -> Vec<u32> {
     path
 }
 
-/// Replays the path and records every step that took effect, including reads. After the last observation, the remaining
-/// steps take effect in invocation order.
+/// Replays the path and records every step that took effect, including reads. After the last
+/// observation, the remaining steps take effect in invocation order.
 fn replay<const W: usize>(timeline: &mut Timeline<'_>, path: &[u32]) -> Vec<u32> {
     let mut order = Vec::new();
     let mut arrival = advance(timeline, start::<W>(timeline), |step| order.push(step));
@@ -87,7 +88,8 @@ fn replay<const W: usize>(timeline: &mut Timeline<'_>, path: &[u32]) -> Vec<u32>
         let mut done = vec![false; timeline.problem.steps.len()];
         order.iter().for_each(|step| done[*step as usize] = true);
         let remaining_steps = (0..).zip(&timeline.problem.steps).filter(|(_, step)| step.returns());
-        order.extend(remaining_steps.map(|(index, _)| index).filter(|index| !done[*index as usize]));
+        order
+            .extend(remaining_steps.map(|(index, _)| index).filter(|index| !done[*index as usize]));
     }
     order
 }

@@ -1,11 +1,13 @@
 //! The general search for an order of one key's operations that explains every result.
 //!
-//! Time is divided into intervals at each return. By each return, the returning operation must have taken effect, and
-//! other pending operations may have. A *configuration* consists of the next return, the set of pending operations that
-//! have taken effect, and the key's value. Trying one operation in one configuration costs one step of the budget.
+//! Time is divided into intervals at each return. By each return, the returning operation must have
+//! taken effect, and other pending operations may have. A *configuration* consists of the next
+//! return, the set of pending operations that have taken effect, and the key's value. Trying one
+//! operation in one configuration costs one step of the budget.
 //!
-//! A search starts depth first, with a budget a few hundred steps above the shortest path, which is enough for most
-//! histories. It then continues breadth first, one return at a time, discarding dominated configurations.
+//! A search starts depth first, with a budget a few hundred steps above the shortest path, which is
+//! enough for most histories. It then continues breadth first, one return at a time, discarding
+//! dominated configurations.
 
 mod breadth;
 mod configuration;
@@ -22,8 +24,9 @@ use timeline::Timeline;
 pub(crate) enum Outcome {
     /// There is a valid order. A depth-first search returns it, as the steps that took effect.
     Found(Option<Vec<u32>>),
-    /// There is no valid order. A depth-first search returns its best attempt: the steps up to the last return that it
-    /// got past. The second field is the history index of the operation where the search got stuck.
+    /// There is no valid order. A depth-first search returns its best attempt: the steps up to the
+    /// last return that it got past. The second field is the history index of the operation where
+    /// the search got stuck.
     NoOrder(Option<Vec<u32>>, u32),
     /// The step limit was reached.
     OutOfSteps,
@@ -34,8 +37,8 @@ pub(crate) enum Outcome {
 /// The search strategy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Strategy {
-    /// Alternate between the two strategies, starting with depth-first search. Its initial budget is two steps per
-    /// operation plus this number.
+    /// Alternate between the two strategies, starting with depth-first search. Its initial budget
+    /// is two steps per operation plus this number.
     Both(u64),
     /// Breadth first only.
     Breadth,
@@ -66,17 +69,21 @@ fn search_with_mask<const W: usize>(
     let mut share = match strategy {
         Strategy::Depth => return depth::search::<W>(&mut timeline, steps),
         Strategy::Breadth => return breadth::search::<W>(&mut timeline, steps),
-        Strategy::Both(extra_steps) => extra_steps.saturating_add(2 * timeline.problem.steps.len() as u64),
+        Strategy::Both(extra_steps) => {
+            extra_steps.saturating_add(2 * timeline.problem.steps.len() as u64)
+        }
     };
-    // With many pending operations, breadth-first search can exhaust its budget on a single return where depth-first
-    // search quickly finds a path. On other histories, depth-first search is hopeless, so the two alternate, with a
-    // larger budget each round.
+    // With many pending operations, breadth-first search can exhaust its budget on a single return
+    // where depth-first search quickly finds a path. On other histories, depth-first search is
+    // hopeless, so the two alternate, with a larger budget each round.
     while *steps > 0 {
-        let outcome = run_with_budget(share, steps, |budget| depth::search::<W>(&mut timeline, budget));
+        let outcome =
+            run_with_budget(share, steps, |budget| depth::search::<W>(&mut timeline, budget));
         if outcome != Outcome::OutOfSteps {
             return outcome;
         }
-        let outcome = run_with_budget(share, steps, |budget| breadth::search::<W>(&mut timeline, budget));
+        let outcome =
+            run_with_budget(share, steps, |budget| breadth::search::<W>(&mut timeline, budget));
         if outcome != Outcome::OutOfSteps {
             return outcome;
         }
@@ -86,7 +93,11 @@ fn search_with_mask<const W: usize>(
 }
 
 /// Runs a search with a share of the step budget.
-fn run_with_budget(requested: u64, steps: &mut u64, search: impl FnOnce(&mut u64) -> Outcome) -> Outcome {
+fn run_with_budget(
+    requested: u64,
+    steps: &mut u64,
+    search: impl FnOnce(&mut u64) -> Outcome,
+) -> Outcome {
     let mut budget = requested.min(*steps);
     *steps -= budget;
     let outcome = search(&mut budget);

@@ -1,9 +1,11 @@
 //! Transitions between configurations, and the rules for pruning them.
 //!
 //! Three rules keep the search small:
-//! - A read takes effect as soon as the key holds the value it returned, because this does not affect other operations.
+//! - A read takes effect as soon as the key holds the value it returned, because this does not
+//!   affect other operations.
 //! - Among operations with the same effect, only the one that returns first is tried.
-//! - An operation that may never have happened is tried only if a pending operation needs its effect.
+//! - An operation that may never have happened is tried only if a pending operation needs its
+//!   effect.
 
 use super::configuration::{Configuration, Mask};
 use super::timeline::Timeline;
@@ -22,8 +24,8 @@ pub(super) enum Arrival<const W: usize> {
 
 /// Generates the steps to try. Its buffers are reused across configurations.
 pub(super) struct Moves {
-    /// For each class of equal effects, the last round in which a step of that class was found. There is one round per
-    /// configuration.
+    /// For each class of equal effects, the last round in which a step of that class was found.
+    /// There is one round per configuration.
     rounds: Vec<u64>,
     round: u64,
 }
@@ -70,15 +72,17 @@ pub(super) fn start<const W: usize>(timeline: &Timeline<'_>) -> Configuration<W>
     Configuration { mask: Mask::EMPTY, level: 0, state: timeline.problem.values.initial() }
 }
 
-/// Applies every possible read, and advances past every return whose operation has taken effect. Calls `on_step` with each
-/// step that takes effect.
+/// Applies every possible read, and advances past every return whose operation has taken effect.
+/// Calls `on_step` with each step that takes effect.
 pub(super) fn advance<const W: usize>(
     timeline: &Timeline<'_>,
     mut at: Configuration<W>,
     mut on_step: impl FnMut(u32),
 ) -> Arrival<W> {
     loop {
-        let Some(returning_step) = timeline.order.get(at.level as usize) else { return Arrival::Goal };
+        let Some(returning_step) = timeline.order.get(at.level as usize) else {
+            return Arrival::Goal;
+        };
         let time = timeline.step(*returning_step).returned;
         at.state = value_at(timeline, at.state, time);
         let is_unconstrained = at.state == UNOBSERVABLE && !timeline.problem.has_failed_cas;
@@ -116,7 +120,8 @@ pub(super) fn advance<const W: usize>(
     }
 }
 
-/// Returns the search's representation of a value at this time: `UNOBSERVABLE` once no remaining operation observes it.
+/// Returns the search's representation of a value at this time: `UNOBSERVABLE` once no remaining
+/// operation observes it.
 fn value_at(timeline: &Timeline<'_>, symbol: Symbol, time: u32) -> Symbol {
     if timeline.problem.values.observed_until(symbol) < time { UNOBSERVABLE } else { symbol }
 }
@@ -130,8 +135,8 @@ fn is_unobservable(timeline: &Timeline<'_>, effect: Effect, time: u32) -> bool {
     }
 }
 
-/// Applies a step. Returns `None` if it is impossible or cannot lead to a valid order. Calls `on_step` with each step that
-/// takes effect.
+/// Applies a step. Returns `None` if it is impossible or cannot lead to a valid order. Calls
+/// `on_step` with each step that takes effect.
 pub(super) fn apply<const W: usize>(
     timeline: &mut Timeline<'_>,
     from: &Configuration<W>,
@@ -147,7 +152,9 @@ pub(super) fn apply<const W: usize>(
         // Unobservable writes can take effect immediately before this step.
         for other in timeline.pending(from.level) {
             let slot = timeline.slots[*other as usize];
-            if !to.mask.contains(slot) && is_unobservable(timeline, timeline.step(*other).effect, time) {
+            if !to.mask.contains(slot)
+                && is_unobservable(timeline, timeline.step(*other).effect, time)
+            {
                 to.mask.set(slot);
                 on_step(*other);
             }
@@ -172,8 +179,8 @@ fn value_after(timeline: &mut Timeline<'_>, state: Symbol, effect: Effect) -> Op
     }
 }
 
-/// Iterates over the effects of the pending steps that have not been applied yet, each with a flag indicating whether
-/// it is mandatory.
+/// Iterates over the effects of the pending steps that have not been applied yet, each with a flag
+/// indicating whether it is mandatory.
 fn remaining<'b, const W: usize>(
     timeline: &'b Timeline<'_>,
     at: &'b Configuration<W>,
@@ -201,7 +208,9 @@ fn has_too_few_writers<const W: usize>(
             Effect::Swap(from, _) if from == value && is_required => *swaps += 1,
             Effect::Swap(_, to) if to == value => *writers += 1,
             Effect::Write(symbol) if symbol == value => *writers += 1,
-            Effect::Append(text) if values.text(position).ends_with(values.text_of(text)) => *writers += 1,
+            Effect::Append(text) if values.text(position).ends_with(values.text_of(text)) => {
+                *writers += 1
+            }
             _ => {}
         }
     }
@@ -209,11 +218,13 @@ fn has_too_few_writers<const W: usize>(
     needed > count.writers + usize::from(at.state == value)
 }
 
-/// Whether only appends remain, but an operation still needs a value that does not start with the current one.
+/// Whether only appends remain, but an operation still needs a value that does not start with the
+/// current one.
 fn has_diverged<const W: usize>(timeline: &Timeline<'_>, at: &Configuration<W>) -> bool {
     let time = timeline.time(at.level);
     let replaces = |effect: Effect| matches!(effect, Effect::Write(_) | Effect::Swap(..));
-    if timeline.upcoming.last_overwriter > time || remaining(timeline, at).any(|(effect, _)| replaces(effect))
+    if timeline.upcoming.last_overwriter > time
+        || remaining(timeline, at).any(|(effect, _)| replaces(effect))
     {
         return false;
     }
@@ -222,16 +233,18 @@ fn has_diverged<const W: usize>(timeline: &Timeline<'_>, at: &Configuration<W>) 
     let is_reachable =
         timeline.upcoming.positions_later(time).is_none_or(|(low, high)| is_in_range(low, high));
     let pending_reachable = remaining(timeline, at).all(|(effect, _)| match effect {
-        Effect::Read(symbol) => {
-            timeline.problem.values.position(symbol).is_none_or(|position| is_in_range(position, position))
-        }
+        Effect::Read(symbol) => timeline
+            .problem
+            .values
+            .position(symbol)
+            .is_none_or(|position| is_in_range(position, position)),
         _ => true,
     });
     !(is_reachable && pending_reachable)
 }
 
-/// Whether an operation will soon need a value that the remaining writes and appends cannot produce. Applies to keys
-/// that are both overwritten and appended to.
+/// Whether an operation will soon need a value that the remaining writes and appends cannot
+/// produce. Applies to keys that are both overwritten and appended to.
 fn is_missing_appends<const W: usize>(timeline: &mut Timeline<'_>, at: &Configuration<W>) -> bool {
     let time = timeline.time(at.level);
     if !timeline.upcoming.has_appends() {
@@ -258,12 +271,15 @@ fn is_missing_appends<const W: usize>(timeline: &mut Timeline<'_>, at: &Configur
     }
     needed.extend(timeline.upcoming.next_observed(time));
     let can_be_written = |timeline: &Timeline<'_>, symbol: Symbol| {
-        symbol == at.state || writes.contains(&symbol) || timeline.upcoming.writes_later(symbol, time)
+        symbol == at.state
+            || writes.contains(&symbol)
+            || timeline.upcoming.writes_later(symbol, time)
     };
     needed.into_iter().any(|mut symbol| {
         let mut used: Vec<u32> = Vec::new();
         while !can_be_written(timeline, symbol) {
-            let BeforeAppend::Unique(text, before) = timeline.problem.values.before_append(symbol) else {
+            let BeforeAppend::Unique(text, before) = timeline.problem.values.before_append(symbol)
+            else {
                 return timeline.problem.values.before_append(symbol) == BeforeAppend::NotAppended;
             };
             used.push(text);
@@ -284,7 +300,11 @@ fn is_missing_appends<const W: usize>(timeline: &mut Timeline<'_>, at: &Configur
 const MAX_APPEND_CHAIN: usize = 64;
 
 /// Whether a pending operation needs the effect of `step`, whose outcome is unknown.
-fn is_needed<const W: usize>(timeline: &mut Timeline<'_>, from: &Configuration<W>, step: u32) -> bool {
+fn is_needed<const W: usize>(
+    timeline: &mut Timeline<'_>,
+    from: &Configuration<W>,
+    step: u32,
+) -> bool {
     let effect = timeline.step(step).effect;
     let Some(state) = value_after(timeline, from.state, effect) else { return false };
     if state == from.state {
@@ -302,7 +322,9 @@ fn is_needed<const W: usize>(timeline: &mut Timeline<'_>, from: &Configuration<W
     others.into_iter().any(|other| match other {
         Effect::Read(symbol) | Effect::Swap(symbol, _) => symbol == state,
         Effect::ReadOther(symbol) => symbol == from.state,
-        Effect::Append(text) => has_failed_cas || timeline.problem.values.append(state, text) != UNOBSERVABLE,
+        Effect::Append(text) => {
+            has_failed_cas || timeline.problem.values.append(state, text) != UNOBSERVABLE
+        }
         Effect::Write(_) => false,
     })
 }

@@ -1,4 +1,5 @@
-//! One key's operations in real time: when each returns, and which others are pending at that point.
+//! One key's operations in real time: when each returns, and which others are pending at that
+//! point.
 
 use super::upcoming::Upcoming;
 use crate::linear::model::Problem;
@@ -8,12 +9,14 @@ use rustc_hash::FxHashMap;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// A problem divided into *levels*, one per return. Steps are identified by their indexes in the problem.
+/// A problem divided into *levels*, one per return. Steps are identified by their indexes in the
+/// problem.
 pub(super) struct Timeline<'a> {
     pub(super) problem: Problem<'a>,
     /// The steps that return, in return order: one per level.
     pub(super) order: Vec<u32>,
-    /// Each step's bit in a mask. Steps that return use the lowest free slot; the rest get permanent slots above them.
+    /// Each step's bit in a mask. Steps that return use the lowest free slot; the rest get
+    /// permanent slots above them.
     pub(super) slots: Vec<u32>,
     /// The number of slots for steps that return.
     pub(super) closed: u32,
@@ -91,7 +94,8 @@ impl<'a> Timeline<'a> {
         self.step(self.order[level as usize]).returned
     }
 
-    /// Returns the pending steps that eventually return, starting with the one that returns at this level.
+    /// Returns the pending steps that eventually return, starting with the one that returns at this
+    /// level.
     pub(super) fn pending(&self, level: u32) -> &[u32] {
         &self.pending[self.level_offsets[level as usize]..self.level_offsets[level as usize + 1]]
     }
@@ -102,7 +106,8 @@ impl<'a> Timeline<'a> {
     }
 }
 
-/// Assigns each returning step the lowest slot that is free at its invocation. Also returns the number of slots.
+/// Assigns each returning step the lowest slot that is free at its invocation. Also returns the
+/// number of slots.
 fn assign_slots(steps: &[Step], order: &[u32]) -> (Vec<u32>, u32) {
     let mut slots = vec![0; steps.len()];
     let mut free = BinaryHeap::new();
@@ -119,8 +124,8 @@ fn assign_slots(steps: &[Step], order: &[u32]) -> (Vec<u32>, u32) {
     (slots, used)
 }
 
-/// Returns the steps that are pending at each level and eventually return, in return order, along with the start offset
-/// of each level.
+/// Returns the steps that are pending at each level and eventually return, in return order, along
+/// with the start offset of each level.
 fn pending(steps: &[Step], order: &[u32]) -> (Vec<u32>, Vec<usize>) {
     let closed: Vec<u32> =
         (0_u32..).zip(steps).filter(|(_, step)| step.returns()).map(|(index, _)| index).collect();
@@ -130,7 +135,10 @@ fn pending(steps: &[Step], order: &[u32]) -> (Vec<u32>, Vec<usize>) {
     let mut now: Vec<u32> = Vec::new();
     let mut invoked: usize = 0;
     for step in order {
-        while closed.get(invoked).is_some_and(|next| steps[*next as usize].invoked < returned_at(*step)) {
+        while closed
+            .get(invoked)
+            .is_some_and(|next| steps[*next as usize].invoked < returned_at(*step))
+        {
             let new = closed[invoked];
             let index = now.partition_point(|other| returned_at(*other) < returned_at(new));
             now.insert(index, new);

@@ -1,14 +1,16 @@
-//! Lookahead for a search: the values that later operations still need, and the writes that can produce them.
+//! Lookahead for a search: the values that later operations still need, and the writes that can
+//! produce them.
 //!
-//! This lets a search prune a configuration early. The estimate is conservative: a value counts as needed only if every
-//! order needs it, and any step that might produce a value counts as a producer. A configuration that leads to a valid
-//! order is therefore never pruned.
+//! This lets a search prune a configuration early. The estimate is conservative: a value counts as
+//! needed only if every order needs it, and any step that might produce a value counts as a
+//! producer. A configuration that leads to a valid order is therefore never pruned.
 
 use crate::linear::model::Problem;
 use crate::linear::step::{Effect, Symbol};
 use rustc_hash::FxHashMap;
 
-/// The invocations of the steps that need or produce one observed value. Each list is sorted in ascending order.
+/// The invocations of the steps that need or produce one observed value. Each list is sorted in
+/// ascending order.
 #[derive(Clone, Debug, Default)]
 struct Uses {
     /// Steps that need the value and leave it unchanged.
@@ -35,8 +37,8 @@ struct Observer {
     positions: (u32, u32),
 }
 
-/// The invocations of all steps, grouped by the values they need and produce. Times are ranks, as in
-/// [`crate::linear::step::Step`].
+/// The invocations of all steps, grouped by the values they need and produce. Times are ranks, as
+/// in [`crate::linear::step::Step`].
 pub(super) struct Upcoming {
     /// Indexed by the position of the observed value.
     uses: Vec<Uses>,
@@ -80,7 +82,11 @@ impl Upcoming {
                 Effect::Read(value) | Effect::Swap(value, _) if step.returns() => {
                     upcoming.last_observer = invoked;
                     let position = values.position(value).unwrap_or(0);
-                    upcoming.observers.push(Observer { invoked, value, positions: (position, position) });
+                    upcoming.observers.push(Observer {
+                        invoked,
+                        value,
+                        positions: (position, position),
+                    });
                     let uses = &mut upcoming.uses[position as usize];
                     let is_read = matches!(step.effect, Effect::Read(_));
                     if is_read { &mut uses.reads } else { &mut uses.swaps }.push(invoked);

@@ -5,8 +5,8 @@ use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::{candidate_name, describe_log_end};
 use tracecheck_schema::{Action, Event, Record, RejectReason, Role, Server, Stamp, State, Term};
 
-/// Whether the candidate's log is at least as up to date as the voter's (§5.4.1). The terms of the last entries are
-/// compared first, then the lengths.
+/// Whether the candidate's log is at least as up to date as the voter's (§5.4.1). The terms of the
+/// last entries are compared first, then the lengths.
 fn has_recent_enough_log(candidate: &State, voter: &State) -> bool {
     (candidate.last_term, candidate.last_index) >= (voter.last_term, voter.last_index)
 }
@@ -32,8 +32,8 @@ fn candidate_log(
 pub(crate) const E7: RuleInfo = RuleInfo {
     id: "E7",
     lab: "2A",
-    sentence: "A server votes only for a candidate whose log was at least as up to date as the voter's own when the \
-        request was sent.",
+    sentence: "A server votes only for a candidate whose log was at least as up to date as the \
+               voter's own when the request was sent.",
     source: "Raft §5.4.1; Figure 2, RequestVote RPC, Receiver implementation 2",
     explanation: "\
 A committed entry is in the logs of a majority. The voters in that majority reject candidates that do not have
@@ -53,7 +53,9 @@ struct UpToDate;
 impl Rule for UpToDate {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(voter) = cx.judged(record) else { return };
-        let Event::VoteConfirm { candidate_server_id: candidate, term, .. } = record.event else { return };
+        let Event::VoteConfirm { candidate_server_id: candidate, term, .. } = record.event else {
+            return;
+        };
         if candidate == voter {
             return;
         }
@@ -63,31 +65,37 @@ impl Rule for UpToDate {
                 Some(_) => format!("no record before {} shows the state of {voter}", record.at),
             });
         };
-        // The first reply may have been lost, so a vote can be repeated regardless of what the logs now contain.
+        // The first reply may have been lost, so a vote can be repeated regardless of what the logs
+        // now contain.
         if before.term == term && before.voted_for == Some(candidate) {
             return;
         }
-        let Some((candidate_state, requested_at)) = candidate_log(cx, voter, term, candidate, tally) else {
+        let Some((candidate_state, requested_at)) =
+            candidate_log(cx, voter, term, candidate, tally)
+        else {
             return;
         };
         if has_recent_enough_log(&candidate_state, &state) {
             return tally.met();
         }
         let message = format!(
-            "{voter} voted for {candidate} in term {term}, even though {candidate}'s log was less up to date: it \
-             {}, but {voter}'s log {}.",
+            "{voter} voted for {candidate} in term {term}, even though {candidate}'s log was less \
+             up to date: it {}, but {voter}'s log {}.",
             describe_log_end(&candidate_state),
             describe_log_end(&state)
         );
         let reason = if candidate_state.last_term == state.last_term {
             "if both logs end with the same term, the longer log is more up to date"
         } else {
-            "if the logs end with different terms, the log with the later term is more up to date, regardless of \
-             length"
+            "if the logs end with different terms, the log with the later term is more up to date, \
+             regardless of length"
         };
         let expected = format!("{voter} should have refused to vote for {candidate}: {reason}.");
         let failure = Failure::new(message, expected)
-            .shown_by(requested_at, format!("{candidate}'s log {}", describe_log_end(&candidate_state)))
+            .shown_by(
+                requested_at,
+                format!("{candidate}'s log {}", describe_log_end(&candidate_state)),
+            )
             .shown_by(record.at, format!("{voter}'s log {}", describe_log_end(&state)));
         tally.fail(failure);
     }
@@ -96,9 +104,9 @@ impl Rule for UpToDate {
 pub(crate) const E10: RuleInfo = RuleInfo {
     id: "E10",
     lab: "2A",
-    sentence: "A server refuses to grant its vote only for a valid reason: its term is higher, it has voted for \
-        another candidate in that term, the candidate's log is less up to date, it has recently heard from a live \
-        leader, or it is not a voter.",
+    sentence: "A server refuses to grant its vote only for a valid reason: its term is higher, it \
+               has voted for another candidate in that term, the candidate's log is less up to \
+               date, it has recently heard from a live leader, or it is not a voter.",
     source: "Raft §5.2, §5.4.1; Figure 2, RequestVote RPC; thesis §4.2.3 (live leader)",
     explanation: "\
 A server that refuses votes without a valid reason delays elections, and if enough servers do so, the cluster
@@ -128,18 +136,27 @@ impl RefusedVote<'_> {
         let RefusedVote { voter, candidate, term, .. } = self;
         Failure::new(
             format!(
-                "{voter} refused to vote for {candidate} in term {term} without a valid reason: {reason}."
+                "{voter} refused to vote for {candidate} in term {term} without a valid reason: \
+                 {reason}."
             ),
-            format!("{voter} should have granted its vote: none of the conditions for refusing applied."),
+            format!(
+                "{voter} should have granted its vote: none of the conditions for refusing applied."
+            ),
         )
     }
 
     fn missing_reason_failure(&self) -> Failure {
-        let before =
-            self.cx.step(self.voter).before.map(|(state, _)| state).filter(|state| state.term < self.term);
+        let before = self
+            .cx
+            .step(self.voter)
+            .before
+            .map(|(state, _)| state)
+            .filter(|state| state.term < self.term);
         let earlier_vote = self.voter_state.voted_for.or(before.and_then(|state| state.voted_for));
         let vote = match earlier_vote.filter(|to| *to != self.candidate) {
-            Some(to) => format!("its vote for {} was in an earlier term", candidate_name(self.voter, to)),
+            Some(to) => {
+                format!("its vote for {} was in an earlier term", candidate_name(self.voter, to))
+            }
             None => "it had not voted in that term".to_owned(),
         };
         self.invalid_reason(format_args!(
@@ -167,7 +184,8 @@ impl RefusedVote<'_> {
         }
         let own_vote = self.cx.voted_for(self.term, self.voter).next();
         let before = self.cx.step(self.voter).before.map(|(state, _)| state);
-        let stale_vote = before.filter(|state| state.term < self.term).and_then(|state| state.voted_for);
+        let stale_vote =
+            before.filter(|state| state.term < self.term).and_then(|state| state.voted_for);
         let detail = match (own_vote, stale_vote) {
             (Some(_), _) => format!("it had voted for {}, the same candidate", self.candidate),
             (None, Some(to)) => {
@@ -188,15 +206,15 @@ impl RefusedVote<'_> {
         let candidate = self.candidate;
         let voter = self.voter;
         let failure = self.invalid_reason(format_args!(
-            "the recorded reason is that the candidate's log is less up to date, but {candidate}'s log {}, and \
-             {voter}'s log {}",
+            "the recorded reason is that the candidate's log is less up to date, but {candidate}'s \
+             log {}, and {voter}'s log {}",
             describe_log_end(&candidate_state),
             describe_log_end(&self.voter_state)
         ));
-        Some(
-            failure
-                .shown_by(requested_at, format!("{candidate}'s log {}", describe_log_end(&candidate_state))),
-        )
+        Some(failure.shown_by(
+            requested_at,
+            format!("{candidate}'s log {}", describe_log_end(&candidate_state)),
+        ))
     }
 
     fn check_live_leader(&self) -> Option<Failure> {
@@ -211,26 +229,34 @@ impl RefusedVote<'_> {
         if self.voter_state.role == Role::Leader || has_live_leader {
             return None;
         }
-        let since = if view.timeout.is_some() { "since its election timeout" } else { "since it started" };
-        let leader = self.voter_state.leader_id.map_or(String::new(), |leader| format!(" ({leader})"));
+        let since =
+            if view.timeout.is_some() { "since its election timeout" } else { "since it started" };
+        let leader =
+            self.voter_state.leader_id.map_or(String::new(), |leader| format!(" ({leader})"));
         let failure = self.invalid_reason(format_args!(
-            "the recorded reason is a live leader{leader}, but it had not heard from a leader in term {} \
-             {since}",
+            "the recorded reason is a live leader{leader}, but it had not heard from a leader in \
+             term {} {since}",
             self.voter_state.term
         ));
-        Some(failure.shown_by_all(view.timeout.map(|at| (at, "no message from a leader since then"))))
+        Some(
+            failure
+                .shown_by_all(view.timeout.map(|at| (at, "no message from a leader since then"))),
+        )
     }
 
     fn check_not_voter(&self) -> Option<Failure> {
         let is_voter = self.cx.members.is_voter(self.voter, self.voter);
-        is_voter.then(|| self.invalid_reason("the recorded reason is that it is not a voter, but it is one"))
+        is_voter.then(|| {
+            self.invalid_reason("the recorded reason is that it is not a voter, but it is one")
+        })
     }
 }
 
 impl Rule for ValidRefusals {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(voter) = cx.judged(record) else { return };
-        let Event::VoteReject { candidate_server_id: candidate, term, reason, .. } = record.event else {
+        let Event::VoteReject { candidate_server_id: candidate, term, reason, .. } = record.event
+        else {
             return;
         };
         let Some(state) = record.state else { return tally.unknown(|| stateless(record)) };
@@ -239,7 +265,8 @@ impl Rule for ValidRefusals {
             None => Some(refusal.missing_reason_failure()),
             Some(RejectReason::HigherTerm) => refusal.check_higher_term(),
             Some(RejectReason::OtherVote) => refusal.check_other_vote(),
-            Some(RejectReason::LogBehind) => match candidate_log(cx, voter, term, candidate, tally) {
+            Some(RejectReason::LogBehind) => match candidate_log(cx, voter, term, candidate, tally)
+            {
                 None => return,
                 Some(log) => refusal.check_log_behind(log),
             },
@@ -248,6 +275,10 @@ impl Rule for ValidRefusals {
         };
         let Some(failure) = invalid_reason else { return tally.met() };
         let failure = failure.shown_by(record.at, "the refusal");
-        tally.fail_unless_missing(cx.describe_missing_from(voter), "the reason for the refusal", failure);
+        tally.fail_unless_missing(
+            cx.describe_missing_from(voter),
+            "the reason for the refusal",
+            failure,
+        );
     }
 }

@@ -12,7 +12,8 @@ pub(crate) const E9: RuleInfo = RuleInfo {
     id: "E9",
     lab: "2A",
     sentence: "A message from an older term does not change any state or reset any timer.",
-    source: "Raft §5.1 (a request with a stale term number is rejected); Figure 2, Receiver implementation 1",
+    source: "Raft §5.1 (a request with a stale term number is rejected); Figure 2, Receiver \
+             implementation 1",
     explanation: "\
 A message with an older term comes from a server that has missed a newer term, such as a deposed leader or a
 defeated candidate, or it is a delayed reply. A request is rejected, with the newer term in the reply; a reply
@@ -29,10 +30,11 @@ an earlier term; stepping down because of an old message.",
 
 #[derive(Default)]
 struct IgnoresStaleMessages {
-    /// The terms of unanswered vote requests, keyed by voter, incarnation and candidate. Replies are sent in the order
-    /// the requests arrived.
+    /// The terms of unanswered vote requests, keyed by voter, incarnation and candidate. Replies
+    /// are sent in the order the requests arrived.
     requests: SortedMap<(Server, u32, Server), VecDeque<Term>>,
-    /// Replies that carry the voter's own, lower term, mapped to the term of the request that they answer.
+    /// Replies that carry the voter's own, lower term, mapped to the term of the request that they
+    /// answer.
     answers: FxHashMap<Stamp, Term>,
 }
 
@@ -47,7 +49,9 @@ impl IgnoresStaleMessages {
             Event::Send { kind: Kind::VoteReply, to, term, .. } => {
                 let requests = self.requests.get_mut(&(voter, record.at.inc, to));
                 let requested_term = requests.and_then(VecDeque::pop_front);
-                if let Some(requested_term) = requested_term.filter(|requested_term| *requested_term > term) {
+                if let Some(requested_term) =
+                    requested_term.filter(|requested_term| *requested_term > term)
+                {
                     self.answers.insert(record.at, requested_term);
                 }
             }
@@ -61,7 +65,8 @@ impl Rule for IgnoresStaleMessages {
         self.match_vote_reply(record);
         let Some(server) = cx.judged(record) else { return };
         let Event::Recv { kind, from, term, armed, .. } = &record.event else { return };
-        // A granted pre-vote carries the term that the candidate wants to campaign in, which no server has entered yet.
+        // A granted pre-vote carries the term that the candidate wants to campaign in, which no
+        // server has entered yet.
         if *kind == Kind::PreVoteReply {
             return;
         }
@@ -78,7 +83,8 @@ impl Rule for IgnoresStaleMessages {
             return;
         }
         let mut changes = describe_changes(&step, &before, &after);
-        // Resetting a timer, following the wrong leader or abandoning a candidacy only wastes time; it loses no data.
+        // Resetting a timer, following the wrong leader or abandoning a candidacy only wastes time;
+        // it loses no data.
         let role = if after.role == Role::Leader { after.role } else { before.role };
         let normalized_state = State { leader_id: before.leader_id, role, ..after };
         let loses_data = !describe_changes(&step, &before, &normalized_state).is_empty();
@@ -99,8 +105,8 @@ impl Rule for IgnoresStaleMessages {
             format!("{server} should have ignored it.")
         } else {
             format!(
-                "{server} should have rejected it, with its own term {} in the reply, and done nothing \
-                 else.",
+                "{server} should have rejected it, with its own term {} in the reply, and done \
+                 nothing else.",
                 before.term
             )
         };
@@ -111,7 +117,11 @@ impl Rule for IgnoresStaleMessages {
         // Only the sender's records show which request a vote reply answers.
         let sender_gap = || cx.describe_missing_from(*from).filter(|_| *kind == Kind::VoteReply);
         let missing = cx.describe_missing_from(server).or_else(sender_gap);
-        tally.fail_unless_missing(missing, format_args!("the reason for the change at {server}"), failure);
+        tally.fail_unless_missing(
+            missing,
+            format_args!("the reason for the change at {server}"),
+            failure,
+        );
     }
 }
 
@@ -143,18 +153,23 @@ fn describe_changes(step: &Step, before: &State, after: &State) -> Vec<String> {
             server_or_none(after.leader_id)
         )
     });
-    // A leader may advance its commit index when its own write completes, but no record shows its state at that point.
-    let own_write = step.synced && before.role == Role::Leader && after.commit_index > before.commit_index;
+    // A leader may advance its commit index when its own write completes, but no record shows its
+    // state at that point.
+    let own_write =
+        step.synced && before.role == Role::Leader && after.commit_index > before.commit_index;
     add_change(before.commit_index != after.commit_index && !own_write, &|| {
         format!("moved its commit index from {} to {}", before.commit_index, after.commit_index)
     });
-    // A leader may append its own entries at any time, for example the second step of a membership change.
+    // A leader may append its own entries at any time, for example the second step of a membership
+    // change.
     let own_entry = [before.role, after.role] == [Role::Leader; 2]
         && after.last_term == before.term
         && after.last_index > before.last_index;
     add_change(
         (before.last_index, before.last_term) != (after.last_index, after.last_term) && !own_entry,
-        &|| format!("changed its last log index from {} to {}", before.last_index, after.last_index),
+        &|| {
+            format!("changed its last log index from {} to {}", before.last_index, after.last_index)
+        },
     );
     changes
 }

@@ -3,13 +3,15 @@
 use crate::context::{Context, PerServer, Trigger};
 use crate::rule::{End, Failure, Rule, RuleInfo, Tally, Wants, stateless};
 use crate::wording::message_name;
-use tracecheck_schema::{Action, Event, Kind, Record, RejectReason, Role, Server, Stamp, State, Term};
+use tracecheck_schema::{
+    Action, Event, Kind, Record, RejectReason, Role, Server, Stamp, State, Term,
+};
 
 pub(crate) const E1: RuleInfo = RuleInfo {
     id: "E1",
     lab: "2A",
-    sentence: "A server's term never decreases, even across a restart, and a candidate starts each election in a \
-        new term.",
+    sentence: "A server's term never decreases, even across a restart, and a candidate starts each \
+               election in a new term.",
     source: "Raft §5.1, Figure 2 (currentTerm increases monotonically)",
     explanation: "\
 Terms are Raft's logical clock. A server that goes back to an older term can vote twice in it, or follow a
@@ -68,16 +70,24 @@ impl Rule for MonotonicTerms {
                 server_state.check_new_term(cx, server, term, record, tally);
                 server_state.proposed = Some((term, record.at));
             }
-            Event::VoteRequest { term, .. } => server_state.check_proposed(cx, server, term, record, tally),
+            Event::VoteRequest { term, .. } => {
+                server_state.check_proposed(cx, server, term, record, tally)
+            }
             _ => {}
         }
     }
 }
 
 impl ServerTerms {
-    /// Checks that the persistent term never decreases. With real disks, a term becomes persistent when it is restored
-    /// or synced; otherwise it is persistent immediately.
-    fn check_persistent_term(&mut self, cx: &Context, server: Server, record: &Record, tally: &mut Tally) {
+    /// Checks that the persistent term never decreases. With real disks, a term becomes persistent
+    /// when it is restored or synced; otherwise it is persistent immediately.
+    fn check_persistent_term(
+        &mut self,
+        cx: &Context,
+        server: Server,
+        record: &Record,
+        tally: &mut Tally,
+    ) {
         let restored = matches!(record.event, Event::ServerStart { .. });
         let term = match (&record.event, record.state) {
             (Event::Durable { term, .. }, _) if cx.real_disks => *term,
@@ -87,16 +97,19 @@ impl ServerTerms {
         if let Some((highest, at)) = self.persistent.filter(|(highest, _)| *highest > term) {
             let message = if restored && cx.real_disks {
                 format!(
-                    "{server} restarted in term {term}, even though it had stored term {highest} on disk."
+                    "{server} restarted in term {term}, even though it had stored term {highest} \
+                     on disk."
                 )
             } else if restored {
                 format!(
-                    "{server} restarted in term {term}, even though it had already reached term {highest}."
+                    "{server} restarted in term {term}, even though it had already reached term \
+                     {highest}."
                 )
             } else {
                 format!("{server} wrote term {term} to its disk, which already had term {highest}.")
             };
-            let failure = Failure::new(message, format!("{server} should have kept term {highest}."));
+            let failure =
+                Failure::new(message, format!("{server} should have kept term {highest}."));
             let failure = failure.shown_by(at, format!("term {highest}"));
             return tally.fail(failure.shown_by(record.at, "a lower term"));
         }
@@ -106,12 +119,22 @@ impl ServerTerms {
     }
 
     /// Checks that a server requesting votes has started a new term for this election.
-    fn check_proposed(&self, cx: &Context, server: Server, term: Term, record: &Record, tally: &mut Tally) {
+    fn check_proposed(
+        &self,
+        cx: &Context,
+        server: Server,
+        term: Term,
+        record: &Record,
+        tally: &mut Tally,
+    ) {
         if self.proposed.is_some_and(|(proposed, _)| proposed == term) {
             return;
         }
         let failure = Failure::new(
-            format!("{server} requested votes in term {term} without starting a new term for the election."),
+            format!(
+                "{server} requested votes in term {term} without starting a new term for the \
+                 election."
+            ),
             format!("{server} should have incremented its term and become a candidate first."),
         );
         let before = cx.step(server).before.filter(|(state, _)| state.term == term);
@@ -120,8 +143,8 @@ impl ServerTerms {
         tally.fail_unless_missing(cx.describe_missing_from(server), "a Proposal", failure);
     }
 
-    /// Checks that a candidate's term is new: the server entered it in this step, and not because of a message with
-    /// that term.
+    /// Checks that a candidate's term is new: the server entered it in this step, and not because
+    /// of a message with that term.
     fn check_new_term(
         &mut self,
         cx: &Context,
@@ -139,7 +162,8 @@ impl ServerTerms {
                 Some((at, "was already in this or a later term"))
             }
             (Trigger::Message { kind, term: message_term, .. }, _, _)
-                if message_term >= term && !matches!(kind, Kind::PreVoteRequest | Kind::PreVoteReply) =>
+                if message_term >= term
+                    && !matches!(kind, Kind::PreVoteRequest | Kind::PreVoteReply) =>
             {
                 Some((record.at, "learned of this term from the message it was handling"))
             }
@@ -158,8 +182,9 @@ impl ServerTerms {
 pub(crate) const E8: RuleInfo = RuleInfo {
     id: "E8",
     lab: "2A",
-    sentence: "A server that receives a message with a higher term adopts that term. The exceptions are pre-votes, \
-        and vote requests that it refuses because of a live leader.",
+    sentence: "A server that receives a message with a higher term adopts that term. The \
+               exceptions are pre-votes, and vote requests that it refuses because of a live \
+               leader.",
     source: "Raft §5.1; Figure 2, Rules for Servers; thesis §4.2.3 for the exception",
     explanation: "\
 A higher term in any message, request or reply, means that the receiver is out of date: it adopts the term and
@@ -180,8 +205,8 @@ A common bug is to check the term of requests but not of replies.",
 
 #[derive(Default)]
 struct AdoptsHigherTerms {
-    /// A vote request whose higher term the server did not adopt. This is valid only if the server then refuses the
-    /// vote because it has a live leader.
+    /// A vote request whose higher term the server did not adopt. This is valid only if the server
+    /// then refuses the vote because it has a live leader.
     ignored: PerServer<Option<IgnoredTerm>>,
 }
 
@@ -199,7 +224,8 @@ impl IgnoredTerm {
     fn failure(self) -> Failure {
         let IgnoredTerm { server, kind, from, term, own_term, at } = self;
         let message = format!(
-            "{server} received {} with the higher term {term} from {from}, but stayed in term {own_term}.",
+            "{server} received {} with the higher term {term} from {from}, but stayed in term \
+             {own_term}.",
             message_name(kind)
         );
         Failure::new(message, format!("{server} should have become a follower in term {term}."))
@@ -207,8 +233,15 @@ impl IgnoredTerm {
     }
 }
 
-/// Describes a leader or candidate that adopted the higher term of a message without becoming a follower.
-fn check_stepped_down(cx: &Context, server: Server, from: Server, term: Term, now: State) -> Option<Failure> {
+/// Describes a leader or candidate that adopted the higher term of a message without becoming a
+/// follower.
+fn check_stepped_down(
+    cx: &Context,
+    server: Server,
+    from: Server,
+    term: Term,
+    now: State,
+) -> Option<Failure> {
     let (before, _) = cx.step(server).before.filter(|(before, _)| before.term < term)?;
     let actual = match now.role {
         Role::Leader => "leader",
@@ -218,8 +251,8 @@ fn check_stepped_down(cx: &Context, server: Server, from: Server, term: Term, no
     (now.term == term && now.role == before.role).then(|| {
         Failure::new(
             format!(
-                "{server}, the {actual} of term {}, received the higher term {term} from {from}, but remained \
-                 {actual} in that term.",
+                "{server}, the {actual} of term {}, received the higher term {term} from {from}, \
+                 but remained {actual} in that term.",
                 before.term
             ),
             format!("{server} should have become a follower in term {term}."),
@@ -238,8 +271,8 @@ impl Rule for AdoptsHigherTerms {
         let Some(server) = cx.judged(record) else { return };
         let ignored = self.ignored.get_mut(server);
         if let Event::VoteReject { candidate_server_id, term, reason, .. } = record.event {
-            let is_excused =
-                ignored.is_some_and(|message| message.from == candidate_server_id && message.term == term);
+            let is_excused = ignored
+                .is_some_and(|message| message.from == candidate_server_id && message.term == term);
             if is_excused && reason == Some(RejectReason::LiveLeader) {
                 *ignored = None;
                 tally.met();
@@ -248,7 +281,11 @@ impl Rule for AdoptsHigherTerms {
         }
         // The step that handled the request has ended without a live-leader refusal.
         if let Some(message) = ignored.take().filter(|message| message.at.inc == record.at.inc) {
-            tally.fail_unless_missing(cx.describe_missing_from(server), "a refusal", message.failure());
+            tally.fail_unless_missing(
+                cx.describe_missing_from(server),
+                "a refusal",
+                message.failure(),
+            );
         }
         let Event::Recv { kind, from, term, .. } = record.event else { return };
         if matches!(kind, Kind::PreVoteRequest | Kind::PreVoteReply) {
@@ -257,7 +294,9 @@ impl Rule for AdoptsHigherTerms {
         let Some(state) = record.state else { return tally.unknown(|| stateless(record)) };
         if state.term >= term {
             return match check_stepped_down(cx, server, from, term, state) {
-                Some(failure) => tally.fail(failure.shown_by(record.at, format!("receives term {term}"))),
+                Some(failure) => {
+                    tally.fail(failure.shown_by(record.at, format!("receives term {term}")))
+                }
                 None => tally.met(),
             };
         }
@@ -270,7 +309,8 @@ impl Rule for AdoptsHigherTerms {
     }
 
     fn finish(&mut self, cx: &Context, end: End, tally: &mut Tally) {
-        let mut unresolved = self.ignored.iter().flatten().filter(|message| !cx.was_killed(message.at));
+        let mut unresolved =
+            self.ignored.iter().flatten().filter(|message| !cx.was_killed(message.at));
         let Some(message) = unresolved.next().filter(|_| end == End::Complete) else { return };
         if cx.lost_tails {
             tally.unknown(|| {

@@ -9,8 +9,8 @@ use tracecheck_schema::{Action, Event, Record, Server, Stamp, State, Term};
 pub(crate) const E2: RuleInfo = RuleInfo {
     id: "E2",
     lab: "2A",
-    sentence: "A server grants or refuses a vote only in reply to a RequestVote that it received from that \
-        candidate for that term.",
+    sentence: "A server grants or refuses a vote only in reply to a RequestVote that it received \
+               from that candidate for that term.",
     source: "Raft §5.2, RequestVote RPC; course design, etrace",
     explanation: "\
 A vote is a reply. A server that votes in a term for a candidate that has not requested it yet, or whose request
@@ -40,21 +40,25 @@ impl Rule for RequestedVotes {
         }
         let message = match request {
             Some(_) => format!(
-                "{voter} answered a RequestVote from {candidate} for term {term} before it received one."
+                "{voter} answered a RequestVote from {candidate} for term {term} before it \
+                 received one."
             ),
             None => format!(
-                "{voter} answered a RequestVote from {candidate} for term {term}, but {candidate} never sent one."
+                "{voter} answered a RequestVote from {candidate} for term {term}, but {candidate} \
+                 never sent one."
             ),
         };
         let expected = format!(
-            "{voter} should answer only requests that it has received, with the term of the request."
+            "{voter} should answer only requests that it has received, with the term of the \
+             request."
         );
         let failure = Failure::new(message, expected)
-            .shown_by_all(
-                request.map(|request| (request.at, format!("a request that {voter} had not received yet"))),
-            )
+            .shown_by_all(request.map(|request| {
+                (request.at, format!("a request that {voter} had not received yet"))
+            }))
             .shown_by(record.at, "the reply");
-        let missing = cx.describe_missing_from(candidate).or_else(|| cx.describe_missing_from(voter));
+        let missing =
+            cx.describe_missing_from(candidate).or_else(|| cx.describe_missing_from(voter));
         tally.fail_unless_missing(missing, "the RequestVote", failure);
     }
 }
@@ -62,9 +66,10 @@ impl Rule for RequestedVotes {
 pub(crate) const E3: RuleInfo = RuleInfo {
     id: "E3",
     lab: "2A",
-    sentence: "A server votes for at most one candidate per term, even across restarts. It may repeat its vote for \
-        the same candidate.",
-    source: "Raft §5.2 (each server votes for at most one candidate in a given term); §5.4.1; Figure 2, votedFor",
+    sentence: "A server votes for at most one candidate per term, even across restarts. It may \
+               repeat its vote for the same candidate.",
+    source: "Raft §5.2 (each server votes for at most one candidate in a given term); §5.4.1; \
+             Figure 2, votedFor",
     explanation: "\
 If every server votes at most once per term, two candidates cannot both win a majority: any two majorities share
 a server, and that server would have voted twice. Raft's safety depends on this.
@@ -77,8 +82,8 @@ reply may have been lost.",
     make: || Box::new(OneVote::default()),
 };
 
-/// The events that grant or send votes, plus enough others to see the state in most steps. Checking every message would
-/// be too slow.
+/// The events that grant or send votes, plus enough others to see the state in most steps. Checking
+/// every message would be too slow.
 const VOTE_EVENTS: &[Action] = &[
     Action::VoteConfirm,
     Action::Send,
@@ -126,8 +131,8 @@ impl VoteEvidence {
     }
 }
 
-/// Returns the vote that this record makes binding. A vote is binding once it is on disk or has been sent, or
-/// immediately if the trace assumes durable disks.
+/// Returns the vote that this record makes binding. A vote is binding once it is on disk or has
+/// been sent, or immediately if the trace assumes durable disks.
 fn binding_vote(cx: &Context, record: &Record) -> Option<(Server, Term, VoteEvidence)> {
     match record.event {
         Event::VoteConfirm { candidate_server_id, term, .. } if !cx.real_disks => {
@@ -147,9 +152,15 @@ fn binding_vote(cx: &Context, record: &Record) -> Option<(Server, Term, VoteEvid
 
 impl OneVote {
     /// Checks that later states in the same term and incarnation still contain the vote.
-    fn check_vote_kept(&mut self, server: Server, state: State, record: &Record) -> Option<Failure> {
+    fn check_vote_kept(
+        &mut self,
+        server: Server,
+        state: State,
+        record: &Record,
+    ) -> Option<Failure> {
         let reported = self.state_votes.get_mut(server);
-        let same_term = reported.filter(|(term, _, at)| *term == state.term && at.inc == record.at.inc);
+        let same_term =
+            reported.filter(|(term, _, at)| *term == state.term && at.inc == record.at.inc);
         if let (Some((term, to, at)), None) = (same_term, state.voted_for) {
             let failure = Failure::new(
                 format!(
@@ -157,15 +168,19 @@ impl OneVote {
                     candidate_name(server, to)
                 ),
                 format!(
-                    "{server} should have kept its vote until it entered a new term; otherwise, it could vote twice."
+                    "{server} should have kept its vote until it entered a new term; otherwise, it \
+                     could vote twice."
                 ),
             );
             return Some(
-                failure.shown_by(at, "its vote").shown_by(record.at, "the same term without the vote"),
+                failure
+                    .shown_by(at, "its vote")
+                    .shown_by(record.at, "the same term without the vote"),
             );
         }
         if let Some(to) = state.voted_for {
-            let since = same_term.filter(|(_, before, _)| *before == to).map_or(record.at, |(.., at)| at);
+            let since =
+                same_term.filter(|(_, before, _)| *before == to).map_or(record.at, |(.., at)| at);
             *reported = Some((state.term, to, since));
         }
         None
@@ -180,7 +195,8 @@ impl Rule for OneVote {
             return tally.fail(failure);
         }
         let Some((candidate, term, evidence)) = binding_vote(cx, record) else {
-            let is_start = matches!(record.event, Event::ServerStart { .. }) && !cx.is_outside_groups();
+            let is_start =
+                matches!(record.event, Event::ServerStart { .. }) && !cx.is_outside_groups();
             if is_start && cx.real_disks && record.state.is_none() {
                 tally.unknown(|| stateless(record));
             }
@@ -201,8 +217,8 @@ impl Rule for OneVote {
         let message = format!("{voter} voted twice in term {term}: first for {a}, then for {b}.");
         let expected = if voter == candidate {
             format!(
-                "{voter} had already voted in term {term}, so it should have become a candidate in a \
-                new term."
+                "{voter} had already voted in term {term}, so it should have become a candidate in \
+                 a new term."
             )
         } else {
             format!("{voter} should have refused to vote for {candidate}.")

@@ -1,4 +1,5 @@
-//! A candidate needs a quorum to win (E4), then becomes the leader (E5), and a term has one leader (E6).
+//! A candidate needs a quorum to win (E4), then becomes the leader (E5), and a term has one leader
+//! (E6).
 
 use crate::context::{Context, PerServer};
 use crate::quorum::{ServerSet, Shortfall};
@@ -10,9 +11,10 @@ use tracecheck_schema::{Action, Event, Record, Role, Server, Stamp, State, Term}
 pub(crate) const E4: RuleInfo = RuleInfo {
     id: "E4",
     lab: "2A",
-    sentence: "A candidate wins an election only after it has received votes for that term from a quorum of \
-        distinct voters.",
-    source: "Raft §5.2 (a candidate wins with votes from a majority of the servers in the full cluster)",
+    sentence: "A candidate wins an election only after it has received votes for that term from a \
+               quorum of distinct voters.",
+    source: "Raft §5.2 (a candidate wins with votes from a majority of the servers in the full \
+             cluster)",
     explanation: "\
 A candidate wins when a majority of all voters, not just those that replied, has voted for it in this term. Every
 server counts once, however often its reply arrives, and the candidate's own vote counts too. Only votes that
@@ -50,12 +52,16 @@ impl Rule for WinsWithQuorum {
             return tally.met();
         };
         let Shortfall { actual, required, .. } = shortfall;
-        let name_of =
-            |voter: &Server| if *voter == server { "its own".to_owned() } else { voter.to_string() };
+        let name_of = |voter: &Server| {
+            if *voter == server { "its own".to_owned() } else { voter.to_string() }
+        };
         let responders: Vec<String> =
             responders.iter().filter(|voter| shortfall.counts(**voter)).map(name_of).collect();
-        let voter_list =
-            if responders.is_empty() { String::new() } else { format!(" ({})", join_and(&responders)) };
+        let voter_list = if responders.is_empty() {
+            String::new()
+        } else {
+            format!(" ({})", join_and(&responders))
+        };
         let votes = shortfall.format_count("vote", "votes");
         let missing_votes = if required - actual == 1 {
             "one more vote".to_owned()
@@ -64,7 +70,8 @@ impl Rule for WinsWithQuorum {
         };
         let failure = Failure::new(
             format!(
-                "{server} declared itself the winner of term {term} with {votes}{voter_list}, but needed {required}."
+                "{server} declared itself the winner of term {term} with {votes}{voter_list}, but \
+                 needed {required}."
             ),
             format!("{server} should have waited for {missing_votes}."),
         );
@@ -76,9 +83,10 @@ impl Rule for WinsWithQuorum {
 pub(crate) const E5: RuleInfo = RuleInfo {
     id: "E5",
     lab: "2A",
-    sentence: "A candidate that wins an election becomes the leader in the same step, unless it crashes or \
-        the run ends.",
-    source: "Raft §5.2; Figure 2, Rules for Servers (if votes received from majority: become leader)",
+    sentence: "A candidate that wins an election becomes the leader in the same step, unless it \
+               crashes or the run ends.",
+    source: "Raft §5.2; Figure 2, Rules for Servers (if votes received from majority: become \
+             leader)",
     explanation: "\
 The step that counts the deciding vote also makes the server the leader. There is nothing to wait for in
 between, and while the winner delays, the other servers' election timers keep running.
@@ -134,10 +142,12 @@ impl Rule for BecomesLeader {
         let Some((term, at)) = before else { return };
         let failure = Failure::new(
             format!(
-                "{server} won the election for term {term}, but did not become the leader; instead, it {action}."
+                "{server} won the election for term {term}, but did not become the leader; \
+                 instead, it {action}."
             ),
             format!(
-                "{server} should have become the leader in the same step that counted the deciding vote."
+                "{server} should have become the leader in the same step that counted the deciding \
+                 vote."
             ),
         )
         .shown_by(at, "wins the election")
@@ -149,7 +159,8 @@ impl Rule for BecomesLeader {
 pub(crate) const E6: RuleInfo = RuleInfo {
     id: "E6",
     lab: "2A",
-    sentence: "Election Safety: a term has at most one leader, and no other server sends AppendEntries in that term.",
+    sentence: "Election Safety: a term has at most one leader, and no other server sends \
+               AppendEntries in that term.",
     source: "Raft Figure 3 (Election Safety), §5.2",
     explanation: "\
 Two leaders in one term could append different entries at the same index, and other servers would accept both.
@@ -188,8 +199,8 @@ fn check_sender_is_leader(
     if let Some(timeout) = step_down_timeout {
         let failure = Failure::new(
             format!(
-                "{server}'s election timer fired while it was the leader of term {term}. It gave up its leadership, \
-                 and then sent {to} an AppendEntries RPC."
+                "{server}'s election timer fired while it was the leader of term {term}. It gave \
+                 up its leadership, and then sent {to} an AppendEntries RPC."
             ),
             format!("{server} should have stopped its election timer when it became the leader."),
         );
@@ -197,9 +208,13 @@ fn check_sender_is_leader(
         return tally.fail(failure.shown_by(record.at, "sent by a non-leader"));
     }
     let failure = Failure::new(
-        format!("{server} sent {to} an AppendEntries RPC in term {term}, even though it was not the leader."),
         format!(
-            "{server} should have sent nothing: only the leader sends AppendEntries, heartbeats included."
+            "{server} sent {to} an AppendEntries RPC in term {term}, even though it was not the \
+             leader."
+        ),
+        format!(
+            "{server} should have sent nothing: only the leader sends AppendEntries, heartbeats \
+             included."
         ),
     );
     tally.fail(failure.shown_by(record.at, "sent by a non-leader"));
@@ -212,12 +227,22 @@ impl Rule for OneLeader {
             Event::CoordElected { term, .. } => term,
             Event::AppendEntry { to, term, .. } => {
                 let step_down_timeout = self.step_down_timeouts.get(&(server, term)).copied();
-                return check_sender_is_leader(cx, server, to, term, step_down_timeout, record, tally);
+                return check_sender_is_leader(
+                    cx,
+                    server,
+                    to,
+                    term,
+                    step_down_timeout,
+                    record,
+                    tally,
+                );
             }
             Event::CoordFail { .. } => {
                 let is_campaigning = record.state.is_some_and(|state| state.role != Role::Follower);
-                let leader_state =
-                    cx.step(server).before.filter(|(state, _)| is_campaigning && state.role == Role::Leader);
+                let leader_state = cx
+                    .step(server)
+                    .before
+                    .filter(|(state, _)| is_campaigning && state.role == Role::Leader);
                 if let Some((state, _)) = leader_state {
                     self.step_down_timeouts.insert((server, state.term), record.at);
                 }
@@ -241,8 +266,8 @@ impl Rule for OneLeader {
             Failure::new(
                 format!("Term {term} has two leaders: {first} was elected first, then {server}."),
                 format!(
-                    "{server} should have lost the election: servers that voted for {first} in term {term} \
-                     must not vote again."
+                    "{server} should have lost the election: servers that voted for {first} in \
+                     term {term} must not vote again."
                 ),
             )
         };

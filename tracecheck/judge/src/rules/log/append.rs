@@ -1,4 +1,5 @@
-//! When entries may be replaced: never by a leader (L1), and by a follower only on a conflict (L11).
+//! When entries may be replaced: never by a leader (L1), and by a follower only on a conflict
+//! (L11).
 
 use crate::context::{Context, ReplacedEntries, RequestLookup, Slot, Trigger};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants, stateless};
@@ -7,8 +8,8 @@ use tracecheck_schema::{Action, EntryId, Event, Index, Kind, Record, Role, Serve
 pub(crate) const L1: RuleInfo = RuleInfo {
     id: "L1",
     lab: "2B",
-    sentence: "Leader Append-Only: a leader never replaces or removes entries in its log, except for those \
-        that a snapshot covers.",
+    sentence: "Leader Append-Only: a leader never replaces or removes entries in its log, except \
+               for those that a snapshot covers.",
     source: "Raft Figure 3 (Leader Append-Only), §5.3",
     explanation: "\
 A leader makes the other logs match its own. It may already have sent any of its entries to followers, so it
@@ -24,7 +25,11 @@ instead of after the last entry; handling AppendEntries while still the leader."
 struct AppendOnly;
 
 /// Returns the entries that this record replaced.
-fn replaced_entries<'a>(cx: &'a Context, server: Server, record: &Record) -> Option<&'a ReplacedEntries> {
+fn replaced_entries<'a>(
+    cx: &'a Context,
+    server: Server,
+    record: &Record,
+) -> Option<&'a ReplacedEntries> {
     cx.replica(server)?.replaced.as_ref().filter(|replaced| replaced.at == record.at)
 }
 
@@ -41,7 +46,9 @@ pub(super) fn format_range(from: Index, upto: Index) -> String {
 
 impl Rule for AppendOnly {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let (Some(server), Event::LogWrite { from, entries, .. }) = (cx.judged(record), &record.event) else {
+        let (Some(server), Event::LogWrite { from, entries, .. }) =
+            (cx.judged(record), &record.event)
+        else {
             return;
         };
         if *from == 0 {
@@ -71,9 +78,10 @@ impl Rule for AppendOnly {
 pub(crate) const L11: RuleInfo = RuleInfo {
     id: "L11",
     lab: "2B",
-    sentence: "A follower replaces entries only starting at the first index where its entry's term differs from the \
-        leader's.",
-    source: "Raft Figure 2, AppendEntries RPC, Receiver implementation 3 (delete what conflicts, and what follows it)",
+    sentence: "A follower replaces entries only starting at the first index where its entry's term \
+               differs from the leader's.",
+    source: "Raft Figure 2, AppendEntries RPC, Receiver implementation 3 (delete what conflicts, \
+             and what follows it)",
     explanation: "\
 AppendEntries can be delayed or duplicated. An old request may end before the follower's last entry; a follower
 that truncates its log there loses entries that it has acknowledged and that may be committed.
@@ -126,7 +134,9 @@ fn leader_entry(
 
 impl Rule for ReplacesOnConflict {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        let (Some(server), Event::LogWrite { from, entries, .. }) = (cx.judged(record), &record.event) else {
+        let (Some(server), Event::LogWrite { from, entries, .. }) =
+            (cx.judged(record), &record.event)
+        else {
             return;
         };
         let Some(replaced) = replaced_entries(cx, server, record) else { return };
@@ -153,26 +163,32 @@ impl Rule for ReplacesOnConflict {
                 return tally.met();
             }
             LeaderEntry::Term(term, at) => (
-                format!("even though there was no conflict: the leader's entry {from} also has term {term}"),
+                format!(
+                    "even though there was no conflict: the leader's entry {from} also has term \
+                     {term}"
+                ),
                 at.map(|at| (at, format!("contains entry {from} of term {term}"))),
             ),
             LeaderEntry::NotCovered(at) => (
                 format!("even though the request it was handling does not cover entry {from}"),
                 Some((at, format!("does not cover entry {from}"))),
             ),
-            LeaderEntry::Nothing => ("without a new entry from the leader at that index".to_owned(), None),
+            LeaderEntry::Nothing => {
+                ("without a new entry from the leader at that index".to_owned(), None)
+            }
             LeaderEntry::NoRequest => ("without a request from a leader".to_owned(), None),
             LeaderEntry::Undecided => {
-                return tally
-                    .unknown(|| format!("the request that {server} handled at {} is missing", record.at));
+                return tally.unknown(|| {
+                    format!("the request that {server} handled at {} is missing", record.at)
+                });
             }
         };
         let verb = if entries.is_empty() { "removed" } else { "replaced" };
         let failure = Failure::new(
             format!("{server} {verb} {range} {reason}."),
             format!(
-                "{server} should have kept every entry before the first one whose term conflicts with \
-                the leader's."
+                "{server} should have kept every entry before the first one whose term conflicts \
+                 with the leader's."
             ),
         );
         tally.fail(failure.shown_by_all(request).shown_by(record.at, format!("{verb} {range}")));

@@ -8,9 +8,11 @@ use tracecheck_schema::{Action, EntryId, Event, Index, Kind, Record, Server, Sta
 pub(crate) const L8: RuleInfo = RuleInfo {
     id: "L8",
     lab: "2B",
-    sentence: "While a server runs, its commit index never decreases, and it applies every committed entry once, in \
-        order, and no others. After a restart it starts over; a snapshot replaces all entries up to its index.",
-    source: "Raft Figure 2 (commitIndex and lastApplied increase monotonically; Rules for Servers, All Servers)",
+    sentence: "While a server runs, its commit index never decreases, and it applies every \
+               committed entry once, in order, and no others. After a restart it starts over; a \
+               snapshot replaces all entries up to its index.",
+    source: "Raft Figure 2 (commitIndex and lastApplied increase monotonically; Rules for Servers, \
+             All Servers)",
     explanation: "\
 The service receives every operation exactly once and in log order, so lastApplied increases by one each time.
 Only a leader's no-op is skipped: it has an index, but contains no operation. After a restart, the service
@@ -35,8 +37,8 @@ older leaderCommit.",
     make: || Box::new(AppliesInOrder::default()),
 };
 
-/// The number of heartbeats within which a committed entry must be applied. The paper sets no limit, and a busy service
-/// may consume entries in batches.
+/// The number of heartbeats within which a committed entry must be applied. The paper sets no
+/// limit, and a busy service may consume entries in batches.
 const MAX_LAG_HEARTBEATS: u32 = 30;
 
 #[derive(Default)]
@@ -51,12 +53,13 @@ struct Progress {
     applied: Index,
     /// The last record that applied an entry or a snapshot.
     last: Option<Stamp>,
-    /// The number of heartbeats sent or received since `last` while a committed entry was waiting to be applied.
+    /// The number of heartbeats sent or received since `last` while a committed entry was waiting
+    /// to be applied.
     heartbeats_waited: u32,
     /// No entry up to this index is waiting to be applied.
     drained_upto: Index,
-    /// The entries after `applied` that are not passed to the service. Tracked separately because the step that applies
-    /// a later entry may already have compacted them away.
+    /// The entries after `applied` that are not passed to the service. Tracked separately because
+    /// the step that applies a later entry may already have compacted them away.
     internal_entries: BTreeSet<Index>,
 }
 
@@ -65,8 +68,9 @@ impl Progress {
     fn note_write(&mut self, from: Index, entries: &[EntryId]) {
         drop(self.internal_entries.split_off(&from));
         let internal_entries = entries.iter().filter(|EntryId(_, _, operation)| *operation == 0);
-        self.internal_entries
-            .extend(internal_entries.map(|EntryId(index, ..)| *index).filter(|index| *index > self.applied));
+        self.internal_entries.extend(
+            internal_entries.map(|EntryId(index, ..)| *index).filter(|index| *index > self.applied),
+        );
     }
 
     fn check_commit_index(&mut self, server: Server, record: &Record, tally: &mut Tally) {
@@ -87,9 +91,16 @@ impl Progress {
     }
 
     /// Counts a heartbeat, and reports a committed entry that has waited too long to be applied.
-    fn count_heartbeat(&mut self, cx: &Context, server: Server, record: &Record, tally: &mut Tally) {
+    fn count_heartbeat(
+        &mut self,
+        cx: &Context,
+        server: Server,
+        record: &Record,
+        tally: &mut Tally,
+    ) {
         let Some((committed, at)) = self.committed else { return };
-        let Some(log) = cx.log(server).filter(|_| committed > self.drained_upto.max(self.applied)) else {
+        let Some(log) = cx.log(server).filter(|_| committed > self.drained_upto.max(self.applied))
+        else {
             return;
         };
         let mut unapplied = self.drained_upto.max(self.applied) + 1..=committed.min(log.last());
@@ -104,13 +115,16 @@ impl Progress {
         }
         let failure = Failure::new(
             format!(
-                "{server} has known for {MAX_LAG_HEARTBEATS} heartbeats that entry {index} is committed, but has \
-                 not applied it."
+                "{server} has known for {MAX_LAG_HEARTBEATS} heartbeats that entry {index} is \
+                 committed, but has not applied it."
             ),
-            format!("{server} should have applied all entries up to its commit index, {committed}."),
+            format!(
+                "{server} should have applied all entries up to its commit index, {committed}."
+            ),
         );
         let failure = failure.shown_by(at, format!("commit index {committed}"));
-        let failure = failure.shown_by(record.at, format!("entry {index} has not been applied yet"));
+        let failure =
+            failure.shown_by(record.at, format!("entry {index} has not been applied yet"));
         tally.fail_unless_missing(
             cx.describe_missing_from(server),
             format_args!("an entry that {server} applied"),
@@ -131,13 +145,14 @@ impl Progress {
         let last = self.last;
         let later = self.internal_entries.split_off(&index.saturating_add(1));
         let internal_entries = std::mem::replace(&mut self.internal_entries, later);
-        (self.applied, self.last, self.heartbeats_waited) = (index.max(applied), Some(record.at), 0);
+        (self.applied, self.last, self.heartbeats_waited) =
+            (index.max(applied), Some(record.at), 0);
         let next = applied.saturating_add(1);
         let failure = if index <= applied {
             Failure::new(
                 format!(
-                    "{server} applied entry {index} again, even though it had already applied all entries up to \
-                     {applied}."
+                    "{server} applied entry {index} again, even though it had already applied all \
+                     entries up to {applied}."
                 ),
                 format!("{server} should have continued with entry {next}."),
             )
@@ -146,16 +161,20 @@ impl Progress {
         {
             if skipped == EntryLookup::Unknown {
                 return tally.unknown(|| {
-                    format!("the trace does not show which entries {server} had before index {index}")
+                    format!(
+                        "the trace does not show which entries {server} had before index {index}"
+                    )
                 });
             }
             match cx.log(server).map_or(0, |log| log.snapshot.0) {
                 covered if covered > applied => Failure::new(
                     format!(
-                        "{server} applied entry {index}, but had not passed the snapshot up to {covered} to \
-                         its service."
+                        "{server} applied entry {index}, but had not passed the snapshot up to \
+                         {covered} to its service."
                     ),
-                    format!("{server} should have passed the snapshot to its service when it started."),
+                    format!(
+                        "{server} should have passed the snapshot to its service when it started."
+                    ),
                 ),
                 _ => Failure::new(
                     format!("{server} applied entry {index}, but skipped entry {missed_index}."),
@@ -166,7 +185,8 @@ impl Progress {
             let commit_index = state.commit_index;
             Failure::new(
                 format!(
-                    "{server} applied entry {index}, even though its commit index was only {commit_index}."
+                    "{server} applied entry {index}, even though its commit index was only \
+                     {commit_index}."
                 ),
                 format!("{server} should have waited until entry {index} was committed."),
             )
@@ -174,7 +194,9 @@ impl Progress {
             return tally.met();
         };
         let failure = failure
-            .shown_by_all(last.filter(|_| applied > 0).map(|at| (at, format!("applied up to {applied}"))))
+            .shown_by_all(
+                last.filter(|_| applied > 0).map(|at| (at, format!("applied up to {applied}"))),
+            )
             .shown_by(record.at, format!("applies entry {index}"));
         tally.fail_unless_missing(
             cx.describe_missing_from(server),
@@ -184,8 +206,8 @@ impl Progress {
     }
 }
 
-/// Returns the first index strictly between `applied` and `index` that does not hold a leader's no-op, and what the log
-/// has there.
+/// Returns the first index strictly between `applied` and `index` that does not hold a leader's
+/// no-op, and what the log has there.
 fn first_skipped(
     cx: &Context,
     server: Server,
@@ -211,10 +233,13 @@ impl Rule for AppliesInOrder {
         }
         progress.check_commit_index(server, record, tally);
         match record.event {
-            Event::LogWrite { from, ref entries, .. } if from > 0 => progress.note_write(from, entries),
+            Event::LogWrite { from, ref entries, .. } if from > 0 => {
+                progress.note_write(from, entries)
+            }
             Event::Restored { ref entries, .. } => progress.note_write(1, entries),
             Event::SnapshotInstalled { index, .. } => {
-                (progress.applied, progress.last, progress.heartbeats_waited) = (index, Some(record.at), 0);
+                (progress.applied, progress.last, progress.heartbeats_waited) =
+                    (index, Some(record.at), 0);
             }
             Event::Apply { index, .. } => progress.judge_apply(cx, server, index, record, tally),
             Event::Recv { kind: Kind::AppendRequest, .. } => {

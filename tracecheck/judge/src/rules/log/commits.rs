@@ -9,9 +9,11 @@ use tracecheck_schema::{Action, Event, Index, Record, Server, Stamp, Term};
 pub(crate) const L3: RuleInfo = RuleInfo {
     id: "L3",
     lab: "2B",
-    sentence: "A leader commits an entry only when it knows that a quorum has an entry from the leader's current \
-        term at that index or later. Earlier entries are committed along with it.",
-    source: "Raft §5.3, §5.4.2 and Figure 8; thesis §10.2.1 (the leader's own replica counts once it is on disk)",
+    sentence: "A leader commits an entry only when it knows that a quorum has an entry from the \
+               leader's current term at that index or later. Earlier entries are committed along \
+               with it.",
+    source: "Raft §5.3, §5.4.2 and Figure 8; thesis §10.2.1 (the leader's own replica counts once \
+             it is on disk)",
     explanation: "\
 A leader commits by counting the servers that have an entry from its current term. It counts itself only
 once the entry is on its own disk, and every other server once, however often it replies.
@@ -26,10 +28,12 @@ the log instead of the index that a reply acknowledged.",
 
 struct LeaderCommits;
 
-/// The servers that had an entry from the leader's term, at the committed index or later, when the leader committed.
+/// The servers that had an entry from the leader's term, at the committed index or later, when the
+/// leader committed.
 struct Copies {
     servers: Vec<Server>,
-    /// The records that show the replicas, including replicas that the leader could not have known about.
+    /// The records that show the replicas, including replicas that the leader could not have known
+    /// about.
     witnesses: Vec<(Stamp, String)>,
     /// A voter that has no known replica, but whose disk contents the trace does not fully show.
     unknown_voter: Option<Server>,
@@ -64,7 +68,9 @@ impl Rule for LeaderCommits {
         let Event::CoordCommit { term, index, entry_term, .. } = record.event else { return };
         let has_copy = |voter: &Server| {
             let copy = cx.replica(*voter).and_then(|replica| replica.first_copy(term, index));
-            copy.is_some_and(|copy| copy.since.position <= cx.order.seen(record.at, (*voter).into()))
+            copy.is_some_and(|copy| {
+                copy.since.position <= cx.order.seen(record.at, (*voter).into())
+            })
         };
         let mut holders = ServerSet::default();
         cx.servers_seen().filter(has_copy).for_each(|voter| holders.insert(voter));
@@ -72,35 +78,44 @@ impl Rule for LeaderCommits {
             return tally.met();
         };
         let required = shortfall.required;
-        let Copies { servers, witnesses, unknown_voter } = find_copies(cx, record.at, server, term, index);
+        let Copies { servers, witnesses, unknown_voter } =
+            find_copies(cx, record.at, server, term, index);
         if let (None, Some(unknown_voter)) = (cx.missing(), unknown_voter) {
-            let missing = cx.replica(unknown_voter).map(|replica| replica.durable().log.describe_missing());
+            let missing =
+                cx.replica(unknown_voter).map(|replica| replica.durable().log.describe_missing());
             return tally.unknown(|| {
                 let missing = missing.unwrap_or_default();
                 format!("the trace does not show what {unknown_voter} had on its disk: {missing}")
             });
         }
-        let names: Vec<String> =
-            servers.iter().filter(|voter| shortfall.counts(**voter)).map(Server::to_string).collect();
-        let voter_list = if names.is_empty() { String::new() } else { format!(" ({})", join_and(&names)) };
+        let names: Vec<String> = servers
+            .iter()
+            .filter(|voter| shortfall.counts(**voter))
+            .map(Server::to_string)
+            .collect();
+        let voter_list =
+            if names.is_empty() { String::new() } else { format!(" ({})", join_and(&names)) };
         let holders = shortfall.format_count("server", "servers");
         let failure = if entry_term == term {
             Failure::new(
                 format!(
-                    "{server} committed entry {index} in term {term} when {holders} had it{voter_list}; a quorum \
-                     is {required}."
+                    "{server} committed entry {index} in term {term} when {holders} had \
+                     it{voter_list}; a quorum is {required}."
                 ),
-                format!("{server} should have waited until {required} servers had the entry on disk."),
+                format!(
+                    "{server} should have waited until {required} servers had the entry on disk."
+                ),
             )
         } else {
             Failure::new(
                 format!(
-                    "{server} committed entry {index} from the earlier term {entry_term} when {holders} had a later \
-                     entry from its current term {term}{voter_list}; a quorum is {required}."
+                    "{server} committed entry {index} from the earlier term {entry_term} when \
+                     {holders} had a later entry from its current term {term}{voter_list}; a \
+                     quorum is {required}."
                 ),
                 format!(
-                    "{server} should have waited until {required} servers had a later entry from its current term \
-                     {term}; committing that entry also commits the earlier ones."
+                    "{server} should have waited until {required} servers had a later entry from \
+                     its current term {term}; committing that entry also commits the earlier ones."
                 ),
             )
         };
@@ -112,9 +127,10 @@ impl Rule for LeaderCommits {
 pub(crate) const L4: RuleInfo = RuleInfo {
     id: "L4",
     lab: "2B",
-    sentence: "A follower treats an entry as committed only after a leader has committed that same entry, \
-        and the follower has learned of it.",
-    source: "Raft §5.3; Figure 2, AppendEntries RPC, Receiver implementation 5 (leaderCommit, index of last new entry)",
+    sentence: "A follower treats an entry as committed only after a leader has committed that same \
+               entry, and the follower has learned of it.",
+    source: "Raft §5.3; Figure 2, AppendEntries RPC, Receiver implementation 5 (leaderCommit, \
+             index of last new entry)",
     explanation: "\
 A follower learns from the leader what is committed. leaderCommit may be far beyond the follower's log, or
 beyond the part of the log that this request has checked. Entries after the last new one may come from another
@@ -130,7 +146,8 @@ own log.",
 
 #[derive(Default)]
 struct FollowerCommits {
-    /// Entries up to this index were committed before the trace started, so their commits are not recorded.
+    /// Entries up to this index were committed before the trace started, so their commits are not
+    /// recorded.
     initial_commit_index: Index,
 }
 
@@ -145,15 +162,17 @@ impl Rule for FollowerCommits {
                 return;
             }
             _ if record.at.inc == 1 => {
-                self.initial_commit_index =
-                    self.initial_commit_index.max(record.state.map_or(0, |state| state.commit_index));
+                self.initial_commit_index = self
+                    .initial_commit_index
+                    .max(record.state.map_or(0, |state| state.commit_index));
                 return;
             }
             _ => return,
         };
         let Some(server) = cx.judged(record) else { return };
         let commit_record = FollowerCommit { server, term, index, entry_term, at: record.at };
-        let earlier = cx.commits.at(index).filter(|commit| cx.order.happens_before(commit.at, record.at));
+        let earlier =
+            cx.commits.at(index).filter(|commit| cx.order.happens_before(commit.at, record.at));
         let mut other = None;
         for commit in earlier {
             if (commit.entry_term, commit.operation) == (entry_term, operation) {
@@ -169,7 +188,11 @@ impl Rule for FollowerCommits {
             return commit_record.judge_by_message(cx, tally);
         }
         let failure = commit_record.failure(cx, other, cx.commits.at(index).next());
-        tally.fail_unless_missing(cx.missing(), format_args!("the commit of entry {index}"), failure);
+        tally.fail_unless_missing(
+            cx.missing(),
+            format_args!("the commit of entry {index}"),
+            failure,
+        );
     }
 }
 
@@ -186,15 +209,25 @@ impl FollowerCommit {
     /// Judges the record against the leader's messages when the commit itself is not recorded.
     fn judge_by_message(&self, cx: &Context, tally: &mut Tally) {
         let FollowerCommit { server, term, index, .. } = *self;
-        let Some((from, RequestLookup::Request(request))) = cx.current_request(server) else { return };
-        let Some(updates) = cx.replica(server).map(|replica| replica.leader_updates) else { return };
+        let Some((from, RequestLookup::Request(request))) = cx.current_request(server) else {
+            return;
+        };
+        let Some(updates) = cx.replica(server).map(|replica| replica.leader_updates) else {
+            return;
+        };
         if updates.term != term {
             return;
         }
         let problem = if index > updates.commit {
-            format!("but the highest leaderCommit that it had received from {from} was {}", updates.commit)
+            format!(
+                "but the highest leaderCommit that it had received from {from} was {}",
+                updates.commit
+            )
         } else if index > updates.match_index {
-            format!("but had verified its log against {from}'s only up to entry {}", updates.match_index)
+            format!(
+                "but had verified its log against {from}'s only up to entry {}",
+                updates.match_index
+            )
         } else {
             return tally.met();
         };
@@ -204,31 +237,31 @@ impl FollowerCommit {
         tally.fail(failure.shown_by(self.at, format!("treats entry {index} as committed")));
     }
 
-    /// Describes the violation. `other` is a different entry that was committed at that index, and `unknown` is a
-    /// commit that the server could not have known about.
+    /// Describes the violation. `other` is a different entry that was committed at that index, and
+    /// `unknown` is a commit that the server could not have known about.
     fn failure(&self, cx: &Context, other: Option<&Commit>, unknown: Option<&Commit>) -> Failure {
         let FollowerCommit { server, term, index, entry_term, at } = *self;
         let (message, note) = match (other, unknown) {
             (Some(commit), _) => {
                 let message = format!(
-                    "{server} treated its entry {index} of term {entry_term} as committed, but {} had \
-                     committed a different entry {index}, of term {}.",
+                    "{server} treated its entry {index} of term {entry_term} as committed, but {} \
+                     had committed a different entry {index}, of term {}.",
                     commit.server, commit.entry_term
                 );
                 (message, format!("entry {index} of term {}", commit.entry_term))
             }
             (None, Some(commit)) => {
                 let message = format!(
-                    "{server} treated entry {index} as committed in term {term}, before it could know that \
-                     {} had committed it.",
+                    "{server} treated entry {index} as committed in term {term}, before it could \
+                     know that {} had committed it.",
                     commit.server
                 );
                 (message, format!("{server} could not have known about this commit"))
             }
             (None, None) => {
                 let message = format!(
-                    "{server} treated entry {index} of term {entry_term} as committed in term {term}, but \
-                     no leader had committed it."
+                    "{server} treated entry {index} of term {entry_term} as committed in term \
+                     {term}, but no leader had committed it."
                 );
                 (message, String::new())
             }
@@ -238,23 +271,25 @@ impl FollowerCommit {
             .shown_by(at, format!("treats entry {index} as committed"))
     }
 
-    /// Describes how far the follower may advance its commit index, quoting the numbers from the leader's messages if
-    /// they are known.
+    /// Describes how far the follower may advance its commit index, quoting the numbers from the
+    /// leader's messages if they are known.
     fn expected(&self, cx: &Context) -> String {
         let FollowerCommit { server, term, .. } = *self;
-        let updates =
-            cx.replica(server).map(|replica| replica.leader_updates).filter(|updates| updates.term == term);
+        let updates = cx
+            .replica(server)
+            .map(|replica| replica.leader_updates)
+            .filter(|updates| updates.term == term);
         match updates {
             Some(updates) => format!(
-                "{server} should have advanced its commit index to {} at most: the minimum of leaderCommit, \
-                 {}, and the index of the last new entry, {}.",
+                "{server} should have advanced its commit index to {} at most: the minimum of \
+                 leaderCommit, {}, and the index of the last new entry, {}.",
                 updates.commit.min(updates.match_index),
                 updates.commit,
                 updates.match_index
             ),
             None => format!(
-                "{server} should have advanced its commit index no further than leaderCommit and the last \
-                 entry that a leader sent."
+                "{server} should have advanced its commit index no further than leaderCommit and \
+                 the last entry that a leader sent."
             ),
         }
     }

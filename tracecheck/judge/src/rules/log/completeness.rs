@@ -8,8 +8,8 @@ use tracecheck_schema::{Action, EntryId, Event, Index, Record, Server, Stamp, Te
 pub(crate) const L6: RuleInfo = RuleInfo {
     id: "L6",
     lab: "2B",
-    sentence: "Leader Completeness: a new leader has every entry committed by a leader of an earlier term, even if \
-        that commit is recorded later.",
+    sentence: "Leader Completeness: a new leader has every entry committed by a leader of an \
+               earlier term, even if that commit is recorded later.",
     source: "Raft Figure 3 (Leader Completeness), §5.4.3",
     explanation: "\
 A new leader makes all logs match its own. If it does not have a committed entry, that entry is lost, even though a
@@ -73,7 +73,14 @@ impl LeaderCompleteness {
         }
     }
 
-    fn judge_election(&mut self, cx: &Context, server: Server, term: Term, at: Stamp, tally: &mut Tally) {
+    fn judge_election(
+        &mut self,
+        cx: &Context,
+        server: Server,
+        term: Term,
+        at: Stamp,
+        tally: &mut Tally,
+    ) {
         let Some(log) = cx.log(server) else { return };
         let last = log.last();
         let prefix = self.servers.get_mut(server);
@@ -86,10 +93,15 @@ impl LeaderCompleteness {
             }
             match log.at(commit.index).holds(commit.entry_term, commit.operation) {
                 Some(true) => {}
-                Some(false) => return report_missing_entry(cx, (server, term, at), commit, false, tally),
+                Some(false) => {
+                    return report_missing_entry(cx, (server, term, at), commit, false, tally);
+                }
                 None => {
                     return tally.unknown(|| {
-                        format!("the trace does not show what {server} had at index {}", commit.index)
+                        format!(
+                            "the trace does not show what {server} had at index {}",
+                            commit.index
+                        )
                     });
                 }
             }
@@ -98,18 +110,26 @@ impl LeaderCompleteness {
             prefix.checked = cx.commits.last();
         }
         prefix.unchanged_upto = last;
-        self.elected.get_or_default(term).push(ElectedLeader { server, at, last, unchanged_upto: last });
+        self.elected.get_or_default(term).push(ElectedLeader {
+            server,
+            at,
+            last,
+            unchanged_upto: last,
+        });
         // Before the first commit there is nothing to compare.
         if cx.commits.last() > 0 {
             tally.met();
         }
     }
 
-    /// Finds servers that were elected in a later term without the entry that has just been committed.
+    /// Finds servers that were elected in a later term without the entry that has just been
+    /// committed.
     fn judge_late_commit(&self, cx: &Context, commit: &Commit, tally: &mut Tally) {
         for &(term, ref elected) in self.elected.range(commit.term.saturating_add(1)..) {
             for ElectedLeader { server, at, last, unchanged_upto } in elected {
-                if !cx.is_judged(*server) || (commit.index > *unchanged_upto && commit.index <= *last) {
+                if !cx.is_judged(*server)
+                    || (commit.index > *unchanged_upto && commit.index <= *last)
+                {
                     continue;
                 }
                 let Some(log) = cx.log(*server) else { continue };
@@ -117,17 +137,22 @@ impl LeaderCompleteness {
                 match log.at(commit.index).holds(commit.entry_term, commit.operation) {
                     Some(true) if has_entry => tally.met(),
                     None => tally.unknown(|| {
-                        format!("the trace does not show what {server} had at index {}", commit.index)
+                        format!(
+                            "the trace does not show what {server} had at index {}",
+                            commit.index
+                        )
                     }),
-                    _ => return report_missing_entry(cx, (*server, term, *at), commit, true, tally),
+                    _ => {
+                        return report_missing_entry(cx, (*server, term, *at), commit, true, tally);
+                    }
                 }
             }
         }
     }
 }
 
-/// Reports a server that was elected without a committed entry. `late` means that the commit was recorded after the
-/// election.
+/// Reports a server that was elected without a committed entry. `late` means that the commit was
+/// recorded after the election.
 fn report_missing_entry(
     cx: &Context,
     (server, term, elected): (Server, Term, Stamp),
@@ -145,13 +170,13 @@ fn report_missing_entry(
     };
     let failure = Failure::new(
         format!(
-            "{server} was elected leader of term {term} without entry {index} of term {entry_term}, which \
-             {} committed in term {}: {actual}.",
+            "{server} was elected leader of term {term} without entry {index} of term \
+             {entry_term}, which {} committed in term {}: {actual}.",
             commit.server, commit.term
         ),
         format!(
-            "Servers that have entry {index} should have refused to vote for {server}. If too few servers \
-             had it, {} should not have committed it.",
+            "Servers that have entry {index} should have refused to vote for {server}. If too few \
+             servers had it, {} should not have committed it.",
             commit.server
         ),
     );
@@ -159,14 +184,19 @@ fn report_missing_entry(
     let elected = (elected, "elected without it".to_owned());
     let (first, last) = if late { (elected, committed) } else { (committed, elected) };
     let failure = failure.shown_by(first.0, first.1).shown_by(last.0, last.1);
-    tally.fail_unless_missing(cx.describe_missing_from(server), format_args!("a write by {server}"), failure);
+    tally.fail_unless_missing(
+        cx.describe_missing_from(server),
+        format_args!("a write by {server}"),
+        failure,
+    );
 }
 
 impl Rule for LeaderCompleteness {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = record.server() else { return };
         match &record.event {
-            // The log is compared again after a restart. L9 judges whether it was restored correctly.
+            // The log is compared again after a restart. L9 judges whether it was restored
+            // correctly.
             Event::ServerStart { .. } => self.servers.get_mut(server).checked = 0,
             Event::Restored { entries, snap_index, .. } => {
                 let last = entries.last().map_or(*snap_index, |EntryId(index, _, _)| *index);

@@ -7,9 +7,10 @@ use tracecheck_schema::{Action, Event, Record};
 pub(crate) const L2: RuleInfo = RuleInfo {
     id: "L2",
     lab: "2B",
-    sentence: "A follower acknowledges entries only up to the last one that the request covers, and only if its log \
-        matches the leader's up to that index.",
-    source: "Raft Figure 2, AppendEntries RPC, Receiver implementation 2 to 4; Figure 3 (Log Matching)",
+    sentence: "A follower acknowledges entries only up to the last one that the request covers, \
+               and only if its log matches the leader's up to that index.",
+    source: "Raft Figure 2, AppendEntries RPC, Receiver implementation 2 to 4; Figure 3 (Log \
+             Matching)",
     explanation: "\
 A leader commits by counting acknowledgements of the form \"my log matches yours up to m\". This must hold for the
 request being answered. Entries that the follower has beyond that request may come from another leader.
@@ -36,39 +37,57 @@ impl Rule for ValidConfirms {
             // A scripted server might not record what it sends.
             _ if !cx.is_judged(to) => return,
             Some((_, RequestLookup::Forgotten)) => {
-                return tally
-                    .unknown(|| format!("the request that {} answers is too old to be retained", record.at));
+                return tally.unknown(|| {
+                    format!("the request that {} answers is too old to be retained", record.at)
+                });
             }
-            _ => return tally.unknown(|| format!("the request that {} answers is missing", record.at)),
+            _ => {
+                return tally
+                    .unknown(|| format!("the request that {} answers is missing", record.at));
+            }
         };
         let last = request.last();
         let leader_term = request.term_at(matched);
         let own_entry = cx.log(server).map_or(EntryLookup::PastEnd, |log| log.at(matched));
         let end = cx.log(server).map_or(0, |log| log.last());
         if cx.real_disks
-            && record.state.is_some_and(|state| state.last_index >= matched && state.last_index != end)
+            && record
+                .state
+                .is_some_and(|state| state.last_index >= matched && state.last_index != end)
         {
-            // The server has the entries, but has not written them to disk yet. D1 covers that case.
+            // The server has the entries, but has not written them to disk yet. D1 covers that
+            // case.
             return;
         }
         // The log in memory ends with the right entry, so only the write is missing.
         let is_late_write = cx.real_disks
             && matched <= last
-            && record
-                .state
-                .is_some_and(|state| state.last_index == matched && Some(state.last_term) == leader_term);
+            && record.state.is_some_and(|state| {
+                state.last_index == matched && Some(state.last_term) == leader_term
+            });
         let problem = match (leader_term, own_entry) {
-            _ if matched > last => format!("but the request that it answered ended at entry {last}"),
+            _ if matched > last => {
+                format!("but the request that it answered ended at entry {last}")
+            }
             (_, EntryLookup::PastEnd) => format!("but its own log ended at entry {end}"),
-            (Some(leader_term), EntryLookup::Entry(slot)) if slot.term != leader_term && is_late_write => {
-                format!("but had not yet requested the write that replaces its entry of term {}", slot.term)
+            (Some(leader_term), EntryLookup::Entry(slot))
+                if slot.term != leader_term && is_late_write =>
+            {
+                format!(
+                    "but had not yet requested the write that replaces its entry of term {}",
+                    slot.term
+                )
             }
             (Some(leader_term), EntryLookup::Entry(slot)) if slot.term != leader_term => {
-                format!("but its entry {matched} has term {}, while {to}'s has term {leader_term}", slot.term)
+                format!(
+                    "but its entry {matched} has term {}, while {to}'s has term {leader_term}",
+                    slot.term
+                )
             }
             (_, EntryLookup::Unknown) => {
-                return tally
-                    .unknown(|| format!("the trace does not show what {server} has at index {matched}"));
+                return tally.unknown(|| {
+                    format!("the trace does not show what {server} has at index {matched}")
+                });
             }
             _ => return tally.met(),
         };
@@ -76,15 +95,18 @@ impl Rule for ValidConfirms {
             format!("{server} should have acknowledged entries only up to {last}.")
         } else if is_late_write {
             format!(
-                "{server} should have put the write before the reply, because a reply waits only for earlier writes."
+                "{server} should have put the write before the reply, because a reply waits only \
+                 for earlier writes."
             )
         } else {
             format!("{server} should have acknowledged only entries that match {to}'s log.")
         };
-        let failure =
-            Failure::new(format!("{server} acknowledged entries up to {matched}, {problem}."), expected)
-                .shown_by(request.at, format!("the request, with entries up to {last}"))
-                .shown_by(record.at, format!("acknowledges entries up to {matched}"));
+        let failure = Failure::new(
+            format!("{server} acknowledged entries up to {matched}, {problem}."),
+            expected,
+        )
+        .shown_by(request.at, format!("the request, with entries up to {last}"))
+        .shown_by(record.at, format!("acknowledges entries up to {matched}"));
         tally.fail_unless_missing(
             cx.describe_missing_from(server),
             format_args!("a write by {server}"),

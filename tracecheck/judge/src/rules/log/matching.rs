@@ -10,8 +10,8 @@ use tracecheck_schema::{Action, EntryId, Event, Index, Record, Server, Stamp, Te
 pub(crate) const L5: RuleInfo = RuleInfo {
     id: "L5",
     lab: "2B",
-    sentence: "Log Matching: if two logs have an entry with the same index and term, that entry holds the same \
-        operation in both, and all preceding entries are identical.",
+    sentence: "Log Matching: if two logs have an entry with the same index and term, that entry \
+               holds the same operation in both, and all preceding entries are identical.",
     source: "Raft Figure 3 (Log Matching), §5.3",
     explanation: "\
 A leader creates only one entry per index in its term and never moves it, so index and term identify an entry
@@ -40,8 +40,8 @@ struct KnownEntry {
 }
 
 impl LogMatching {
-    /// Compares an entry with the first one seen with the same index and term. `prev_term` is the term of the preceding
-    /// entry, if it is known.
+    /// Compares an entry with the first one seen with the same index and term. `prev_term` is the
+    /// term of the preceding entry, if it is known.
     fn compare(
         &mut self,
         server: Server,
@@ -52,7 +52,11 @@ impl LogMatching {
         let EntryId(index, term, operation) = entry;
         let existing = match self.entries.entry((index, term)) {
             Entry::Vacant(slot) => {
-                slot.insert(KnownEntry { operation, predecessor: prev_term.map(|term| (term, at)), at });
+                slot.insert(KnownEntry {
+                    operation,
+                    predecessor: prev_term.map(|term| (term, at)),
+                    at,
+                });
                 return None;
             }
             Entry::Occupied(slot) => slot.into_mut(),
@@ -62,20 +66,20 @@ impl LogMatching {
                 Failure::new(
                     format!("{server} changed the operation in its entry {index} of term {term}."),
                     format!(
-                        "An entry never changes within its term. If {server} removed the first version in \
-                         between, it should have recorded that write."
+                        "An entry never changes within its term. If {server} removed the first \
+                         version in between, it should have recorded that write."
                     ),
                 )
             } else {
                 Failure::new(
                     format!(
-                        "Entry {index} of term {term} has one operation on {} and a different one on \
-                         {server}.",
+                        "Entry {index} of term {term} has one operation on {} and a different one \
+                         on {server}.",
                         existing.at.node
                     ),
                     format!(
-                        "Both servers should have the entry that the leader of term {term} created at index \
-                         {index}."
+                        "Both servers should have the entry that the leader of term {term} created \
+                         at index {index}."
                     ),
                 )
             };
@@ -83,8 +87,9 @@ impl LogMatching {
         }
         let (first, seen) = *existing.predecessor.get_or_insert((prev_term?, at));
         let prev_term = prev_term.filter(|prev_term| *prev_term != first)?;
-        let describe_term =
-            |term: Term| if term == 0 { "no entry".to_owned() } else { format!("an entry of term {term}") };
+        let describe_term = |term: Term| {
+            if term == 0 { "no entry".to_owned() } else { format!("an entry of term {term}") }
+        };
         let (first, prev_term) = (describe_term(first), describe_term(prev_term));
         let failure = Failure::new(
             format!(
@@ -92,7 +97,8 @@ impl LogMatching {
                 seen.node
             ),
             format!(
-                "{server} should have accepted entry {index} only if it directly followed {first}, as it does on {}.",
+                "{server} should have accepted entry {index} only if it directly followed {first}, \
+                 as it does on {}.",
                 seen.node
             ),
         );
@@ -118,7 +124,9 @@ fn entries_in<'a>(cx: &Context, record: &'a Record) -> Option<(&'a [EntryId], Op
 
 /// Reports a leader's message that has entries at the wrong indexes or the wrong prevLogTerm.
 fn check_prev_entry(cx: &Context, server: Server, record: &Record) -> Option<Failure> {
-    let Event::AppendEntry { to, prev_index, prev_term, ref entries, .. } = record.event else { return None };
+    let Event::AppendEntry { to, prev_index, prev_term, ref entries, .. } = record.event else {
+        return None;
+    };
     let log = cx.log(server).filter(|log| prev_index >= log.base())?;
     let matches_sent = |slots: &[Slot]| {
         slots.len() >= entries.len()
@@ -126,7 +134,8 @@ fn check_prev_entry(cx: &Context, server: Server, record: &Record) -> Option<Fai
     };
     if !entries.is_empty() && !matches_sent(log.after(prev_index)) {
         let windows = log.after(log.base()).windows(entries.len()).zip(log.base() + 1..);
-        let matching_starts = windows.filter(|(slots, _)| matches_sent(slots)).map(|(_, first)| first);
+        let matching_starts =
+            windows.filter(|(slots, _)| matches_sent(slots)).map(|(_, first)| first);
         let first_index = prev_index.saturating_add(1);
         let first = matching_starts.min_by_key(|first| first.abs_diff(first_index))?;
         let last_offset = entries.len() as Index - 1;
@@ -135,19 +144,28 @@ fn check_prev_entry(cx: &Context, server: Server, record: &Record) -> Option<Fai
         return Some(Failure::new(
             format!("{server} sent {to} its {own_range} as {claimed_range}."),
             format!(
-                "{server} should have set prevLogIndex to {}, the index before the first entry in the \
-                 message.",
+                "{server} should have set prevLogIndex to {}, the index before the first entry in \
+                 the message.",
                 first - 1
             ),
         ));
     }
     let term = log.term_at(prev_index).filter(|term| *term != prev_term)?;
     let (problem, detail) = match prev_index {
-        0 => ("there is no entry before entry 1".to_owned(), "because no entry precedes the first one"),
-        _ => (format!("its entry {prev_index} has term {term}"), "the term of the entry at prevLogIndex"),
+        0 => (
+            "there is no entry before entry 1".to_owned(),
+            "because no entry precedes the first one",
+        ),
+        _ => (
+            format!("its entry {prev_index} has term {term}"),
+            "the term of the entry at prevLogIndex",
+        ),
     };
     Some(Failure::new(
-        format!("{server} sent {to} prevLogIndex {prev_index} and prevLogTerm {prev_term}, but {problem}."),
+        format!(
+            "{server} sent {to} prevLogIndex {prev_index} and prevLogTerm {prev_term}, but \
+             {problem}."
+        ),
         format!("{server} should have set prevLogTerm to {term}, {detail}."),
     ))
 }
@@ -165,8 +183,10 @@ impl Rule for LogMatching {
         for entry in entries {
             if let Some(failure) = self.compare(server, *entry, before, record.at) {
                 let EntryId(index, term, _) = *entry;
-                return tally
-                    .fail(failure.shown_by(record.at, format!("a different entry {index} of term {term}")));
+                return tally.fail(
+                    failure
+                        .shown_by(record.at, format!("a different entry {index} of term {term}")),
+                );
             }
             before = Some(entry.1);
         }
@@ -177,7 +197,8 @@ impl Rule for LogMatching {
 pub(crate) const L7: RuleInfo = RuleInfo {
     id: "L7",
     lab: "2B",
-    sentence: "State Machine Safety: all servers commit and apply the same operation at any given index.",
+    sentence: "State Machine Safety: all servers commit and apply the same operation at any given \
+               index.",
     source: "Raft Figure 3 (State Machine Safety), §5.4.3",
     explanation: "\
 This is the purpose of Raft: all services execute the same operations in the same order, so they all reach the
@@ -192,8 +213,8 @@ without a committed entry (L6), or a follower that commits entries that it has n
 
 #[derive(Default)]
 struct StateMachineSafety {
-    /// The first operation seen at each index, the record that showed it, and what the server did with it. This map is
-    /// never iterated.
+    /// The first operation seen at each index, the record that showed it, and what the server did
+    /// with it. This map is never iterated.
     operations: FxHashMap<Index, (u64, Stamp, &'static str)>,
 }
 
@@ -216,16 +237,19 @@ impl Rule for StateMachineSafety {
         let failure = if first == 0 && action == "applied" {
             Failure::new(
                 format!(
-                    "{server} applied an operation at index {index}, where {subject} had {first_action} a \
-                     leader's no-op."
+                    "{server} applied an operation at index {index}, where {subject} had \
+                     {first_action} a leader's no-op."
                 ),
-                format!("{server} should have applied nothing there: a no-op is not passed to the service."),
+                format!(
+                    "{server} should have applied nothing there: a no-op is not passed to the \
+                     service."
+                ),
             )
         } else {
             Failure::new(
                 format!(
-                    "{server} {action} one operation at index {index}, but {subject} had {first_action} a \
-                    different one there."
+                    "{server} {action} one operation at index {index}, but {subject} had \
+                     {first_action} a different one there."
                 ),
                 format!("{server} should have {action} the same operation as {}.", at.node),
             )

@@ -1,9 +1,9 @@
 //! Finds the write whose second execution explains a wrong result.
 //!
-//! The search works backwards from the result through the writes that produced it, undoing each write's contribution to
-//! the value. For a duplicate write, it tries both cases: with and without an effect. Simply blaming the first
-//! duplicate write to the key would not work, because a server with this bug re-executes many writes, and most of them
-//! do not affect the result.
+//! The search works backwards from the result through the writes that produced it, undoing each
+//! write's contribution to the value. For a duplicate write, it tries both cases: with and without
+//! an effect. Simply blaming the first duplicate write to the key would not work, because a server
+//! with this bug re-executes many writes, and most of them do not affect the result.
 
 use super::{Entry, ExpectedOutcome, Replay, perform};
 use std::collections::BTreeMap;
@@ -14,13 +14,14 @@ type Write<'a> = (Index, &'a Entry);
 
 /// The maximum number of search steps.
 const MAX_STEPS: u32 = 100_000;
-/// The maximum number of repeated writes to try when the result does not reveal the key's value. Each attempt replays
-/// the key's writes.
+/// The maximum number of repeated writes to try when the result does not reveal the key's value.
+/// Each attempt replays the key's writes.
 const MAX_REPEATS: usize = 100;
 
 impl Replay {
-    /// Given a server that executed the entries up to `last` and then returned `answer` for `call`, returns the first
-    /// write that it must have executed twice. Returns `None` if no repeated write explains the result.
+    /// Given a server that executed the entries up to `last` and then returned `answer` for `call`,
+    /// returns the first write that it must have executed twice. Returns `None` if no repeated
+    /// write explains the result.
     pub(in crate::rules) fn find_reexecuted_write(
         &self,
         last: Index,
@@ -28,11 +29,14 @@ impl Replay {
         answer: &KvOutcome,
     ) -> Option<Write<'_>> {
         let before = self.entries.range(..=last).map(|(at, entry)| (*at, entry));
-        let writes: Vec<Write<'_>> =
-            before.filter(|(_, entry)| !entry.call.is_get() && entry.call.key() == call.key()).collect();
+        let writes: Vec<Write<'_>> = before
+            .filter(|(_, entry)| !entry.call.is_get() && entry.call.key() == call.key())
+            .collect();
         match (answer, call) {
             (KvOutcome::Value { value }, _) => explain_value(&writes, value),
-            (KvOutcome::Swapped { swapped: true }, KvCall::Cas { from, .. }) => explain_value(&writes, from),
+            (KvOutcome::Swapped { swapped: true }, KvCall::Cas { from, .. }) => {
+                explain_value(&writes, from)
+            }
             (KvOutcome::Swapped { swapped: false }, _) => explain_result(&writes, call, answer),
             _ => None,
         }
@@ -43,10 +47,11 @@ fn is_repeated((index, entry): Write<'_>) -> bool {
     entry.first != index
 }
 
-/// Returns the first repeated write that must have taken effect for the key to end up with this value.
+/// Returns the first repeated write that must have taken effect for the key to end up with this
+/// value.
 fn explain_value<'a>(writes: &[Write<'a>], value: &str) -> Option<Write<'a>> {
-    // Each stack item holds the number of writes left, the value that they must produce, and the earliest re-executed
-    // write found so far.
+    // Each stack item holds the number of writes left, the value that they must produce, and the
+    // earliest re-executed write found so far.
     let mut stack: Vec<(usize, &str, Option<Write<'a>>)> = vec![(writes.len(), value, None)];
     for _ in 0..MAX_STEPS {
         let (remaining, value, repeated_write) = stack.pop()?;
@@ -59,21 +64,30 @@ fn explain_value<'a>(writes: &[Write<'a>], value: &str) -> Option<Write<'a>> {
         let remaining = remaining - 1;
         let repeated = is_repeated(write);
         let executed = if repeated { Some(write) } else { repeated_write };
-        let swapped =
-            matches!(write.1.answer, ExpectedOutcome::Exactly(KvOutcome::Swapped { swapped: true }));
+        let swapped = matches!(
+            write.1.answer,
+            ExpectedOutcome::Exactly(KvOutcome::Swapped { swapped: true })
+        );
         match &write.1.call {
             KvCall::Append { value: end, .. } => {
-                stack.extend(value.strip_suffix(end.as_str()).map(|before| (remaining, before, executed)));
+                stack.extend(
+                    value.strip_suffix(end.as_str()).map(|before| (remaining, before, executed)),
+                );
             }
             KvCall::Cas { from, to, .. } if repeated || swapped => {
                 stack.extend((value == to).then_some((remaining, from.as_str(), executed)));
             }
             // These operations set the key regardless of its previous value.
             KvCall::Put { .. } | KvCall::Delete { .. } => {
-                let put_value = if let KvCall::Put { value, .. } = &write.1.call { value } else { "" };
-                stack.extend((value == put_value && executed.is_some()).then_some((0, "", executed)));
+                let put_value =
+                    if let KvCall::Put { value, .. } = &write.1.call { value } else { "" };
+                stack.extend(
+                    (value == put_value && executed.is_some()).then_some((0, "", executed)),
+                );
             }
-            KvCall::Get { .. } | KvCall::Cas { .. } => stack.push((remaining, value, repeated_write)),
+            KvCall::Get { .. } | KvCall::Cas { .. } => {
+                stack.push((remaining, value, repeated_write))
+            }
         }
         if repeated {
             stack.push((remaining, value, repeated_write));
@@ -83,7 +97,11 @@ fn explain_value<'a>(writes: &[Write<'a>], value: &str) -> Option<Write<'a>> {
 }
 
 /// Returns the first repeated write whose second execution alone makes this result correct.
-fn explain_result<'a>(writes: &[Write<'a>], call: &KvCall, answer: &KvOutcome) -> Option<Write<'a>> {
+fn explain_result<'a>(
+    writes: &[Write<'a>],
+    call: &KvCall,
+    answer: &KvOutcome,
+) -> Option<Write<'a>> {
     let explains_result = |repeat: &Write<'a>| {
         let mut keys = BTreeMap::new();
         for write in writes.iter().filter(|write| !is_repeated(**write) || write.0 == repeat.0) {
@@ -91,5 +109,10 @@ fn explain_result<'a>(writes: &[Write<'a>], call: &KvCall, answer: &KvOutcome) -
         }
         perform(&mut keys, call) == *answer
     };
-    writes.iter().copied().filter(|write| is_repeated(*write)).take(MAX_REPEATS).find(explains_result)
+    writes
+        .iter()
+        .copied()
+        .filter(|write| is_repeated(*write))
+        .take(MAX_REPEATS)
+        .find(explains_result)
 }

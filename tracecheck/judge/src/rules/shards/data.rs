@@ -1,4 +1,5 @@
-//! A shard's data survives its moves (G2). The judge executes every write on a copy of its own, and compares.
+//! A shard's data survives its moves (G2). The judge executes every write on a copy of its own, and
+//! compares.
 
 use super::super::replay::perform;
 use super::{describe_cause, describe_operation, expected_if_outdated, report};
@@ -9,14 +10,15 @@ use crate::wording::contrast;
 use rustc_hash::FxHashMap;
 use std::collections::BTreeMap;
 use tracecheck_schema::{
-    Action, GroupId, KvCall, KvOutcome, Op, Record, SHARDS, ShardStatus, Stamp, shard_of, state_digest,
+    Action, GroupId, KvCall, KvOutcome, Op, Record, SHARDS, ShardStatus, Stamp, shard_of,
+    state_digest,
 };
 
 pub(crate) const G2: RuleInfo = RuleInfo {
     id: "G2",
     lab: "6A",
-    sentence: "The group that serves a shard has every write that any group executed on it, exactly once. Some \
-        group holds this data at all times.",
+    sentence: "The group that serves a shard has every write that any group executed on it, \
+               exactly once. Some group holds this data at all times.",
     source: "Raft §8; course design, lab 6",
     explanation: "\
 The new owner continues where the old one stopped, so it needs the shard's keys and its sessions: a client whose
@@ -72,22 +74,29 @@ impl Model {
             return None;
         }
         let (actual, first) = contrast(operation.outcome, &earlier.outcome);
-        let result =
-            if has_effect { String::new() } else { format!(" and returned {actual} instead of {first}") };
+        let result = if has_effect {
+            String::new()
+        } else {
+            format!(" and returned {actual} instead of {first}")
+        };
         let description = describe_operation(operation.op, operation.call);
         let failure = if earlier.group == group {
             Failure::new(
                 format!("{group} executed {description} a second time{result}."),
-                format!("{group} should have recognized the retry from the sessions of shard {shard}."),
+                format!(
+                    "{group} should have recognized the retry from the sessions of shard {shard}."
+                ),
             )
         } else {
             Failure::new(
                 format!(
-                    "{group} executed {description} again{result}; {} had executed it before shard {shard} moved.",
+                    "{group} executed {description} again{result}; {} had executed it before shard \
+                     {shard} moved.",
                     earlier.group
                 ),
                 format!(
-                    "The shard's sessions should have moved with its keys, so that {group} recognizes the retry."
+                    "The shard's sessions should have moved with its keys, so that {group} \
+                     recognizes the retry."
                 ),
             )
         };
@@ -130,8 +139,12 @@ impl Model {
             )
         } else if after.digest != digest {
             Failure::new(
-                format!("{group} executed {description}, but shard {shard} does not contain the result."),
-                format!("{group} should execute each write on the state machine of the key's shard."),
+                format!(
+                    "{group} executed {description}, but shard {shard} does not contain the result."
+                ),
+                format!(
+                    "{group} should execute each write on the state machine of the key's shard."
+                ),
             )
         } else {
             return None;
@@ -149,15 +162,19 @@ impl Model {
             let verb = if replaces { "overwrote" } else { "began to serve" };
             let lost = self.writes.iter().rfind(|write| write.digest_before == after.digest);
             let problem = match lost {
-                Some(write) => format!("lacks {}, which {} had executed", write.description, write.group),
+                Some(write) => {
+                    format!("lacks {}, which {} had executed", write.description, write.group)
+                }
                 None => "does not match the writes that were executed on it".to_owned(),
             };
             let expected = if replaces {
                 format!(
-                    "{group} should install a shard only once per configuration, and ignore repeated commands."
+                    "{group} should install a shard only once per configuration, and ignore \
+                     repeated commands."
                 )
             } else {
-                "The copy should contain the whole shard, as of the moment when its owner stopped executing writes."
+                "The copy should contain the whole shard, as of the moment when its owner stopped \
+                 executing writes."
                     .to_owned()
             };
             let failure = Failure::new(
@@ -173,12 +190,14 @@ impl Model {
         }
         let expected = expected_if_outdated(cx, record).unwrap_or_else(|| {
             format!(
-                "{group} should keep the shard until the new owner has confirmed its installation: a copy in a message or \
-                 in a controller can be lost."
+                "{group} should keep the shard until the new owner has confirmed its installation: \
+                 a copy in a message or in a controller can be lost."
             )
         });
-        let failure =
-            Failure::new(format!("{group} deleted the only copy of shard {shard} {cause}."), expected);
+        let failure = Failure::new(
+            format!("{group} deleted the only copy of shard {shard} {cause}."),
+            expected,
+        );
         Some(failure.shown_by(record.at, "no group holds the shard"))
     }
 }

@@ -5,13 +5,15 @@ use crate::context::Context;
 use crate::context::shards::Transition;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
 use raftlab_types::sorted::SortedMap;
-use tracecheck_schema::{Action, Event, GroupId, Layout, Record, SHARDS, Server, Shard, ShardStatus, Stamp};
+use tracecheck_schema::{
+    Action, Event, GroupId, Layout, Record, SHARDS, Server, Shard, ShardStatus, Stamp,
+};
 
 pub(crate) const G3: RuleInfo = RuleInfo {
     id: "G3",
     lab: "6B",
-    sentence: "A group deletes a shard that it gave away within the time that the test allows, and does not store \
-        it again unless a configuration assigns the shard to it.",
+    sentence: "A group deletes a shard that it gave away within the time that the test allows, and \
+               does not store it again unless a configuration assigns the shard to it.",
     source: "course design, lab 6",
     explanation: "\
 Shards move to spread the load and the data. A group that keeps its old shards only ever grows, and so do its
@@ -27,7 +29,8 @@ shard as deleted; a new controller that skips the deletion because the shard is 
 
 #[derive(Default)]
 struct Deletions {
-    /// The last command that was sent to each group about each shard, unless the group has replied since.
+    /// The last command that was sent to each group about each shard, unless the group has replied
+    /// since.
     unanswered: SortedMap<(Shard, GroupId), (Stamp, String)>,
 }
 
@@ -42,33 +45,44 @@ fn check_deleted(
     let number = layout.current.number;
     let owner = layout.current.owners[shard];
     let mut holders = cx.shards.holders(shard);
-    let (group, copy) = holders.find(|(group, _)| ![owner, layout.latest().owners[shard]].contains(group))?;
+    let (group, copy) =
+        holders.find(|(group, _)| ![owner, layout.latest().owners[shard]].contains(group))?;
     if let Some((sent, step)) = rule.unanswered.get(&(shard, group)) {
         let sender = sent.node;
         let failure = Failure::new(
             format!(
-                "{sender} got no reply to its `{step}` for shard {shard} and did not send it again, so {group} still holds the shard."
+                "{sender} got no reply to its `{step}` for shard {shard} and did not send it \
+                 again, so {group} still holds the shard."
             ),
             format!(
-                "{sender} should have repeated the command until {group} replied, before configuration {number} was completed."
+                "{sender} should have repeated the command until {group} replied, before \
+                 configuration {number} was completed."
             ),
         );
-        return Some(failure.shown_by(*sent, "never answered").shown_by(record.at, "the time is up"));
+        return Some(
+            failure.shown_by(*sent, "never answered").shown_by(record.at, "the time is up"),
+        );
     }
     let failure = Failure::new(
         format!(
-            "{group} still holds shard {shard}, which belongs to {owner} in the completed configuration {number}."
+            "{group} still holds shard {shard}, which belongs to {owner} in the completed \
+             configuration {number}."
         ),
         format!(
-            "{group} should have deleted its copy after {owner} had installed the shard. If it ignored the command \
-             to do so, check which configuration number it had stored."
+            "{group} should have deleted its copy after {owner} had installed the shard. If it \
+             ignored the command to do so, check which configuration number it had stored."
         ),
     );
     Some(failure.shown_by(copy.since, "never deleted").shown_by(record.at, "the time is up"))
 }
 
 /// Reports a group that stores a shard that is not moving to it. G1 judges one that also serves it.
-fn check_arrival(cx: &Context, record: &Record, change: &Transition, layout: &Layout) -> Option<Failure> {
+fn check_arrival(
+    cx: &Context,
+    record: &Record,
+    change: &Transition,
+    layout: &Layout,
+) -> Option<Failure> {
     let Transition { group, shard, .. } = *change;
     let latest = layout.latest();
     let number = latest.number;
@@ -76,7 +90,10 @@ fn check_arrival(cx: &Context, record: &Record, change: &Transition, layout: &La
     (owner != group).then(|| {
         let cause = describe_cause(cx, record);
         let failure = Failure::new(
-            format!("{group} stored shard {shard} {cause}, but configuration {number} assigns the shard to {owner}."),
+            format!(
+                "{group} stored shard {shard} {cause}, but configuration {number} assigns the \
+                 shard to {owner}."
+            ),
             expected_if_stray(cx, record)
                 .unwrap_or_else(|| format!("{group} should not store the shards of other groups.")),
         );
@@ -86,8 +103,8 @@ fn check_arrival(cx: &Context, record: &Record, change: &Transition, layout: &La
 
 impl Rule for Deletions {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
-        if let Event::ShardSend { to: peer, shard, what } | Event::ShardRecv { from: peer, shard, what } =
-            &record.event
+        if let Event::ShardSend { to: peer, shard, what }
+        | Event::ShardRecv { from: peer, shard, what } = &record.event
         {
             let has_peer = |(_, servers): &(GroupId, &[Server])| {
                 peer.server().is_some_and(|peer| servers.contains(&peer))

@@ -9,8 +9,9 @@ use tracecheck_schema::{Action, Record, SHARDS, ShardStatus};
 pub(crate) const G4: RuleInfo = RuleInfo {
     id: "G4",
     lab: "6B",
-    sentence: "Configurations change one at a time. Each is first stored as the next one, with the next number, and \
-        becomes the current one when all its shards have arrived. It is never replaced or withdrawn.",
+    sentence: "Configurations change one at a time. Each is first stored as the next one, with the \
+               next number, and becomes the current one when all its shards have arrived. It is \
+               never replaced or withdrawn.",
     source: "course design, lab 6",
     explanation: "\
 Groups order commands by configuration number, so a number must stand for exactly one assignment. Once the next
@@ -28,14 +29,16 @@ struct OneLayoutAtATime;
 
 /// Reports a layout that may not follow the old one.
 fn check_sequence(old: &StoredLayout, new: &StoredLayout) -> Option<Failure> {
-    const CAS_HINT: &str =
-        "It should use compare-and-swap: the layout can change between any read and the next write.";
+    const CAS_HINT: &str = "It should use compare-and-swap: the layout can change between any read \
+                            and the next write.";
     let author = new.by;
     let before = &old.layout;
     let after = &new.layout;
     let (old_number, new_number) = (before.latest().number, after.latest().number);
-    let is_consecutive =
-        after.next.as_ref().is_none_or(|next| Some(next.number) == after.current.number.checked_add(1));
+    let is_consecutive = after
+        .next
+        .as_ref()
+        .is_none_or(|next| Some(next.number) == after.current.number.checked_add(1));
     let (message, expected) = if before == after {
         return None;
     } else if !is_consecutive {
@@ -51,8 +54,8 @@ fn check_sequence(old: &StoredLayout, new: &StoredLayout) -> Option<Failure> {
     } else if after.current.number < before.current.number {
         (
             format!(
-                "{author} overwrote the layout, and made configuration {} the current one again, after {} had \
-                 replaced it.",
+                "{author} overwrote the layout, and made configuration {} the current one again, \
+                 after {} had replaced it.",
                 after.current.number, before.current.number
             ),
             CAS_HINT,
@@ -60,33 +63,38 @@ fn check_sequence(old: &StoredLayout, new: &StoredLayout) -> Option<Failure> {
     } else if new_number < old_number {
         (
             format!(
-                "{author} overwrote the layout, and withdrew configuration {old_number} while its change was \
-                 in progress."
+                "{author} overwrote the layout, and withdrew configuration {old_number} while its \
+                 change was in progress."
             ),
             CAS_HINT,
         )
     } else if before.next.is_some() {
         (
             format!(
-                "{author} replaced configuration {old_number}, which {} had stored, while its change was in progress.",
+                "{author} replaced configuration {old_number}, which {} had stored, while its \
+                 change was in progress.",
                 old.by
             ),
-            "It should have completed that change first, and stored its own configuration with compare-and-swap.",
+            "It should have completed that change first, and stored its own configuration with \
+             compare-and-swap.",
         )
     } else if new_number == old_number {
         (
             format!(
-                "{author} replaced configuration {old_number} with a different one that has the same number."
+                "{author} replaced configuration {old_number} with a different one that has the \
+                 same number."
             ),
             CAS_HINT,
         )
     } else {
         (
             format!(
-                "{author} made configuration {} the current one without storing it as the next one first.",
+                "{author} made configuration {} the current one without storing it as the next one \
+                 first.",
                 after.current.number
             ),
-            "It should store the next configuration before it moves a shard, so that others can complete the change.",
+            "It should store the next configuration before it moves a shard, so that others can \
+             complete the change.",
         )
     };
     Some(
@@ -109,16 +117,22 @@ fn check_arrived(cx: &Context, old: &StoredLayout, new: &StoredLayout) -> Option
     let number = config.number;
     let owner = config.owners[shard];
     let expected = if cx.shards.holders(shard).any(|(group, _)| group == owner) {
-        format!("{owner} has installed the shard but treats it as frozen. It should have begun to serve it.")
+        format!(
+            "{owner} has installed the shard but treats it as frozen. It should have begun to \
+             serve it."
+        )
     } else {
         format!(
-            "{author} should have repeated its commands until {owner} had installed the shard. Now no controller will."
+            "{author} should have repeated its commands until {owner} had installed the shard. Now \
+             no controller will."
         )
     };
     let message = format!(
-        "{author} declared the change to configuration {number} complete, but {owner} does not serve shard {shard} yet."
+        "{author} declared the change to configuration {number} complete, but {owner} does not \
+         serve shard {shard} yet."
     );
-    let copies = cx.shards.holders(shard).map(|(group, copy)| (copy.since, format!("{group} holds it")));
+    let copies =
+        cx.shards.holders(shard).map(|(group, copy)| (copy.since, format!("{group} holds it")));
     Some(Failure::new(message, expected).shown_by_all(copies).shown_by(new.at, "declared complete"))
 }
 

@@ -1,7 +1,8 @@
 //! The rules of the sharded store (G1 to G6).
 //!
-//! They judge only what groups serve and hold, and what the configuration server stores. The commands that move a shard
-//! appear in messages, but no verdict depends on them, so any protocol that keeps the rules passes.
+//! They judge only what groups serve and hold, and what the configuration server stores. The
+//! commands that move a shard appear in messages, but no verdict depends on them, so any protocol
+//! that keeps the rules passes.
 
 pub(super) mod data;
 pub(super) mod deletion;
@@ -19,7 +20,9 @@ use tracecheck_schema::{KvCall, Layout, Op, Record, ShardStatus};
 fn report(cx: &Context, failure: Option<Failure>, tally: &mut Tally) {
     match failure {
         None => tally.met(),
-        Some(failure) => tally.fail_unless_missing(cx.missing(), "a step of a shard's move", failure),
+        Some(failure) => {
+            tally.fail_unless_missing(cx.missing(), "a step of a shard's move", failure)
+        }
     }
 }
 
@@ -50,20 +53,30 @@ fn describe_cause(cx: &Context, record: &Record) -> String {
     }
 }
 
-/// If the record was caused by a command for a change that is already complete, says what should have happened.
+/// If the record was caused by a command for a change that is already complete, says what should
+/// have happened.
 fn expected_if_outdated(cx: &Context, record: &Record) -> Option<String> {
     let (_, group) = cx.shards.member(record)?;
-    let EntryKind::Command { from, config, .. } = cx.shards.entry(record)?.kind else { return None };
+    let EntryKind::Command { from, config, .. } = cx.shards.entry(record)?.kind else {
+        return None;
+    };
     let stored = cx.shards.layout.as_ref()?;
     let current = stored.layout.current.number;
     let latest = stored.layout.latest().number;
-    // A controller makes one change, so the one that stored the change in progress has sent no delayed command for it.
-    if from == stored.by && config == current && current < latest && cx.shards.previous.as_ref()?.by != from {
+    // A controller makes one change, so the one that stored the change in progress has sent no
+    // delayed command for it.
+    if from == stored.by
+        && config == current
+        && current < latest
+        && cx.shards.previous.as_ref()?.by != from
+    {
         return Some(format!(
-            "{from}'s commands should carry the number of the configuration that it moves to, {latest}."
+            "{from}'s commands should carry the number of the configuration that it moves to, \
+             {latest}."
         ));
     }
-    let was_deleted = cx.shards.transitions.iter().any(|change| change.statuses().0 == ShardStatus::Absent);
+    let was_deleted =
+        cx.shards.transitions.iter().any(|change| change.statuses().0 == ShardStatus::Absent);
     let hint = if was_deleted {
         " It has to keep a shard's configuration number after deleting the shard."
     } else {
@@ -71,23 +84,28 @@ fn expected_if_outdated(cx: &Context, record: &Record) -> Option<String> {
     };
     (config <= current).then(|| {
         format!(
-            "{group} should have ignored this outdated command: the change to configuration {config} is \
-         complete.{hint}"
+            "{group} should have ignored this outdated command: the change to configuration \
+             {config} is complete.{hint}"
         )
     })
 }
 
-/// If the record was caused by a command that the stored layout does not call for, says what should have happened.
+/// If the record was caused by a command that the stored layout does not call for, says what should
+/// have happened.
 fn expected_if_stray(cx: &Context, record: &Record) -> Option<String> {
-    let EntryKind::Command { from, config, .. } = cx.shards.entry(record)?.kind else { return None };
+    let EntryKind::Command { from, config, .. } = cx.shards.entry(record)?.kind else {
+        return None;
+    };
     let stored = cx.shards.layout.as_ref()?;
     expected_if_outdated(cx, record).or(Some(if config > stored.layout.latest().number {
-        format!("{from} should move shards only after their configuration has been stored, and {config} has not been.")
+        format!("{from} should move shards only after their configuration has been stored, and \
+                 {config} has not been.")
     } else if from.server().is_none() && from != stored.by {
         format!("{from} should make only the moves of the configuration {config} that {} stored, not of its own.", stored.by)
     } else if cx.shards.transitions.iter().any(|change| stored.layout.current.owners[change.shard] != change.group && stored.layout.latest().owners[change.shard] == change.group) {
         format!("{from} should have sent this command to the shard's old owner.")
     } else {
-        format!("{from} should move a shard only if its owner changes, and only from the old owner to the new one.")
+        format!("{from} should move a shard only if its owner changes, and only from the old owner \
+                 to the new one.")
     }))
 }

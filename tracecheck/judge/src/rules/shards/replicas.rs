@@ -4,13 +4,16 @@ use super::{describe_cause, report};
 use crate::context::Context;
 use crate::context::shards::find;
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
-use tracecheck_schema::{Action, Event, GroupId, Holding, Index, Record, SHARDS, Server, Shard, Stamp};
+use tracecheck_schema::{
+    Action, Event, GroupId, Holding, Index, Record, SHARDS, Server, Shard, Stamp,
+};
 
 pub(crate) const G5: RuleInfo = RuleInfo {
     id: "G5",
     lab: "6B",
-    sentence: "After the same log entry, all servers of a group serve and hold the same shards, and so does a \
-        snapshot with that index. In particular, a deleted shard does not come back from a snapshot.",
+    sentence: "After the same log entry, all servers of a group serve and hold the same shards, \
+               and so does a snapshot with that index. In particular, a deleted shard does not \
+               come back from a snapshot.",
     source: "Raft §7; course design, lab 6",
     explanation: "\
 Which shards a group serves is part of its replicated state, like the keys. So are the sessions, and the number of
@@ -38,10 +41,21 @@ struct Difference {
 }
 
 /// Compares a shard with what the group had after the entry at `index`.
-fn compare(cx: &Context, group: GroupId, index: Index, shard: Shard, actual: Holding) -> Option<Difference> {
-    let version = cx.shards.as_of(group, shard, index).filter(|version| version.holding != actual)?;
+fn compare(
+    cx: &Context,
+    group: GroupId,
+    index: Index,
+    shard: Shard,
+    actual: Holding,
+) -> Option<Difference> {
+    let version =
+        cx.shards.as_of(group, shard, index).filter(|version| version.holding != actual)?;
     let only_digest_differs = Holding { digest: actual.digest, ..version.holding } == actual;
-    let actual = if only_digest_differs { format!("{actual}, but other values") } else { actual.to_string() };
+    let actual = if only_digest_differs {
+        format!("{actual}, but other values")
+    } else {
+        actual.to_string()
+    };
     Some(Difference { shard, actual, expected: version.holding, at: version.at })
 }
 
@@ -54,14 +68,15 @@ fn divergence_failure(
 ) -> Failure {
     let Difference { shard, actual, expected, at } = difference;
     let message = format!(
-        "{server} diverged from its group {}: after entry {index}, shard {shard} is {actual} instead of {expected}.",
+        "{server} diverged from its group {}: after entry {index}, shard {shard} is {actual} \
+         instead of {expected}.",
         describe_cause(cx, record)
     );
     let restored = cx.shards.restore(server);
     let expected = match restored {
         Some((upto, _)) => format!(
-            "{server} had restored a snapshot up to entry {upto}, which should contain every shard's configuration \
-             number and sessions."
+            "{server} had restored a snapshot up to entry {upto}, which should contain every \
+             shard's configuration number and sessions."
         ),
         None => "A group's state should depend only on its log.".to_owned(),
     };
@@ -79,14 +94,17 @@ impl Rule for Agreement {
             return;
         }
         if cx.shards.latest(group, 0).is_none() {
-            return tally.unknown(|| format!("the trace does not show which shards {group} started with"));
+            return tally
+                .unknown(|| format!("the trace does not show which shards {group} started with"));
         }
         let (index, shards, verb) = match &record.event {
             Event::ShardState { index, shard, holding } => {
                 let difference = compare(cx, group, *index, *shard, *holding);
                 return report(
                     cx,
-                    difference.map(|difference| divergence_failure(cx, record, server, *index, &difference)),
+                    difference.map(|difference| {
+                        divergence_failure(cx, record, server, *index, &difference)
+                    }),
                     tally,
                 );
             }
@@ -94,10 +112,14 @@ impl Rule for Agreement {
             Event::ShardsRestored { index, shards } => (*index, shards, "restored"),
             _ => return,
         };
-        let difference = (0..SHARDS).find_map(|shard| compare(cx, group, index, shard, find(shards, shard)));
+        let difference =
+            (0..SHARDS).find_map(|shard| compare(cx, group, index, shard, find(shards, shard)));
         let failure = difference.map(|Difference { shard, actual, expected, at }| {
             let failure = Failure::new(
-                format!("{server} {verb} a snapshot up to entry {index} in which shard {shard} is {actual}."),
+                format!(
+                    "{server} {verb} a snapshot up to entry {index} in which shard {shard} is \
+                     {actual}."
+                ),
                 format!("The shard should be {expected}, as it was in {group} after that entry."),
             );
             failure.shown_by(at, "the group's state").shown_by(record.at, "the snapshot")

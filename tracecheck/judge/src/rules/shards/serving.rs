@@ -1,6 +1,8 @@
 //! Which group may serve a shard (G1), and which group must (G6).
 
-use super::{describe_cause, describe_operation, expected_if_outdated, expected_if_stray, layout, report};
+use super::{
+    describe_cause, describe_operation, expected_if_outdated, expected_if_stray, layout, report,
+};
 use crate::context::Context;
 use crate::context::shards::{EntryKind, Transition};
 use crate::rule::{Failure, Rule, RuleInfo, Tally, Wants};
@@ -11,8 +13,8 @@ const TRANSITIONS: Wants = Wants::Only(&[Action::ShardState, Action::ShardsResto
 pub(crate) const G1: RuleInfo = RuleInfo {
     id: "G1",
     lab: "6A",
-    sentence: "At most one group serves a shard at a time, and the current or the next configuration assigns it to \
-        that group. No other group executes writes on it.",
+    sentence: "At most one group serves a shard at a time, and the current or the next \
+               configuration assigns it to that group. No other group executes writes on it.",
     source: "course design, lab 6",
     explanation: "\
 Groups do not share a log. If two of them serve a shard, each misses the other's writes, and clients see two
@@ -29,14 +31,20 @@ install command again after the shard has moved on; moving shards before the nex
 struct SingleOwner;
 
 /// Judges a group that begins to serve a shard.
-fn check_start(cx: &Context, record: &Record, change: &Transition, layout: &Layout) -> Option<Failure> {
+fn check_start(
+    cx: &Context,
+    record: &Record,
+    change: &Transition,
+    layout: &Layout,
+) -> Option<Failure> {
     let Transition { group, shard, .. } = *change;
     let mut holders = cx.shards.holders(shard);
-    let other_owner =
-        holders.find(|(other, copy)| *other != group && copy.holding.status == ShardStatus::Serving);
+    let other_owner = holders
+        .find(|(other, copy)| *other != group && copy.holding.status == ShardStatus::Serving);
     let latest = layout.latest();
     let is_assigned = [&layout.current, latest].iter().any(|config| config.owners[shard] == group);
-    let description = format!("{group} began to serve shard {shard} {}", describe_cause(cx, record));
+    let description =
+        format!("{group} began to serve shard {shard} {}", describe_cause(cx, record));
     let failure = match other_owner {
         None if is_assigned => return None,
         Some((other, _)) if is_assigned => Failure::new(
@@ -51,7 +59,10 @@ fn check_start(cx: &Context, record: &Record, change: &Transition, layout: &Layo
                 latest.number, latest.owners[shard]
             ),
             expected_if_stray(cx, record).unwrap_or_else(|| {
-                format!("{group} should refuse gets for a shard that no stored configuration assigns to it.")
+                format!(
+                    "{group} should refuse gets for a shard that no stored configuration assigns \
+                     to it."
+                )
             }),
         ),
     };
@@ -78,7 +89,8 @@ fn check_unserved_write(cx: &Context, record: &Record, change: &Transition) -> O
     let failure = Failure::new(
         format!("{group} executed {}, although {reason}.", describe_operation(*op, call)),
         format!(
-            "{group} should have refused the write without executing it: the shard's owner will never see it."
+            "{group} should have refused the write without executing it: the shard's owner will \
+             never see it."
         ),
     );
     Some(failure.shown_by(before?.since, "not served from here on").shown_by(record.at, "executed"))
@@ -93,7 +105,9 @@ impl Rule for SingleOwner {
                     let Some(layout) = layout(cx, tally) else { return };
                     report(cx, check_start(cx, record, change, layout), tally);
                 }
-                _ if change.before.is_some() => report(cx, check_unserved_write(cx, record, change), tally),
+                _ if change.before.is_some() => {
+                    report(cx, check_unserved_write(cx, record, change), tally)
+                }
                 _ => {}
             }
         }
@@ -103,7 +117,8 @@ impl Rule for SingleOwner {
 pub(crate) const G6: RuleInfo = RuleInfo {
     id: "G6",
     lab: "6A",
-    sentence: "A group keeps serving a shard until a stored configuration moves the shard elsewhere.",
+    sentence: "A group keeps serving a shard until a stored configuration moves the shard \
+               elsewhere.",
     source: "course design, lab 6",
     explanation: "\
 A change moves only a few shards. Clients of the other shards should not notice it, so their groups keep answering
@@ -120,7 +135,12 @@ configuration.",
 struct StaysAvailable;
 
 /// Judges an entry or a start of the group that the latest configuration assigns the shard to.
-fn check_owner(cx: &Context, record: &Record, change: &Transition, layout: &Layout) -> Option<Failure> {
+fn check_owner(
+    cx: &Context,
+    record: &Record,
+    change: &Transition,
+    layout: &Layout,
+) -> Option<Failure> {
     let Transition { group, shard, before, .. } = *change;
     let is_staying = layout.current.owners[shard] == group;
     let description = match (change.statuses(), cx.shards.entry(record).map(|entry| &entry.kind)) {
@@ -134,14 +154,17 @@ fn check_owner(cx: &Context, record: &Record, change: &Transition, layout: &Layo
         ((ShardStatus::Serving, _), _) => {
             format!("stopped serving shard {shard} {}", describe_cause(cx, record))
         }
-        _ if before.is_none() && is_staying => format!("refuses gets for shard {shard} from the start"),
+        _ if before.is_none() && is_staying => {
+            format!("refuses gets for shard {shard} from the start")
+        }
         _ => return None,
     };
     let expected =
         expected_if_stray(cx, record).unwrap_or_else(|| format!("{group} should serve the shard."));
     let number = layout.latest().number;
-    let message =
-        format!("{group} {description}, although configuration {number} assigns the shard to {group}.");
+    let message = format!(
+        "{group} {description}, although configuration {number} assigns the shard to {group}."
+    );
     Some(Failure::new(message, expected).shown_by(record.at, "unavailable"))
 }
 

@@ -3,16 +3,19 @@
 pub(super) const MAGIC: u32 = 0xED0C_DAED;
 pub(super) const VERSION: u32 = 2;
 
-/// A page starts with its ID (8 bytes), its kind (2), its number of elements (2), and the number of further pages that
-/// it occupies (4).
+/// A page starts with its ID (8 bytes), its kind (2), its number of elements (2), and the number of
+/// further pages that it occupies (4).
 pub(super) const PAGE_HEADER_BYTES: usize = 16;
-/// A leaf's element has flags, the offset of its key, and the sizes of key and value (4 bytes each). A branch's element
-/// has the offset and size of its key, and a page ID. Offsets are relative to the element.
+/// A leaf's element has flags, the offset of its key, and the sizes of key and value (4 bytes
+/// each). A branch's element has the offset and size of its key, and a page ID. Offsets are
+/// relative to the element.
 pub(super) const ELEMENT_BYTES: usize = 16;
-/// A bucket's value has the ID of its root page and a sequence number. If the ID is 0, the page follows.
+/// A bucket's value has the ID of its root page and a sequence number. If the ID is 0, the page
+/// follows.
 pub(super) const BUCKET_HEADER_BYTES: usize = 16;
-/// The part of a header that its checksum covers: magic number, version, page size, flags (4 bytes each), root bucket,
-/// page ID of the free list, number of pages, and transaction ID (8 bytes each).
+/// The part of a header that its checksum covers: magic number, version, page size, flags (4 bytes
+/// each), root bucket, page ID of the free list, number of pages, and transaction ID (8 bytes
+/// each).
 pub(super) const META_BYTES: usize = 56;
 
 pub(super) const BRANCH_PAGE: u16 = 0x01;
@@ -24,6 +27,7 @@ pub(super) const BUCKET_FLAG: u32 = 0x01;
 
 /// Returns the checksum of a header: FNV-1a.
 pub(super) fn checksum(meta: &[u8]) -> u64 {
-    meta.iter()
-        .fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3))
+    meta.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
+        (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3)
+    })
 }

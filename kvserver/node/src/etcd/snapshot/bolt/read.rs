@@ -1,4 +1,5 @@
-//! Reads a bbolt database that is in memory. Every offset is checked, and `None` means that the file is corrupted.
+//! Reads a bbolt database that is in memory. Every offset is checked, and `None` means that the
+//! file is corrupted.
 
 use super::layout::*;
 
@@ -35,14 +36,16 @@ impl<'a> Database<'a> {
         let read_meta = |offset: usize| {
             let (meta, stored_checksum) =
                 slice(file, offset + PAGE_HEADER_BYTES, META_BYTES + 8)?.split_at(META_BYTES);
-            let is_known =
-                read_uint(meta, 0, 4)? == MAGIC as usize && read_uint(meta, 4, 4)? == VERSION as usize;
+            let is_known = read_uint(meta, 0, 4)? == MAGIC as usize
+                && read_uint(meta, 4, 4)? == VERSION as usize;
             (is_known && stored_checksum == checksum(meta).to_le_bytes()).then_some(meta)
         };
-        // bbolt falls back to the other header if one is invalid. A snapshot would then silently lack its last writes.
+        // bbolt falls back to the other header if one is invalid. A snapshot would then silently
+        // lack its last writes.
         let first = read_meta(0)?;
         let page_size = read_uint(first, 8, 4).filter(|size| PAGE_SIZES.contains(size))?;
-        let meta = [read_meta(page_size)?, first].into_iter().max_by_key(|meta| read_uint(meta, 48, 8))?;
+        let meta =
+            [read_meta(page_size)?, first].into_iter().max_by_key(|meta| read_uint(meta, 48, 8))?;
         let file = file.get(..read_uint(meta, 40, 8)?.checked_mul(page_size)?)?;
         Some(Database { file, page_size, root: read_uint(meta, 16, 8)? })
     }

@@ -1,4 +1,5 @@
-//! Writes random databases and reads them back. `kvserver/etcd/clients` checks both directions against etcd.
+//! Writes random databases and reads them back. `kvserver/etcd/clients` checks both directions
+//! against etcd.
 
 use super::{Database, Value, Writer};
 use fastrand::Rng;

@@ -1,5 +1,5 @@
-//! Writes a bbolt database in one pass. The pages are laid out first, from the sizes alone, so that the values need not
-//! be copied.
+//! Writes a bbolt database in one pass. The pages are laid out first, from the sizes alone, so that
+//! the values need not be copied.
 
 use super::layout::*;
 use crate::etcd::messages::KeyValue;
@@ -96,17 +96,22 @@ impl Writer {
                 (end, bytes) = (end + 1, bytes + entry_bytes);
             }
             let first_key = bucket.get(start).map(|(key, _)| key.clone()).unwrap_or_default();
-            level.push((first_key, self.add_node(TreeNode::Leaf(self.buckets.len(), start..end), bytes)));
+            level.push((
+                first_key,
+                self.add_node(TreeNode::Leaf(self.buckets.len(), start..end), bytes),
+            ));
             start = end;
         }
         self.buckets.push(bucket);
         while level.len() > 1 {
-            // bbolt panics when it rebalances a branch with a single child, so the children are spread evenly.
+            // bbolt panics when it rebalances a branch with a single child, so the children are
+            // spread evenly.
             let count = level.len();
             let branch_count = level.len().div_ceil(MAX_CHILDREN);
             let add_branch = |index: usize| {
-                let children =
-                    level[index * count / branch_count..(index + 1) * count / branch_count].to_vec();
+                let children = level
+                    [index * count / branch_count..(index + 1) * count / branch_count]
+                    .to_vec();
                 let bytes = children.iter().map(|(key, _)| ELEMENT_BYTES + key.len()).sum();
                 (children[0].0.clone(), self.add_node(TreeNode::Branch(children), bytes))
             };
@@ -118,10 +123,12 @@ impl Writer {
     /// Returns the file in pieces.
     pub(crate) fn into_chunks(self) -> impl Iterator<Item = Vec<u8>> + Send {
         let free_list = pad_to_pages(&(2..3), page_header(&(2..3), FREELIST_PAGE, 0));
-        [self.meta(0), self.meta(1), free_list].into_iter().chain((0..self.nodes.len()).map(move |index| {
-            let (pages, node) = &self.nodes[index];
-            pad_to_pages(pages, self.encode(pages, node))
-        }))
+        [self.meta(0), self.meta(1), free_list].into_iter().chain((0..self.nodes.len()).map(
+            move |index| {
+                let (pages, node) = &self.nodes[index];
+                pad_to_pages(pages, self.encode(pages, node))
+            },
+        ))
     }
 
     fn meta(&self, id: u64) -> Vec<u8> {
@@ -134,16 +141,22 @@ impl Writer {
 
     fn encode(&self, pages: &Range<u64>, node: &TreeNode) -> Vec<u8> {
         let mut data = Vec::new();
-        let data_offset =
-            |count: usize, index: usize, data: &[u8]| ((count - index) * ELEMENT_BYTES + data.len()) as u32;
+        let data_offset = |count: usize, index: usize, data: &[u8]| {
+            ((count - index) * ELEMENT_BYTES + data.len()) as u32
+        };
         let mut page;
         match node {
             TreeNode::Leaf(bucket, range) => {
                 let flags = if bucket + 1 == self.buckets.len() { BUCKET_FLAG } else { 0 };
                 page = page_header(pages, LEAF_PAGE, range.len());
-                for (index, (key, value)) in self.buckets[*bucket][range.clone()].iter().enumerate() {
-                    let element =
-                        [flags, data_offset(range.len(), index, &data), key.len() as u32, value.len() as u32];
+                for (index, (key, value)) in self.buckets[*bucket][range.clone()].iter().enumerate()
+                {
+                    let element = [
+                        flags,
+                        data_offset(range.len(), index, &data),
+                        key.len() as u32,
+                        value.len() as u32,
+                    ];
                     page.extend(element.map(u32::to_le_bytes).as_flattened());
                     data.extend(key);
                     value.append_to(&mut data);

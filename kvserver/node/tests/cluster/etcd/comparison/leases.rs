@@ -1,4 +1,5 @@
-//! Leases that expire. The two stores notice that at different moments, so no other writes run meanwhile.
+//! Leases that expire. The two stores notice that at different moments, so no other writes run
+//! meanwhile.
 
 use super::{ServerPair, random};
 use fastrand::Rng;
@@ -23,7 +24,8 @@ impl ServerPair {
         self.compare_grpc::<LeaseGrantResponse>("etcdserverpb.Lease/LeaseGrant", &grant).await;
     }
 
-    /// Lets a lease with keys expire, while others are replaced just when their time is up. Returns the revision.
+    /// Lets a lease with keys expire, while others are replaced just when their time is up. Returns
+    /// the revision.
     pub(super) async fn compare_expiry(&mut self, rng: &mut Rng) -> i64 {
         const EXPIRING_LEASE: i64 = 1;
         const REPLACED_LEASES: std::ops::Range<i64> = 100..120;
@@ -38,7 +40,9 @@ impl ServerPair {
             self.replace_lease(id, TTL).await;
             schedule.push((
                 id,
-                Instant::now() + TTL + Duration::from_millis(10) * (id - REPLACED_LEASES.start) as u32,
+                Instant::now()
+                    + TTL
+                    + Duration::from_millis(10) * (id - REPLACED_LEASES.start) as u32,
             ));
             self.compare_grpc::<LeaseRevokeResponse>(
                 "etcdserverpb.Lease/LeaseRevoke",
@@ -51,8 +55,8 @@ impl ServerPair {
             valid_until = Instant::now() + TTL;
             for client in &self.clients {
                 let renewal = LeaseKeepAliveRequest { ID: EXPIRING_LEASE };
-                let response =
-                    client.call::<LeaseKeepAliveResponse>("etcdserverpb.Lease/LeaseKeepAlive", &renewal);
+                let response = client
+                    .call::<LeaseKeepAliveResponse>("etcdserverpb.Lease/LeaseKeepAlive", &renewal);
                 assert_eq!(response.await.map(|response| response.TTL), Ok(2));
             }
         }
@@ -61,7 +65,8 @@ impl ServerPair {
                 sleep_until(time).await;
                 for client in &self.clients {
                     let grant = LeaseGrantRequest { ID: id, TTL: 10_000 };
-                    let response = client.call::<LeaseGrantResponse>("etcdserverpb.Lease/LeaseGrant", &grant);
+                    let response =
+                        client.call::<LeaseGrantResponse>("etcdserverpb.Lease/LeaseGrant", &grant);
                     response.await.expect("the ID is free");
                 }
             }
@@ -69,18 +74,28 @@ impl ServerPair {
         let expire = async {
             for client in &self.clients {
                 let request = LeaseTimeToLiveRequest { ID: EXPIRING_LEASE, keys: false };
-                let fetch_ttl =
-                    || client.call::<LeaseTimeToLiveResponse>("etcdserverpb.Lease/LeaseTimeToLive", &request);
+                let fetch_ttl = || {
+                    client.call::<LeaseTimeToLiveResponse>(
+                        "etcdserverpb.Lease/LeaseTimeToLive",
+                        &request,
+                    )
+                };
                 while fetch_ttl().await.expect("a leader exists").grantedTTL > 0 {
-                    assert!(Instant::now() < valid_until + testkit::TIMEOUT, "the lease does not expire");
+                    assert!(
+                        Instant::now() < valid_until + testkit::TIMEOUT,
+                        "the lease does not expire"
+                    );
                     sleep(Duration::from_millis(20)).await;
                 }
                 assert!(Instant::now() >= valid_until, "the lease expired early");
             }
         };
         futures::join!(replace, expire);
-        self.compare_grpc::<LeaseLeasesResponse>("etcdserverpb.Lease/LeaseLeases", &LeaseLeasesRequest {})
-            .await;
+        self.compare_grpc::<LeaseLeasesResponse>(
+            "etcdserverpb.Lease/LeaseLeases",
+            &LeaseLeasesRequest {},
+        )
+        .await;
         self.compare_keys().await
     }
 }

@@ -36,7 +36,10 @@ impl WatchStream {
             "an unknown watch has events: {response:?}"
         );
         for event in &response.events {
-            self.notifications.entry(id).or_default().push(Notification::Event(Box::new(event.clone())));
+            self.notifications
+                .entry(id)
+                .or_default()
+                .push(Notification::Event(Box::new(event.clone())));
         }
         if response.compact_revision > 0 {
             self.notifications
@@ -53,7 +56,10 @@ impl WatchStream {
     }
 
     async fn create(&mut self, request: WatchCreateRequest) -> WatchResponse {
-        self.stream.send_message(&WatchRequest { create_request: Some(request), ..WatchRequest::default() });
+        self.stream.send_message(&WatchRequest {
+            create_request: Some(request),
+            ..WatchRequest::default()
+        });
         loop {
             let response = self.receive().await;
             if response.created {
@@ -111,8 +117,12 @@ impl ServerPair {
                 };
                 let key = vec![0].into();
                 let range_end = vec![0].into();
-                let all_keys =
-                    WatchCreateRequest { key, range_end, prev_kv: true, ..WatchCreateRequest::default() };
+                let all_keys = WatchCreateRequest {
+                    key,
+                    range_end,
+                    prev_kv: true,
+                    ..WatchCreateRequest::default()
+                };
                 assert_eq!(side.create(all_keys).await.watch_id, PERMANENT_WATCH);
                 streams.push(side);
             }
@@ -130,7 +140,8 @@ impl ServerPair {
             for side in streams.iter_mut() {
                 side.catch_up(revision).await;
             }
-            let [ours, theirs] = [0, 1].map(|side| std::mem::take(&mut streams[side].notifications));
+            let [ours, theirs] =
+                [0, 1].map(|side| std::mem::take(&mut streams[side].notifications));
             for id in ours.keys().chain(theirs.keys()) {
                 assert_eq!(ours.get(id), theirs.get(id), "watch {id}, up to revision {revision}");
             }
@@ -170,14 +181,16 @@ impl ServerPair {
         self.compare_watches().await;
     }
 
-    /// Starts a random watch on both servers, and checks that both accept it or refuse it for the same reason.
+    /// Starts a random watch on both servers, and checks that both accept it or refuse it for the
+    /// same reason.
     pub(super) async fn compare_watch_permission(&self, rng: &mut Rng) {
         let RangeRequest { key, range_end, .. } = random::range(rng, 0);
         // For a watch without an upper bound, etcd checks only the permission for the first key.
         if *range_end == [0] {
             return;
         }
-        let create_request = Some(WatchCreateRequest { key, range_end, ..WatchCreateRequest::default() });
+        let create_request =
+            Some(WatchCreateRequest { key, range_end, ..WatchCreateRequest::default() });
         let request = WatchRequest { create_request, ..WatchRequest::default() };
         let mut responses = Vec::new();
         if has_inverted_range(&serde_json::json!(request)) {
@@ -188,9 +201,9 @@ impl ServerPair {
             let mut stream = client.open_with("etcdserverpb.Watch/Watch", token.as_slice()).await;
             stream.send_message(&request);
             let response = stream.next::<WatchResponse>().await;
-            responses.push(
-                response.map(|response| response.map(|response| WatchResponse { header: None, ..response })),
-            );
+            responses.push(response.map(|response| {
+                response.map(|response| WatchResponse { header: None, ..response })
+            }));
             stream.cancel();
         }
         assert_eq!(responses[0], responses[1], "{request:?}");

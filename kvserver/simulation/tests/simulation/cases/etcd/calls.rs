@@ -34,8 +34,10 @@ async fn a_lock_is_exclusive_and_passes_to_the_next_waiter(servers: &Servers) {
     let pending_call = cancelling_client.call::<LockResponse>("v3lockpb.Lock/Lock", &second);
     assert!(tokio::time::timeout(Duration::from_millis(200), pending_call).await.is_err());
     let second = async {
-        let response: LockResponse =
-            client.call("v3lockpb.Lock/Lock", &lock_request(3)).await.expect("the lock is granted later");
+        let response: LockResponse = client
+            .call("v3lockpb.Lock/Lock", &lock_request(3))
+            .await
+            .expect("the lock is granted later");
         assert_eq!(&*response.key, b"door/3");
     };
     let unlock = async {
@@ -58,8 +60,10 @@ async fn missing_leases_are_reported_as_in_etcd(servers: &Servers) {
         stream.next().await.expect("the stream stays open").expect("the server answers");
     assert_eq!((renewal.ID, renewal.TTL), (7, 0));
     let request = LeaseTimeToLiveRequest { ID: 7, keys: true };
-    let ttl_response: LeaseTimeToLiveResponse =
-        client.call("etcdserverpb.Lease/LeaseTimeToLive", &request).await.expect("the server answers");
+    let ttl_response: LeaseTimeToLiveResponse = client
+        .call("etcdserverpb.Lease/LeaseTimeToLive", &request)
+        .await
+        .expect("the server answers");
     assert_eq!((ttl_response.TTL, ttl_response.grantedTTL), (-1, 0));
     let leased_put = PutRequest { lease: 7, ..put("a", "b") };
     let result = client.call::<PutResponse>("etcdserverpb.KV/Put", &leased_put).await;
@@ -90,12 +94,20 @@ async fn a_large_range_is_complete_and_consistent(servers: &Servers) {
     let client = servers.etcd(1).await;
     let key_for = |number: usize| bytes::Bytes::from(format!("key{number:05}"));
     for first in (0..KEYS).step_by(100) {
-        let put = |number| PutRequest { key: key_for(number), value: "v".into(), ..PutRequest::default() };
+        let put = |number| PutRequest {
+            key: key_for(number),
+            value: "v".into(),
+            ..PutRequest::default()
+        };
         let put_op = |number| RequestOp { request_put: Some(put(number)), ..RequestOp::default() };
-        let txn = TxnRequest { success: (first..first + 100).map(put_op).collect(), ..TxnRequest::default() };
+        let txn = TxnRequest {
+            success: (first..first + 100).map(put_op).collect(),
+            ..TxnRequest::default()
+        };
         client.call::<TxnResponse>("etcdserverpb.KV/Txn", &txn).await.expect("the write succeeds");
     }
-    let all_keys = RangeRequest { key: "key".into(), range_end: "kez".into(), ..RangeRequest::default() };
+    let all_keys =
+        RangeRequest { key: "key".into(), range_end: "kez".into(), ..RangeRequest::default() };
     let read = async |range: RangeRequest| {
         let read: RangeResponse =
             client.call("etcdserverpb.KV/Range", &range).await.expect("the read succeeds");
@@ -112,7 +124,9 @@ async fn a_large_range_is_complete_and_consistent(servers: &Servers) {
     let (full_range, ()) = futures::join!(read(all_keys.clone()), delete);
     assert_eq!((full_range.kvs.len() as i64, full_range.more), (full_range.count, false));
     assert!(full_range.kvs.iter().enumerate().all(|(number, pair)| pair.key == key_for(number)));
-    for (limit, keys, more) in [(5_000, 5_000, true), (10_500, 10_500, true), (10_999, 10_999, false)] {
+    for (limit, keys, more) in
+        [(5_000, 5_000, true), (10_500, 10_500, true), (10_999, 10_999, false)]
+    {
         let page = read(RangeRequest { limit, keys_only: true, ..all_keys.clone() }).await;
         assert_eq!((page.count, page.kvs.len(), page.more), (10_999, keys, more), "{limit}");
         assert!(page.kvs.iter().all(|pair| pair.value.is_empty() && pair.version == 1));

@@ -1,5 +1,5 @@
-//! Behaviour that etcd's documentation promises beyond the calls themselves: calls that require a leader, health,
-//! alarms, and JSON.
+//! Behaviour that etcd's documentation promises beyond the calls themselves: calls that require a
+//! leader, health, alarms, and JSON.
 
 use crate::cases::Servers;
 use kv_node::etcd::messages::*;
@@ -50,8 +50,14 @@ async fn calls_that_need_a_leader_are_refused_without_one(servers: &Servers) {
         Err(no_leader_error.clone()),
         "the stream must end"
     );
-    wait_for_response(&client, "/health", (503, r#"{"health":"false","reason":"RAFT NO LEADER"}"#)).await;
-    wait_for_response(&client, "/health?serializable=true", (200, r#"{"health":"true","reason":""}"#)).await;
+    wait_for_response(&client, "/health", (503, r#"{"health":"false","reason":"RAFT NO LEADER"}"#))
+        .await;
+    wait_for_response(
+        &client,
+        "/health?serializable=true",
+        (200, r#"{"health":"true","reason":""}"#),
+    )
+    .await;
     for method in [
         "etcdserverpb.KV/Range",
         "etcdserverpb.KV/Put",
@@ -68,7 +74,8 @@ async fn calls_that_need_a_leader_are_refused_without_one(servers: &Servers) {
         assert_eq!(call.next::<StatusResponse>().await, Err(no_leader_error.clone()), "{method}");
     }
     // Other calls are served if this server can handle them on its own.
-    let local_read = RangeRequest { key: "a".into(), serializable: true, ..RangeRequest::default() };
+    let local_read =
+        RangeRequest { key: "a".into(), serializable: true, ..RangeRequest::default() };
     client
         .call::<RangeResponse>("etcdserverpb.KV/Range", &local_read)
         .await
@@ -78,8 +85,7 @@ async fn calls_that_need_a_leader_are_refused_without_one(servers: &Servers) {
     let header = [("grpc-metadata-hasleader", "true")];
     let error = "etcdserver: no leader";
     let unary_error = value!({"error": error, "message": error, "code": 14});
-    let error =
-        value!({"grpc_code": 14, "http_code": 503, "message": error, "http_status": "Service Unavailable"});
+    let error = value!({"grpc_code": 14, "http_code": 503, "message": error, "http_status": "Service Unavailable"});
     for (path, expected) in [
         ("/v3/kv/range", &unary_error),
         ("/v3/watch", &value!({"error": error})),
@@ -92,17 +98,27 @@ async fn calls_that_need_a_leader_are_refused_without_one(servers: &Servers) {
 }
 
 async fn every_server_reports_the_alarm_for_a_full_disk(servers: &Servers) {
-    servers.start_all(|settings| settings.reserve_bytes = (settings.me.0 == 2).then_some(u64::MAX)).await;
+    servers
+        .start_all(|settings| settings.reserve_bytes = (settings.me.0 == 2).then_some(u64::MAX))
+        .await;
     let client = servers.etcd(1).await;
-    wait_for_response(&client, "/health?exclude=NOSPACE", (200, r#"{"health":"true","reason":""}"#)).await;
-    wait_for_response(&client, "/health", (503, r#"{"health":"false","reason":"ALARM NOSPACE"}"#)).await;
+    wait_for_response(
+        &client,
+        "/health?exclude=NOSPACE",
+        (200, r#"{"health":"true","reason":""}"#),
+    )
+    .await;
+    wait_for_response(&client, "/health", (503, r#"{"health":"false","reason":"ALARM NOSPACE"}"#))
+        .await;
     let alarms: AlarmResponse = client
         .call("etcdserverpb.Maintenance/Alarm", &AlarmRequest::default())
         .await
         .expect("the server answers");
     assert_eq!(alarms.alarms, [AlarmMember { memberID: 2, alarm: 1 }]);
-    let status: StatusResponse =
-        client.call("etcdserverpb.Maintenance/Status", &StatusRequest {}).await.expect("the server answers");
+    let status: StatusResponse = client
+        .call("etcdserverpb.Maintenance/Status", &StatusRequest {})
+        .await
+        .expect("the server answers");
     assert_eq!(status.errors, ["memberID:2 alarm:NOSPACE "]);
 }
 
@@ -115,20 +131,28 @@ async fn json_and_grpc_share_a_connection_that_outlives_cancelled_calls(servers:
         for _ in 0..300 {
             client.open("v3lockpb.Lock/Lock").await.cancel();
         }
-        let (status, put) = client.http("/v3/kv/put", &[], r#"{"key":"YQ==","value":"Yg=="}"#).await;
+        let (status, put) =
+            client.http("/v3/kv/put", &[], r#"{"key":"YQ==","value":"Yg=="}"#).await;
         assert_eq!(status, 200, "{put}");
     }
     let range = RangeRequest { key: "a".into(), ..RangeRequest::default() };
-    let read: RangeResponse = client.call("etcdserverpb.KV/Range", &range).await.expect("the read succeeds");
+    let read: RangeResponse =
+        client.call("etcdserverpb.KV/Range", &range).await.expect("the read succeeds");
     assert_eq!(read.kvs[0].version, 3);
     let long_value = "x".repeat(1 << 20);
     let put = PutRequest { key: "long".into(), value: long_value.into(), ..PutRequest::default() };
     client.call::<PutResponse>("etcdserverpb.KV/Put", &put).await.expect("the write succeeds");
     let (_, read) = client.http("/v3/kv/range", &[], r#"{"key":"bG9uZw=="}"#).await;
-    assert!(read.len() > 4 << 18, "the response must exceed the flow-control window: {}", read.len());
+    assert!(
+        read.len() > 4 << 18,
+        "the response must exceed the flow-control window: {}",
+        read.len()
+    );
 
     // The status for an undecodable request depends on whether the method streams, as in etcd.
-    for (path, expected) in [("/v3/watch", 500), ("/v3/election/observe", 400), ("/v3/kv/range", 400)] {
+    for (path, expected) in
+        [("/v3/watch", 500), ("/v3/election/observe", 400), ("/v3/kv/range", 400)]
+    {
         assert_eq!(client.http(path, &[], "{").await.0, expected, "{path}");
     }
     assert_eq!(client.http("/v3/nothing", &[], "").await.0, 404);
@@ -136,7 +160,8 @@ async fn json_and_grpc_share_a_connection_that_outlives_cancelled_calls(servers:
 
 async fn a_lease_may_have_a_negative_id(servers: &Servers) {
     servers.start_all(|_| {}).await;
-    wait_for_response(&servers.etcd(3).await, "/health", (200, r#"{"health":"true","reason":""}"#)).await;
+    wait_for_response(&servers.etcd(3).await, "/health", (200, r#"{"health":"true","reason":""}"#))
+        .await;
     for id in [-31, i64::MIN] {
         let lease = value!({"ID": id, "TTL": 60});
         assert_eq!(
@@ -153,15 +178,22 @@ async fn a_lease_may_have_a_negative_id(servers: &Servers) {
             .json(3, "lease/timetolive", &value!({"ID": id, "keys": true}))
             .await
             .expect("the lease exists");
-        assert_eq!((&ttl_response["grantedTTL"], &ttl_response["keys"]), (&value!("60"), &value!(["YQ=="])));
+        assert_eq!(
+            (&ttl_response["grantedTTL"], &ttl_response["keys"]),
+            (&value!("60"), &value!(["YQ=="]))
+        );
         servers.json(3, "lease/revoke", &value!({"ID": id})).await.expect("the lease is revoked");
         assert_eq!(
-            servers.json(3, "kv/range", &value!({"key": "YQ=="})).await.expect("the read succeeds")["kvs"],
+            servers.json(3, "kv/range", &value!({"key": "YQ=="})).await.expect("the read succeeds")
+                ["kvs"],
             Value::Null
         );
     }
     // Encoded the way etcd's own clients do it.
-    servers.json(3, "lease/grant", &value!({"ID": -31, "TTL": 60})).await.expect("the lease is granted");
+    servers
+        .json(3, "lease/grant", &value!({"ID": -31, "TTL": 60}))
+        .await
+        .expect("the lease is granted");
     let lock = servers
         .json(3, "lock/lock", &value!({"name": "YQ==", "lease": -31}))
         .await
@@ -169,8 +201,8 @@ async fn a_lease_may_have_a_negative_id(servers: &Servers) {
     assert_eq!(lock["key"], "YS8tMWY=", "a/-1f");
 }
 
-/// A client that learns of a renewal at some revision knows that the lease existed at that revision. Here the responses
-/// are delayed until the lease has been revoked.
+/// A client that learns of a renewal at some revision knows that the lease existed at that
+/// revision. Here the responses are delayed until the lease has been revoked.
 async fn a_renewal_reports_a_revision_at_which_the_lease_existed(servers: &Servers) {
     const RENEWALS: usize = 5_000;
     servers.start_all(|_| {}).await;
@@ -207,7 +239,8 @@ async fn a_renewal_reports_a_revision_at_which_the_lease_existed(servers: &Serve
 async fn the_status_contains_the_size_of_the_data(servers: &Servers) {
     servers.start_all(|_| {}).await;
     let fetch_size = async || {
-        let status = servers.json(1, "maintenance/status", &value!({})).await.expect("the server answers");
+        let status =
+            servers.json(1, "maintenance/status", &value!({})).await.expect("the server answers");
         status["dbSize"]
             .as_str()
             .expect("the field is a number")
@@ -217,7 +250,8 @@ async fn the_status_contains_the_size_of_the_data(servers: &Servers) {
     let put = async |key: &str, bytes: usize| {
         // Four characters of base64 encode three bytes.
         let put = value!({"key": key, "value": "eHh4".repeat(bytes / 3)});
-        servers.json(1, "kv/put", &put).await.expect("the write succeeds")["header"]["revision"].clone()
+        servers.json(1, "kv/put", &put).await.expect("the write succeeds")["header"]["revision"]
+            .clone()
     };
     let empty_size = fetch_size().await;
     assert!(empty_size < 10_000, "{empty_size}");
@@ -229,7 +263,10 @@ async fn the_status_contains_the_size_of_the_data(servers: &Servers) {
         "old revisions must remain readable: {}",
         fetch_size().await
     );
-    servers.json(1, "kv/deleterange", &value!({"key": "YQ=="})).await.expect("the deletion succeeds");
+    servers
+        .json(1, "kv/deleterange", &value!({"key": "YQ=="}))
+        .await
+        .expect("the deletion succeeds");
     put("Yg==", 3).await;
     let revision = put("Yg==", 3).await;
     servers

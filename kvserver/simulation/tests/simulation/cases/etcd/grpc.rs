@@ -26,7 +26,8 @@ fn put(length: usize) -> PutRequest {
 
 fn compress(message: &impl Message) -> Vec<u8> {
     let mut bytes = Vec::new();
-    let read = GzEncoder::new(&*message.encode_to_vec(), Compression::fast()).read_to_end(&mut bytes);
+    let read =
+        GzEncoder::new(&*message.encode_to_vec(), Compression::fast()).read_to_end(&mut bytes);
     [&[1][..], &(read.expect("compression cannot fail") as u32).to_be_bytes(), &bytes].concat()
 }
 
@@ -72,8 +73,9 @@ async fn a_write_is_never_proposed_after_its_caller_has_given_up(servers: &Serve
     let start = Instant::now();
     let delete = DeleteRangeRequest { key: "a".into(), ..Default::default() };
     let deadline = [("grpc-timeout", "100m")];
-    let expired_result =
-        client.call_with::<DeleteRangeResponse>("etcdserverpb.KV/DeleteRange", &deadline, &delete).await;
+    let expired_result = client
+        .call_with::<DeleteRangeResponse>("etcdserverpb.KV/DeleteRange", &deadline, &delete)
+        .await;
     assert!(
         matches!(expired_result, Err((4, _))) && start.elapsed() >= Duration::from_millis(100),
         "{expired_result:?}"
@@ -119,13 +121,15 @@ async fn without_a_leader_only_requests_that_accept_stale_data_are_served(server
     let compare = vec![Compare { key: "a".into(), ..Compare::default() }];
     let compare_only_txn = TxnRequest { compare, ..TxnRequest::default() };
     let stale_read = RequestOp { request_range: Some(range), ..RequestOp::default() };
-    let nested_txn = RequestOp { request_txn: Some(compare_only_txn.clone()), ..RequestOp::default() };
+    let nested_txn =
+        RequestOp { request_txn: Some(compare_only_txn.clone()), ..RequestOp::default() };
     let txn = |success| TxnRequest { success, ..TxnRequest::default() };
     let client = servers.etcd(1).await;
     client.call::<PutResponse>(PUT, &put(1)).await.expect("the write succeeds");
     let mut watches = client.open("etcdserverpb.Watch/Watch").await;
     let mut create_watch = async |key: &'static str| {
-        let create_request = Some(WatchCreateRequest { key: key.into(), ..WatchCreateRequest::default() });
+        let create_request =
+            Some(WatchCreateRequest { key: key.into(), ..WatchCreateRequest::default() });
         watches.send_message(&WatchRequest { create_request, ..WatchRequest::default() });
         let response = watches.next::<WatchResponse>().await.expect("the stream continues");
         assert!(response.is_some_and(|response| response.created && !response.canceled));
@@ -143,8 +147,12 @@ async fn without_a_leader_only_requests_that_accept_stale_data_are_served(server
         txn(vec![stale_read, nested_txn]),
         compare_only_txn,
     ];
-    let is_served = async |txn| client.call::<TxnResponse>("etcdserverpb.KV/Txn", txn).await.is_ok();
-    assert_eq!(futures::future::join_all(requests.iter().map(is_served)).await, [true, false, false, false]);
+    let is_served =
+        async |txn| client.call::<TxnResponse>("etcdserverpb.KV/Txn", txn).await.is_ok();
+    assert_eq!(
+        futures::future::join_all(requests.iter().map(is_served)).await,
+        [true, false, false, false]
+    );
 
     servers.restart(2, |_| {}).await;
     while client.call::<PutResponse>(PUT, &put(2)).await.is_err() {}

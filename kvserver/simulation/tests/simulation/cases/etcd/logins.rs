@@ -5,7 +5,8 @@ use kv_node::etcd::messages::*;
 use scenario::Scenario;
 use serde_json::json as object;
 
-pub(super) const CASES: &[Scenario] = &[case!(1, streams_are_reopened_when_authentication_is_enabled)];
+pub(super) const CASES: &[Scenario] =
+    &[case!(1, streams_are_reopened_when_authentication_is_enabled)];
 
 /// etcd's clients open a stream again after this error, and log in first if they have a password.
 async fn streams_are_reopened_when_authentication_is_enabled(servers: &Servers) {
@@ -27,9 +28,15 @@ async fn streams_are_reopened_when_authentication_is_enabled(servers: &Servers) 
     ] {
         servers.json(1, path, &body).await.expect(path);
     }
-    let login = servers.json(1, "auth/authenticate", &object!({"name": "root", "password": "secret"})).await;
-    let token = login.expect("the password is right")["token"].as_str().expect("a token").to_owned();
-    servers.json_with_token(1, "kv/put", Some(&token), &object!({"key": "YQ=="})).await.expect("root may");
+    let login = servers
+        .json(1, "auth/authenticate", &object!({"name": "root", "password": "secret"}))
+        .await;
+    let token =
+        login.expect("the password is right")["token"].as_str().expect("a token").to_owned();
+    servers
+        .json_with_token(1, "kv/put", Some(&token), &object!({"key": "YQ=="}))
+        .await
+        .expect("root may");
     renewals.send_message(&LeaseKeepAliveRequest { ID: 1 });
     for mut stream in [watch, renewals] {
         assert_eq!(stream.next::<WatchResponse>().await.map_err(|(code, _)| code), Err(14));

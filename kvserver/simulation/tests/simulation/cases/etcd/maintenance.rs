@@ -24,7 +24,9 @@ async fn servers_report_equal_hashes_and_move_the_leader(servers: &Servers) {
         servers.put(key).await;
     }
     for server in 1..=3 {
-        call(server, "maintenance/transfer-leadership", json!({"targetID": server})).await.expect("it votes");
+        call(server, "maintenance/transfer-leadership", json!({"targetID": server}))
+            .await
+            .expect("it votes");
         assert_eq!(servers.wait_for_status(|status| status.keys == 2).await.server.0, server);
         call(server, "maintenance/defragment", json!({})).await.expect("the log is truncated");
         assert!(servers.status(server).await.snapshot_index > 0);
@@ -34,7 +36,10 @@ async fn servers_report_equal_hashes_and_move_the_leader(servers: &Servers) {
     }
     let earlier_hash =
         call(1, "maintenance/hashkv", json!({"revision": 2})).await.expect("the revision exists");
-    assert!(hashes == [hashes[0]; 3] && earlier_hash["hash"] != hashes[0], "{hashes:?}, {earlier_hash}");
+    assert!(
+        hashes == [hashes[0]; 3] && earlier_hash["hash"] != hashes[0],
+        "{hashes:?}, {earlier_hash}"
+    );
     for (path, request, code) in [
         ("maintenance/hashkv", json!({"revision": 9}), 11),
         ("maintenance/transfer-leadership", json!({"targetID": 9}), 9),
@@ -56,18 +61,21 @@ async fn an_etcd_snapshot_restores_keys_leases_and_users(servers: &Servers) {
     servers.json(1, "lease/grant", &json!({"ID": 7, "TTL": 600})).await.expect("the ID is free");
     // Enough for several pages, and a value that exceeds one.
     for length in (0..100).chain([3_000]) {
-        let put = json!({"key": format!("{length:04}"), "value": "eHh4".repeat(length), "lease": 7});
+        let put =
+            json!({"key": format!("{length:04}"), "value": "eHh4".repeat(length), "lease": 7});
         servers.json(1, "kv/put", &put).await.expect("the write succeeds");
     }
     servers.json(1, "kv/compaction", &json!({"revision": 50})).await.expect("the revision exists");
     let token = add_users(servers).await;
     let read_contents = async |token: &str| {
-        let call =
-            async |path, request| servers.json_with_token(1, path, Some(token), &request).await.expect(path);
+        let call = async |path, request| {
+            servers.json_with_token(1, path, Some(token), &request).await.expect(path)
+        };
         let range = call("kv/range", json!({"key": "AA==", "range_end": "AA=="})).await;
         let leases = call("lease/leases", json!({})).await;
         let role = call("auth/role/get", json!({"role": "writer"})).await;
-        [&range["kvs"], &range["header"]["revision"], &leases["leases"], &role["perm"]].map(Value::clone)
+        [&range["kvs"], &range["header"]["revision"], &leases["leases"], &role["perm"]]
+            .map(Value::clone)
     };
     let before = read_contents(&token).await;
     let client = servers.etcd(1).await;
@@ -84,27 +92,35 @@ async fn an_etcd_snapshot_restores_keys_leases_and_users(servers: &Servers) {
     assert_eq!(read_contents(&token).await, before);
 }
 
-async fn an_election_passes_to_the_next_candidate_when_the_leader_resigns_or_expires(servers: &Servers) {
+async fn an_election_passes_to_the_next_candidate_when_the_leader_resigns_or_expires(
+    servers: &Servers,
+) {
     servers.start().await;
-    let call = async |path, request: Value| servers.json(1, path, &request).await.map_err(|(_, error)| error);
+    let call = async |path, request: Value| {
+        servers.json(1, path, &request).await.map_err(|(_, error)| error)
+    };
     let campaign = async |lease: u8, ttl: u8, value: &str| {
         call("lease/grant", json!({"ID": lease, "TTL": ttl})).await.expect("the ID is free");
         let request = json!({"name": "ZQ==", "lease": lease, "value": value});
-        servers.json(lease, "election/campaign", &request).await.expect("it is elected")["leader"].clone()
+        servers.json(lease, "election/campaign", &request).await.expect("it is elected")["leader"]
+            .clone()
     };
-    let get_leader =
-        async || Ok::<_, String>(call("election/leader", json!({"name": "ZQ=="})).await?["kv"].clone());
+    let get_leader = async || {
+        Ok::<_, String>(call("election/leader", json!({"name": "ZQ=="})).await?["kv"].clone())
+    };
     assert_eq!(get_leader().await, Err("election: no leader".to_owned()));
     let client = servers.etcd(2).await;
     let mut observer = client.open("v3electionpb.Election/Observe").await;
     observer.send_message(&LeaderRequest { name: "e".into() });
     let mut observe = async |expected: &str| {
-        let response: LeaderResponse = observer.next().await.expect("it runs").expect("the stream continues");
+        let response: LeaderResponse =
+            observer.next().await.expect("it runs").expect("the stream continues");
         assert_eq!(response.kv.expect("the field is set").value, expected);
     };
     let first = campaign(1, 60, "YQ==").await;
     observe("a").await;
-    let proclaim = async || call("election/proclaim", json!({"leader": first, "value": "Yg=="})).await;
+    let proclaim =
+        async || call("election/proclaim", json!({"leader": first, "value": "Yg=="})).await;
     proclaim().await.expect("it leads");
     observe("b").await;
     let resign = async {
@@ -125,8 +141,9 @@ async fn old_revisions_are_compacted_by_count_and_by_age(servers: &Servers) {
     for _ in 2..=10 {
         servers.put("a").await;
     }
-    let read_at =
-        async |revision| servers.json(1, "kv/range", &json!({"key": "YQ==", "revision": revision})).await;
+    let read_at = async |revision| {
+        servers.json(1, "kv/range", &json!({"key": "YQ==", "revision": revision})).await
+    };
     wait_until("the compaction by count", async || read_at(7).await.is_err()).await;
     read_at(8).await.expect("it is one of the last three");
     servers.reboot(1, |settings| settings.max_history_age = Some(Duration::from_secs(10))).await;

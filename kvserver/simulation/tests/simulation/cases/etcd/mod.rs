@@ -9,13 +9,16 @@ mod operations;
 mod shutdown;
 mod watches;
 
-use kv_node::etcd::messages::{LeaseGrantRequest, LeaseGrantResponse, SnapshotRequest, SnapshotResponse};
+use kv_node::etcd::messages::{
+    LeaseGrantRequest, LeaseGrantResponse, SnapshotRequest, SnapshotResponse,
+};
 use kv_testing::etcd::Client;
 use scenario::Scenario;
 
 async fn grant_lease(client: &Client, id: i64) {
     let request = LeaseGrantRequest { TTL: 60, ID: id };
-    let response = client.call::<LeaseGrantResponse>("etcdserverpb.Lease/LeaseGrant", &request).await;
+    let response =
+        client.call::<LeaseGrantResponse>("etcdserverpb.Lease/LeaseGrant", &request).await;
     response.expect("the lease is granted");
 }
 
@@ -23,7 +26,9 @@ pub(super) async fn download_snapshot(client: &Client, metadata: &[(&str, &str)]
     let mut parts = client.open_with("etcdserverpb.Maintenance/Snapshot", metadata).await;
     parts.send_message(&SnapshotRequest {});
     let mut file = Vec::new();
-    while let Some(SnapshotResponse { blob, .. }) = parts.next().await.expect("the snapshot is sent") {
+    while let Some(SnapshotResponse { blob, .. }) =
+        parts.next().await.expect("the snapshot is sent")
+    {
         file.extend(blob);
     }
     file

@@ -1,5 +1,5 @@
-//! Tests what operators use: members, health checks, metrics and snapshots. `kvserver/etcd/clients` compares the same
-//! with etcd.
+//! Tests what operators use: members, health checks, metrics and snapshots. `kvserver/etcd/clients`
+//! compares the same with etcd.
 
 use crate::cases::{Servers, wait_until};
 use kv_node::etcd::EtcdSnapshot;
@@ -29,14 +29,21 @@ async fn call_member_api(
 
 /// Returns each member's ID and state, for example `1 voter, 2 unstarted learner`.
 async fn describe_members(servers: &Servers, server: u8) -> String {
-    let response =
-        call_member_api(servers, server, "list", &value!({"linearizable": true})).await.unwrap_or_default();
+    let response = call_member_api(servers, server, "list", &value!({"linearizable": true}))
+        .await
+        .unwrap_or_default();
     let describe = |member: &Value| {
         let started = if member["name"].is_string() { "" } else { "unstarted " };
         let role = if member["isLearner"] == true { "learner" } else { "voter" };
         format!("{} {started}{role}", member["ID"].as_str().unwrap_or_default())
     };
-    response["members"].as_array().into_iter().flatten().map(describe).collect::<Vec<_>>().join(", ")
+    response["members"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .map(describe)
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 async fn get(servers: &Servers, server: u8, path: &str) -> (u16, String) {
@@ -49,14 +56,24 @@ async fn added_members_count_only_once_they_run_and_learners_only_once_promoted(
     let expect_error = async |verb, request| {
         call_member_api(servers, 1, verb, &request).await.expect_err("the request is invalid").1
     };
-    call_member_api(servers, 1, "add", &value!({"peerURLs": ["http://host2:1"], "isLearner": true}))
-        .await
-        .expect("the URL is new");
+    call_member_api(
+        servers,
+        1,
+        "add",
+        &value!({"peerURLs": ["http://host2:1"], "isLearner": true}),
+    )
+    .await
+    .expect("the URL is new");
     call_member_api(servers, 1, "update", &value!({"ID": 2, "peerURLs": urls_of(2)}))
         .await
         .expect("the member exists");
-    call_member_api(servers, 1, "add", &value!({"peerURLs": urls_of(3)})).await.expect("the URL is new");
-    assert_eq!(describe_members(servers, 1).await, "1 voter, 2 unstarted learner, 3 unstarted voter");
+    call_member_api(servers, 1, "add", &value!({"peerURLs": urls_of(3)}))
+        .await
+        .expect("the URL is new");
+    assert_eq!(
+        describe_members(servers, 1).await,
+        "1 voter, 2 unstarted learner, 3 unstarted voter"
+    );
     assert_eq!(
         expect_error("add", value!({"peerURLs": urls_of(2)})).await,
         "etcdserver: Peer URLs already exists"
@@ -75,8 +92,10 @@ async fn added_members_count_only_once_they_run_and_learners_only_once_promoted(
     assert_eq!(get(servers, 2, "/readyz/non_learner").await.0, 503);
     // Another change leaves the learner as it is.
     servers.add(3, |_| {}).await;
-    wait_until("the voter", async || describe_members(servers, 3).await == "1 voter, 2 learner, 3 voter")
-        .await;
+    wait_until("the voter", async || {
+        describe_members(servers, 3).await == "1 voter, 2 learner, 3 voter"
+    })
+    .await;
     wait_until("the promotion", async || {
         call_member_api(servers, 3, "promote", &value!({"ID": 2})).await.is_ok()
             || !describe_members(servers, 1).await.contains("learner")
@@ -110,7 +129,8 @@ async fn a_server_that_removes_itself_responds_at_once(servers: &Servers) {
         remaining.retain(|id| *id != server);
         let request = value!({"ID": server});
         let response =
-            timeout(Duration::from_secs(1), call_member_api(servers, server, "remove", &request)).await;
+            timeout(Duration::from_secs(1), call_member_api(servers, server, "remove", &request))
+                .await;
         let response = response.expect("it responds in time").expect("the member exists");
         let members = response["members"].as_array().expect("the response lists the members");
         let ids: Vec<_> = members.iter().map(|member| member["ID"].clone()).collect();
@@ -121,7 +141,8 @@ async fn a_server_that_removes_itself_responds_at_once(servers: &Servers) {
 
 async fn a_server_without_a_leader_is_alive_but_not_ready(servers: &Servers) {
     servers.start_all(|_| {}).await;
-    wait_until("a leader", async || get(servers, 1, "/readyz").await == (200, "ok\n".to_owned())).await;
+    wait_until("a leader", async || get(servers, 1, "/readyz").await == (200, "ok\n".to_owned()))
+        .await;
     servers.json(1, "kv/put", &value!({"key": "YQ=="})).await.expect("the write succeeds");
     servers.json(1, "kv/put", &value!({})).await.expect_err("the key is missing");
     let (_, metrics) = get(servers, 1, "/metrics").await;
@@ -136,7 +157,10 @@ async fn a_server_without_a_leader_is_alive_but_not_ready(servers: &Servers) {
     // Only the leader measures round trips.
     let dashboard_metrics = include_str!("../../../../../etcd/clients/dashboard-metrics");
     for name in dashboard_metrics.lines().filter(|name| !name.contains("round_trip")) {
-        assert!(metrics.lines().any(|line| line.starts_with(name)), "{name} is missing in {metrics}");
+        assert!(
+            metrics.lines().any(|line| line.starts_with(name)),
+            "{name} is missing in {metrics}"
+        );
     }
 
     servers.stop(2).await;
@@ -145,7 +169,10 @@ async fn a_server_without_a_leader_is_alive_but_not_ready(servers: &Servers) {
     })
     .await;
     assert_eq!(get(servers, 1, "/readyz?exclude=linearizable_read").await.0, 200);
-    assert_eq!(get(servers, 1, "/livez?verbose").await, (200, "[+]serializable_read ok\nok\n".to_owned()));
+    assert_eq!(
+        get(servers, 1, "/livez?verbose").await,
+        (200, "[+]serializable_read ok\nok\n".to_owned())
+    );
     assert_eq!(get(servers, 1, "/livez/non_learner").await.0, 404);
 }
 
@@ -153,18 +180,23 @@ async fn a_snapshot_and_a_watch_have_both_changes_of_a_key_in_one_revision(serve
     servers.start_all(|_| {}).await;
     let put = value!({"request_put": {"key": "YQ=="}});
     let delete = value!({"request_delete_range": {"key": "AA==", "range_end": "AA=="}});
-    servers.json(1, "kv/txn", &value!({"success": [put, delete]})).await.expect("etcd accepts this");
+    servers
+        .json(1, "kv/txn", &value!({"success": [put, delete]}))
+        .await
+        .expect("etcd accepts this");
     let client = servers.etcd(1).await;
     let file = super::download_snapshot(&client, &[]).await;
     let mut watch = client.open("etcdserverpb.Watch/Watch").await;
-    let create = WatchCreateRequest { key: "a".into(), start_revision: 2, ..WatchCreateRequest::default() };
+    let create =
+        WatchCreateRequest { key: "a".into(), start_revision: 2, ..WatchCreateRequest::default() };
     watch.send_message(&WatchRequest { create_request: Some(create), ..WatchRequest::default() });
     watch.next::<WatchResponse>().await.expect("the watch is created");
     let response = watch.next::<WatchResponse>().await.expect("the stream continues");
     let events = response.expect("there are events").events;
     assert_eq!(events.iter().map(|event| event.r#type).collect::<Vec<_>>(), [0, 1]);
     let snapshot = EtcdSnapshot::read(&file, false).expect("the snapshot is valid");
-    let store = kv_node::replication::load(&*snapshot.backup).expect("the backup is valid").machine.store;
+    let store =
+        kv_node::replication::load(&*snapshot.backup).expect("the backup is valid").machine.store;
     let (events, next) = store.events(&Keys::all(), 1, 10).expect("nothing is compacted");
     assert_eq!((snapshot.has_checksum, store.count(), events.len(), next), (true, 0, 2, 3));
 }

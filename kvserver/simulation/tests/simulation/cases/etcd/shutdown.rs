@@ -20,11 +20,15 @@ pub(super) const CASES: &[Scenario] = &[
 /// Writes over gRPC until the server accepts no more calls.
 async fn write_over_grpc(client: &Client, ack_count: &Cell<i64>) {
     while let Ok(mut call) = client.try_open("etcdserverpb.KV/Put", &[]).await {
-        call.send_body(encode_frame(&PutRequest { key: "count".into(), ..PutRequest::default() }).into());
+        call.send_body(
+            encode_frame(&PutRequest { key: "count".into(), ..PutRequest::default() }).into(),
+        );
         match call.next::<PutResponse>().await {
             Ok(_) => ack_count.set(ack_count.get() + 1),
             // GOAWAY says that the server has not accepted the call.
-            Err((_, error)) => return assert!(error.contains("not a result of an error"), "{error}"),
+            Err((_, error)) => {
+                return assert!(error.contains("not a result of an error"), "{error}");
+            }
         }
     }
 }
@@ -64,7 +68,10 @@ async fn every_write_is_acknowledged_or_has_no_effect(servers: &Servers) {
     );
 
     let response = servers.json(2, "kv/range", &serde_json::json!({"key": "Y291bnQ="})).await;
-    assert_eq!(response.expect("a majority is running")["kvs"][0]["version"], ack_count.get().to_string());
+    assert_eq!(
+        response.expect("a majority is running")["kvs"][0]["version"],
+        ack_count.get().to_string()
+    );
 }
 
 async fn streams_and_lock_waiters_are_sent_to_another_server(servers: &Servers) {
@@ -76,14 +83,22 @@ async fn streams_and_lock_waiters_are_sent_to_another_server(servers: &Servers) 
     let mut waiter = client.open("v3lockpb.Lock/Lock").await;
     waiter.send_message(&lock);
     let watch = client.open("etcdserverpb.Watch/Watch").await;
-    let queue = RangeRequest { key: "door/".into(), range_end: "door0".into(), ..RangeRequest::default() };
+    let queue =
+        RangeRequest { key: "door/".into(), range_end: "door0".into(), ..RangeRequest::default() };
     let queue_length = async || {
-        observer.call::<RangeResponse>("etcdserverpb.KV/Range", &queue).await.expect("a leader exists").count
+        observer
+            .call::<RangeResponse>("etcdserverpb.KV/Range", &queue)
+            .await
+            .expect("a leader exists")
+            .count
     };
     while queue_length().await < 2 {}
     servers.stop(1).await;
     for mut call in [waiter, watch] {
-        assert_eq!(call.next::<LockResponse>().await, Err((14, "etcdserver: server stopped".to_owned())));
+        assert_eq!(
+            call.next::<LockResponse>().await,
+            Err((14, "etcdserver: server stopped".to_owned()))
+        );
     }
     assert_eq!(queue_length().await, 1);
 }

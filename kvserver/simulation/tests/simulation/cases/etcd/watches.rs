@@ -14,7 +14,8 @@ pub(super) const CASES: &[Scenario] = &[
 
 async fn put(client: &Client, key: &'static str, value: Vec<u8>) -> i64 {
     let put = PutRequest { key: key.into(), value: value.into(), ..PutRequest::default() };
-    let put: PutResponse = client.call("etcdserverpb.KV/Put", &put).await.expect("the write succeeds");
+    let put: PutResponse =
+        client.call("etcdserverpb.KV/Put", &put).await.expect("the write succeeds");
     put.header.expect("the field is set").revision
 }
 
@@ -49,7 +50,10 @@ async fn watches_share_a_stream_and_report_progress(servers: &Servers) {
         ..WatchRequest::default()
     });
     let progress = next(&mut stream).await;
-    assert_eq!((progress.watch_id, progress.header.expect("the field is set").revision), (-1, last));
+    assert_eq!(
+        (progress.watch_id, progress.header.expect("the field is set").revision),
+        (-1, last)
+    );
     let cancel_request = Some(WatchCancelRequest { watch_id: 0 });
     stream.send_message(&WatchRequest { cancel_request, ..WatchRequest::default() });
     let cancellation = next(&mut stream).await;
@@ -118,8 +122,12 @@ async fn identical_watches_each_receive_exactly_their_own_revisions(servers: &Se
     for id in 1..=200 {
         // Some start now, some in the past, and some in the future.
         let start_revision = dice.pick(&[0, 0, last, last + 1, last + 2]);
-        let request =
-            WatchCreateRequest { key: "k".into(), watch_id: id, start_revision, ..Default::default() };
+        let request = WatchCreateRequest {
+            key: "k".into(),
+            watch_id: id,
+            start_revision,
+            ..Default::default()
+        };
         create(&mut stream, WatchCreateRequest { prev_kv: id % 2 == 0, ..request });
         start_revisions.insert(id, start_revision);
         if id % 3 == 0 {
@@ -133,12 +141,14 @@ async fn identical_watches_each_receive_exactly_their_own_revisions(servers: &Se
     // The next revision of each open watch.
     let mut open_watches = BTreeMap::new();
     let mut end_revision = None;
-    while end_revision.is_none() || open_watches.values().any(|next| Some(*next - 1) < end_revision) {
+    while end_revision.is_none() || open_watches.values().any(|next| Some(*next - 1) < end_revision)
+    {
         let response = next(&mut stream).await;
         let id = response.watch_id;
         let now = response.header.expect("the field is set").revision;
         if response.created {
-            open_watches.insert(id, if start_revisions[&id] == 0 { now + 1 } else { start_revisions[&id] });
+            open_watches
+                .insert(id, if start_revisions[&id] == 0 { now + 1 } else { start_revisions[&id] });
         }
         for event in response.events {
             let expected = open_watches.get_mut(&id).expect("no event follows a cancellation");
