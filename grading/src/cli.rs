@@ -58,7 +58,8 @@ pub enum Command {
                       command could not run."
     )]
     Explore(ExploreArguments),
-    /// Run the store's simulated workload against each planted bug in kvserver/simulation/mutants.
+    /// Run the store's simulated workload against each planted bug in
+    /// kvserver/tests/simulation/mutants.
     #[command(
         after_help = "Example:\n  cargo kit store-mutants --only 3\n\nExit codes: 0 every bug was \
                       found; 1 some were not; 2 the command could not run."
@@ -154,7 +155,7 @@ pub struct BookArguments {
     /// Write nothing; fail if a page is out of date.
     #[arg(long)]
     pub check: bool,
-    /// Update only the tables of tests, points and rules, which need no build.
+    /// Update only the tables of tests, points and rules.
     #[arg(long)]
     pub tables: bool,
     /// Run the commands in the README and the books as written, in a fresh copy of the project.

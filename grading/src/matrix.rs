@@ -3,6 +3,7 @@
 
 use crate::corpus::Mutant;
 use crate::json_lines::{Finding, Header, MutantLine, MutantVerdict, SkippedRuns};
+use raftlab_table::{LEFT, RIGHT};
 use std::fmt::Write;
 
 /// Maximum width of the text.
@@ -114,18 +115,19 @@ fn cell(line: &MutantLine, scenario: &str) -> char {
 /// Returns a line for each mutant: how many seeds it took, what caught it, and what was expected
 /// to.
 fn table(lines: &[MutantLine]) -> String {
-    let mut out = format!("{:<26} {:>5}  {:>5}  found by (scenarios)\n", "mutant", "seeds", "wall");
+    let mut rows = vec![["mutant", "seeds", "wall", "found by (scenarios)"].map(str::to_owned)];
     for line in lines {
         let seeds = line.seeds.map_or("–".to_owned(), |seeds| seeds.to_string());
         let wall_time = format!("{} s", (line.build_ms + line.run_ms).div_ceil(1000));
-        let id: String = line.id.chars().take(26).collect();
-        let header = format!("{id:<26} {seeds:>5}  {wall_time:>5}  ");
-        let indent = " ".repeat(header.chars().count());
-        let options =
-            textwrap::Options::new(WIDTH).initial_indent(&header).subsequent_indent(&indent);
-        let _ = writeln!(out, "{}", textwrap::fill(&verdict(line), options));
+        rows.push([line.id.chars().take(26).collect(), seeds, wall_time, verdict(line)]);
     }
-    out
+
+    let columns = [LEFT.at_least(26), RIGHT, RIGHT.at_least(5), LEFT];
+    let width = WIDTH - raftlab_table::last_column_offset(&columns, &rows);
+    for [.., verdict] in &mut rows {
+        *verdict = textwrap::fill(verdict, width);
+    }
+    raftlab_table::render(&columns, &rows)
 }
 
 fn verdict(line: &MutantLine) -> String {

@@ -19,7 +19,7 @@ use serde::Deserialize;
 use std::process::ExitCode;
 use std::time::Instant;
 
-const FOLDER: &str = "kvserver/simulation/mutants";
+const FOLDER: &str = "kvserver/tests/simulation/mutants";
 const WORKLOAD: &str = "store_workload";
 
 /// A bug planted in the server or its client.

@@ -10,6 +10,7 @@ use labs::cli::Format;
 use labs::error::CliError;
 use labs::fingerprint;
 use labs::run::Suite;
+use raftlab_table::{LEFT, RIGHT};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::process::ExitCode;
@@ -132,12 +133,15 @@ pub fn result_line(variant: &Variant, seeds: u64, trial: TrialResult) -> Variant
 
 /// Returns the text output: a line for each variant, then the failures, each with its first report.
 pub fn render_text(headers: &[Header], variants: &[Variant], lines: &[VariantLine]) -> String {
-    let mut out = format!("{:<34} {:>7}  {:>6}  verdict\n", "variant", "runs", "wall");
+    let mut rows = vec![["variant", "runs", "wall", "verdict"].map(str::to_owned)];
     for line in lines {
         let wall_time = format!("{} s", (line.build_ms + line.run_ms).div_ceil(1000));
         let id: String = line.id.chars().take(34).collect();
-        let _ = writeln!(out, "{id:<34} {:>7}  {wall_time:>6}  {}", line.runs, verdict(line));
+        rows.push([id, line.runs.to_string(), wall_time, verdict(line)]);
     }
+    let columns = [LEFT.at_least(34), RIGHT.at_least(6), RIGHT.at_least(6), LEFT];
+    let mut out = raftlab_table::render(&columns, &rows);
+
     for (variant, line) in
         variants.iter().zip(lines).filter(|(_, line)| line.verdict != VariantVerdict::Passed)
     {

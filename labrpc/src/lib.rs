@@ -12,6 +12,7 @@
 //! - Random numbers and clock readings come only from the host.
 //! - Nothing here is specific to Raft or the key/value service.
 
+pub mod atomic;
 mod deprecated;
 mod disk;
 mod end;

@@ -9,6 +9,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::ops::Range;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::Duration;
@@ -72,6 +73,42 @@ pub fn command(program: impl AsRef<OsStr>) -> Command {
         command.env_remove(name);
     }
     command
+}
+
+/// Returns a command for the Cargo that started this program, or else for the one in the `PATH`.
+pub fn cargo() -> Command {
+    let mut command = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    // Cargo describes the running package in variables. Some build scripts, such as ring's, run
+    // again if those change.
+    for (name, _) in env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            command.env_remove(name);
+        }
+    }
+    command
+}
+
+/// Builds these programs of the workspace at `root` with the profile of the running test, and
+/// returns their directory. After `cargo test`, they are already up to date.
+///
+/// # Errors
+/// Returns an error with Cargo's output if the build fails.
+pub fn build_programs(root: &Path, names: &[&str]) -> io::Result<PathBuf> {
+    let test = env::current_exe()?;
+    let directory = test.parent().and_then(Path::parent).unwrap_or(Path::new("."));
+
+    // No package is selected, so that dependencies get the same features as under `cargo test`.
+    let mut command = cargo();
+    command.args(["build", "--quiet"]).args(names.iter().flat_map(|name| ["--bin", name]));
+    command.arg("--target-dir").arg(directory.parent().unwrap_or(directory));
+    command.args(directory.ends_with("release").then_some("--release"));
+
+    let output = command.current_dir(root).stdin(Stdio::null()).output()?;
+    if !output.status.success() {
+        return Err(io::Error::other(String::from_utf8_lossy(&output.stderr)));
+    }
+    Ok(directory.to_owned())
 }
 
 /// Ports outside the operating systems' ephemeral ranges, so they stay free until a server binds

@@ -1,14 +1,7 @@
-//! Tests of `labrpc` itself: endpoints, TCP, trace files and the real host. The simulation has its
-//! own tests.
+//! The tests of `labrpc`, `labrpc-sim` and `raftlab-tokio`. They are a separate package because a
+//! profile applies to a package's tests too, and optimising these would take longer than running
+//! them.
 
-mod cases {
-    mod echo;
-    mod end;
-    mod jsonl;
-    mod peer;
-    mod real_disk;
-    mod real_host;
-    mod tcp_calls;
-    mod tcp_peers;
-    mod tcp_servers;
-}
+mod portable;
+mod real;
+mod sim;

@@ -5,6 +5,7 @@
 //!
 //! This crate never judges runs and knows nothing about individual scenarios.
 
+pub mod cargo;
 pub mod cli;
 pub mod demo;
 pub mod doctor;

@@ -1,9 +1,10 @@
 //! `cargo labs starter` and `cargo labs check-starter`, implemented by the `starter` package. That
 //! package exists only in the instructors' repository, so students neither download nor build it.
 
+use crate::cargo;
 use crate::cli::ForwardedArguments;
 use crate::error::CliError;
-use crate::targets::{Workspace, cargo_spawn_error};
+use crate::targets::Workspace;
 use std::process::ExitCode;
 
 /// Runs the given subcommand from the `starter` package.
@@ -23,6 +24,6 @@ pub fn main(command: &str, forwarded: &ForwardedArguments) -> Result<ExitCode, C
     // built again.
     cargo.args(["run", "--quiet", "--bin", "starter", "--manifest-path"]).arg(manifest);
     cargo.args(["--", command]).args(&forwarded.arguments);
-    let status = cargo.status().map_err(cargo_spawn_error)?;
+    let status = cargo.status().map_err(cargo::spawn_error)?;
     Ok(ExitCode::from(status.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(1)))
 }

@@ -1,6 +1,7 @@
 //! The table of results: one row per scenario, in plain text that fits a terminal.
 
 use crate::layout::WIDTH;
+use raftlab_table::{LEFT, RIGHT};
 use scenario::line::{Listed, RunLine, RunVerdict};
 use std::collections::BTreeSet;
 
@@ -60,25 +61,15 @@ pub fn render(rows: &[Row]) -> String {
             row.rules(),
         ]
     });
-    let lines: Vec<[String; 5]> = std::iter::once(header).chain(cells).collect();
-    let width =
-        |column: usize| lines.iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
-    let widths: [usize; 4] = std::array::from_fn(width);
-    let used_width = widths.iter().sum::<usize>() + 2 * widths.len();
-    let mut out = String::new();
-    for line in &lines {
-        let [name, rest @ .., rules] = line;
-        out.push_str(&format!("{name:<width$}", width = widths[0]));
-        for (cell, width) in rest.iter().zip(&widths[1..]) {
-            out.push_str(&format!("  {cell:>width$}"));
-        }
-        // The last column uses the remaining width, and wraps within it.
-        let separator = format!("\n{}", " ".repeat(used_width));
-        let parts = textwrap::wrap(rules, WIDTH.saturating_sub(used_width).max(16));
-        out.push_str(format!("  {}", parts.join(&separator)).trim_end());
-        out.push('\n');
+    let mut lines: Vec<[String; 5]> = std::iter::once(header).chain(cells).collect();
+
+    // The last column uses the remaining width, and wraps within it.
+    let columns = [LEFT, RIGHT, RIGHT, RIGHT, LEFT];
+    let width = WIDTH.saturating_sub(raftlab_table::last_column_offset(&columns, &lines)).max(16);
+    for [.., rules] in &mut lines {
+        *rules = textwrap::fill(rules, width);
     }
-    out + LEGEND
+    raftlab_table::render(&columns, &lines) + LEGEND
 }
 
 /// Abbreviates rule IDs: `E1`, `E2`, `E3`, `E6` become `E1–E3 E6`.

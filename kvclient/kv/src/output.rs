@@ -7,19 +7,19 @@
 //! - An incomplete write is always an error, even if the reader of a pipe has exited.
 
 use crate::Failure;
+use labrpc::atomic::{Options, Replacement};
 use labrpc::private;
-use std::ffi::OsString;
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, BufWriter, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// An open destination.
 pub(crate) struct Output {
     /// The name to show in messages.
     pub(crate) name: String,
     out: Option<BufWriter<Box<dyn Write>>>,
-    /// The temporary file, its path, and the path of the file that it will replace.
-    new: Option<(File, PathBuf, PathBuf)>,
+    /// What `out` writes to, if the destination is a regular file.
+    new: Option<Replacement>,
 }
 
 /// Returns whether the path means standard output.
@@ -52,15 +52,13 @@ impl Output {
     pub(crate) fn finish(mut self) -> Result<(), Failure> {
         let result = (|| {
             self.out.take().map_or(Ok(()), |mut out| out.flush())?;
-            if let Some((file, temp_path, path)) = &self.new {
-                file.sync_all()?;
-                fs::rename(temp_path, path)?;
+            if let Some(replacement) = self.new.take() {
+                replacement.file().sync_all()?;
+                replacement.commit()?;
             }
             Ok(())
         })();
-        result.map_err(|error| self.write_error(&error))?;
-        self.new = None;
-        Ok(())
+        result.map_err(|error| self.write_error(&error))
     }
 }
 
@@ -74,20 +72,11 @@ impl Write for Output {
     }
 }
 
-impl Drop for Output {
-    fn drop(&mut self) {
-        if let Some((_, temp_path, _)) = &self.new {
-            // Remove the incomplete file.
-            let _ = fs::remove_file(temp_path);
-        }
-    }
-}
-
 fn write_error(name: &str, error: &io::Error) -> Failure {
     Failure::Usage(format!("cannot write {name}: {error}"))
 }
 
-type Destination = (Box<dyn Write>, Option<(File, PathBuf, PathBuf)>);
+type Destination = (Box<dyn Write>, Option<Replacement>);
 
 fn open(path: &Path) -> io::Result<Destination> {
     // Follow a symbolic link and replace its target.
@@ -99,12 +88,8 @@ fn open(path: &Path) -> io::Result<Destination> {
             None,
         ));
     }
-    let mut name = OsString::from(&target);
-    name.push(".part");
-    let temp_path = PathBuf::from(name);
-    // One that a crash has left behind may be readable by others.
-    let _ = fs::remove_file(&temp_path);
-    let file = private::options().write(true).create_new(true).open(&temp_path)?;
+    let replacement = Replacement::create(&target, Options { is_private: true, is_shared: false })?;
+    let file = replacement.file();
     #[cfg(unix)]
     if let Ok(old_metadata) = fs::metadata(&target) {
         use std::os::unix::fs::PermissionsExt;
@@ -114,5 +99,5 @@ fn open(path: &Path) -> io::Result<Destination> {
             file.set_permissions(old_metadata.permissions())?;
         }
     }
-    Ok((Box::new(file.try_clone()?), Some((file, temp_path, target))))
+    Ok((Box::new(file.try_clone()?), Some(replacement)))
 }

@@ -63,23 +63,5 @@ fn is_invisible(c: char) -> bool {
 /// Formats a table with aligned columns. A very long cell, and the last cell of a shorter row,
 /// exceed their column.
 pub(crate) fn table(rows: &[Vec<String>]) -> String {
-    const MAX_WIDTH: usize = 100;
-    let columns = rows.iter().map(Vec::len).max().unwrap_or_default();
-    let width = |column: usize| {
-        let cells = rows
-            .iter()
-            .filter(|row| row.len() == columns || column + 1 < row.len())
-            .filter_map(|row| row.get(column));
-        cells
-            .map(|cell| cell.chars().count())
-            .filter(|width| *width <= MAX_WIDTH)
-            .max()
-            .unwrap_or_default()
-    };
-    let widths: Vec<usize> = (0..columns).map(width).collect();
-    let format_row = |row: &Vec<String>| {
-        let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:width$}"));
-        cells.collect::<Vec<_>>().join("  ").trim_end().to_owned() + "\n"
-    };
-    rows.iter().map(format_row).collect()
+    raftlab_table::render(&[raftlab_table::LEFT.at_most(100)], rows)
 }

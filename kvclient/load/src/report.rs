@@ -3,6 +3,7 @@
 use crate::plan::{Length, Plan};
 use crate::tally::{LatencyHistogram, Tally};
 use crate::work::{KeyDistribution, Kind};
+use raftlab_table::{LEFT, RIGHT};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
@@ -36,10 +37,12 @@ impl Latency {
     }
 }
 
-impl fmt::Display for Latency {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Latency { p50_ms, p95_ms, p99_ms, p999_ms, max_ms } = self;
-        write!(f, "{p50_ms:>9.2}{p95_ms:>9.2}{p99_ms:>9.2}{p999_ms:>9.2}{max_ms:>9.2}")
+impl Latency {
+    /// Returns a row of the report's table.
+    fn row(&self, name: &str, operations: u64) -> Vec<String> {
+        let times = [self.p50_ms, self.p95_ms, self.p99_ms, self.p999_ms, self.max_ms];
+        let times = times.map(|ms| format!("{ms:.2}"));
+        [name.to_owned(), with_separators(operations)].into_iter().chain(times).collect()
     }
 }
 
@@ -213,17 +216,18 @@ impl fmt::Display for Report {
             with_separators(self.per_second.round() as u64),
             self.asked.clients
         )?;
-        writeln!(
-            text,
-            "\n{:<8}{:>12}{:>9}{:>9}{:>9}{:>9}{:>9}",
-            "ms", "count", "50%", "95%", "99%", "99.9%", "max"
-        )?;
+
+        let header = ["ms", "count", "50%", "95%", "99%", "99.9%", "max"];
+        let mut rows = vec![header.map(str::to_owned).to_vec()];
         for (kind, KindReport { operations, latency }) in &self.kinds {
-            writeln!(text, "{:<8}{:>12}{latency}", kind.name(), with_separators(*operations))?;
+            rows.push(latency.row(kind.name(), *operations));
         }
         if self.kinds.len() > 1 {
-            writeln!(text, "{:<8}{:>12}{}", "all", with_separators(self.operations), self.latency)?;
+            rows.push(self.latency.row("all", self.operations));
         }
+        let columns = [LEFT.at_least(8), RIGHT.at_least(10), RIGHT.at_least(7)];
+        write!(text, "\n{}", raftlab_table::render(&columns, &rows))?;
+
         writeln!(
             text,
             "\nLongest gap between successful operations: {:.0} ms, starting at {:.2} s.",

@@ -1,16 +1,12 @@
-//! The client API of the sharded store.
-//!
-//! Like `KvClient`, it numbers the operations and records when each one starts and ends. The router
-//! does everything in between.
+//! The client's side of each group: a lab 3 clerk, and what the group answered.
 
-use super::router::Router;
-use super::{ConfigStore, GroupId, Layout, Network, shard_of};
+use super::{GroupId, Network, shard_of};
 use crate::clerk::Clerk;
-use crate::patience::{KvError, Patience};
-use crate::protocol::{KvCall, KvOutcome, Op, Request, SERVICE};
+use crate::patience::Patience;
+use crate::protocol::{KvOutcome, Request, SERVICE};
 use crate::remote::Remote;
+use labrpc::Host;
 use labrpc::schema::Event;
-use labrpc::{Host, LocalBoxFuture};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
@@ -40,6 +36,17 @@ pub(super) struct Clerks {
 }
 
 impl Clerks {
+    pub(super) fn new(network: &Network) -> Clerks {
+        let host = &network.host;
+        let clerk = |(group, servers): (&GroupId, &Vec<_>)| {
+            let remotes = servers
+                .iter()
+                .map(|to| Remote::new(host.clone(), *to, network.connect(*to, SERVICE)));
+            (*group, Clerk::new(host.clone(), remotes.collect(), CLERK_TIMEOUTS))
+        };
+        Clerks { host: host.clone(), clerks: network.directory.groups.iter().map(clerk).collect() }
+    }
+
     /// Sends the request to a group, and retries there for up to 1.5 s.
     pub(super) async fn ask(&mut self, group: GroupId, request: &Request) -> Answer {
         let Some(clerk) = self.clerks.get_mut(&group) else { return Answer::NoResponse };
@@ -55,80 +62,5 @@ impl Clerks {
             Ok(outcome) => Answer::Done(outcome),
             Err(_) => Answer::NoResponse,
         }
-    }
-}
-
-/// A client of the sharded store. It runs one operation at a time.
-pub struct ShardClient {
-    host: Rc<dyn Host>,
-    router: Router,
-    last: Op,
-}
-
-impl ShardClient {
-    /// Starts a client that knows `layout`, which may be outdated. The `client_id` must never have
-    /// been used before.
-    pub fn start(
-        network: &Network,
-        client_id: u32,
-        layout: Layout,
-        timeouts: Patience,
-    ) -> ShardClient {
-        let host = network.host.clone();
-        host.recorder().record(Event::KvslibStart { client_id }, None, None);
-        let clerk = |(group, servers): (&GroupId, &Vec<_>)| {
-            let remotes = servers
-                .iter()
-                .map(|to| Remote::new(host.clone(), *to, network.connect(*to, SERVICE)));
-            (*group, Clerk::new(host.clone(), remotes.collect(), CLERK_TIMEOUTS))
-        };
-        let clerks = Clerks {
-            host: host.clone(),
-            clerks: network.directory.groups.iter().map(clerk).collect(),
-        };
-        let router = Router::new(host.clone(), ConfigStore::new(network), clerks, timeouts, layout);
-        ShardClient { host, router, last: Op { client_id, op_id: 0 } }
-    }
-
-    /// Runs one operation.
-    ///
-    /// # Errors
-    /// Returns a [`KvError`] if the operation is too large or times out.
-    pub async fn operate(&mut self, call: KvCall) -> Result<KvOutcome, KvError> {
-        self.operate_boxed(call).await
-    }
-
-    /// Compiles the router into this crate, for the same reasons as the clerk.
-    fn operate_boxed(&mut self, call: KvCall) -> LocalBoxFuture<'_, Result<KvOutcome, KvError>> {
-        Box::pin(self.execute(call))
-    }
-
-    async fn execute(&mut self, call: KvCall) -> Result<KvOutcome, KvError> {
-        let op = Op { op_id: self.last.op_id + 1, ..self.last };
-        let request = Request { op, call };
-        request.check_size()?;
-        self.last = op;
-        self.host.recorder().record(
-            Event::Invoke { op, call: Box::new(request.call.clone()) },
-            None,
-            None,
-        );
-        let result = self.router.route(&request).await;
-        self.host.recorder().record(
-            Event::Return { op, outcome: crate::client::outcome(&result) },
-            None,
-            None,
-        );
-        result
-    }
-
-    /// Stops the client.
-    pub fn stop(self) {
-        drop(self.router);
-        self.host.recorder().record(
-            Event::KvslibStop { client_id: self.last.client_id },
-            None,
-            None,
-        );
     }
 }

@@ -21,13 +21,14 @@ mod groups;
 mod network;
 pub mod protocol;
 mod router;
+mod shard_client;
 mod store;
 
 pub use assign::rebalance;
-pub use client::ShardClient;
 pub use controller::{Controller, Reply, Step};
 pub use groups::Groups;
 pub use network::{Dial, Directory, Network};
 pub use protocol::{Change, Command};
 pub use raftlab_types::{GroupId, Layout, SHARDS, Shard, ShardConfig, shard_of};
+pub use shard_client::ShardClient;
 pub use store::ConfigStore;

@@ -23,8 +23,8 @@
 //!   acknowledged.
 //!
 //! Only `node` and `offline` use the operating system directly. Everything below them is a
-//! [`Process`], which also runs in the simulation (`kvserver/simulation`). HTTP and configuration
-//! loading are handled outside this crate.
+//! [`Process`], which also runs in the simulation (`kvserver/tests/simulation`). HTTP and
+//! configuration loading are handled outside this crate.
 
 mod access;
 mod api;

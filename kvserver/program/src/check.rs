@@ -3,6 +3,7 @@
 use crate::Failure;
 use crate::settings::{SETTINGS, Settings};
 use crate::sockets::{Socket, SocketError};
+use raftlab_table::LEFT;
 use std::io::{self, Write};
 
 pub(crate) fn main(settings: &Settings) -> Result<(), Failure> {
@@ -13,15 +14,14 @@ pub(crate) fn main(settings: &Settings) -> Result<(), Failure> {
             _ if setting.name == "cluster.token" => "(hidden)".to_owned(),
             _ => text.escape_debug().to_string(),
         };
-        (setting.name, text, settings.origin(setting.name).to_string())
+        [setting.name.to_owned(), text, settings.origin(setting.name).to_string()]
     });
-    let rows: Vec<_> = rows.collect();
-    let width = rows.iter().map(|row| row.1.chars().count().min(40)).max().unwrap_or_default();
+    let columns = [LEFT.at_least(24), LEFT.at_most(40), LEFT];
+    let table = raftlab_table::render(&columns, &Vec::from_iter(rows));
     let mut out = io::stdout().lock();
-    for (name, text, origin) in rows {
-        // The reader may have closed standard output.
-        let _ = writeln!(out, "{name:24}  {text:width$}  {origin}");
-    }
+    // The reader may have closed standard output.
+    let _ = out.write_all(table.as_bytes());
+
     let plan = settings.plan().map_err(Failure::usage_errors)?;
     let address_or_off = |socket: &Option<Socket>| {
         socket.as_ref().map_or("off".to_owned(), |socket| socket.listen_address.address.clone())

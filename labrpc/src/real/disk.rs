@@ -14,6 +14,7 @@
 //! Writing and dropping old records block the thread; a sync does not.
 
 use super::journal::{self, Damage, RecordPosition};
+use crate::atomic::{Options, Replacement, sync_directory};
 use crate::{Disk, LocalBoxFuture};
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -114,7 +115,7 @@ impl FileDisk {
         if !dir.exists() {
             crate::private::create_dir_all(&dir).map_err(io_context("create", &dir))?;
             let parent = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
-            sync_dir(parent.unwrap_or(Path::new(".")))
+            sync_directory(parent.unwrap_or(Path::new(".")))
                 .map_err(io_context("sync the parent of", &dir))?;
         }
         let lock = acquire_lock(&dir)?;
@@ -214,17 +215,12 @@ fn open_for_append(path: &Path) -> io::Result<File> {
 
 /// Atomically and durably replaces the file with this name.
 fn replace(dir: &Path, name: &str, parts: &[&[u8]]) -> io::Result<()> {
-    let new = dir.join(format!("{name}.new"));
-    let mut file = crate::private::create(&new)?;
-    parts.iter().try_for_each(|part| file.write_all(part))?;
-    file.sync_all()?;
-    fs::rename(&new, dir.join(name))?;
-    sync_dir(dir)
-}
-
-/// Makes a directory's entries durable, on systems that support it.
-fn sync_dir(dir: &Path) -> io::Result<()> {
-    if cfg!(unix) { File::open(dir)?.sync_all() } else { Ok(()) }
+    let options = Options { is_private: true, is_shared: false };
+    let replacement = Replacement::create(&dir.join(name), options)?;
+    for part in parts {
+        replacement.file().write_all(part)?;
+    }
+    replacement.commit_durably()
 }
 
 impl State {

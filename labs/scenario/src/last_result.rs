@@ -7,6 +7,7 @@
 //! A scenario counts as passed only if it passed with all of its default seeds, and as failed if it
 //! failed with any seed.
 
+use labrpc::atomic;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io;
@@ -47,9 +48,9 @@ impl LastResult {
     pub fn save(&self, directory: &Path) -> io::Result<()> {
         let results_dir = directory.join(DIRECTORY);
         std::fs::create_dir_all(&results_dir)?;
-        let temp_path = results_dir.join(format!("{}.{}.part", self.scenario, std::process::id()));
-        std::fs::write(&temp_path, serde_json::to_string(self)?)?;
-        std::fs::rename(&temp_path, results_dir.join(format!("{}.json", self.scenario)))
+        let path = results_dir.join(format!("{}.json", self.scenario));
+        let options = atomic::Options { is_private: false, is_shared: true };
+        atomic::write(&path, &serde_json::to_vec(self)?, options)
     }
 
     /// Loads all results from `directory`, keyed by scenario name. Unreadable files are skipped.

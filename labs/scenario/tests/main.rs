@@ -2,7 +2,7 @@
 //! a fake scenario suite that the tests launch with `RAFTLAB_FAKE` set.
 
 #[macro_use]
-mod test_list;
+extern crate scenario_fixtures;
 
 mod endings;
 mod fake;
@@ -45,7 +45,7 @@ fn main() -> ExitCode {
         #[cfg(target_os = "linux")]
         processes::TESTS,
     ];
-    scenario::main(&[], tests.concat().iter().map(test_list::extra_test).collect())
+    scenario::main(&[], tests.concat().iter().map(scenario_fixtures::extra_test).collect())
 }
 
 /// Runs the fake suite with the given arguments and environment variables.

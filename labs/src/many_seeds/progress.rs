@@ -14,6 +14,7 @@
 use super::totals::{Failures, TimeSpent, Totals};
 use crate::error::CliError;
 use anyhow::Context;
+use labrpc::atomic;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -23,8 +24,6 @@ use std::path::{Path, PathBuf};
 const PROGRESS_FILE: &str = "progress.jsonl";
 const LOCK_FILE: &str = "lock";
 const REPORT_FILE: &str = "report.json";
-/// The temporary name of the report while it is being written.
-const TEMP_REPORT_FILE: &str = "report.part";
 const TRACES_DIR: &str = "traces";
 const SHRUNK_DIR: &str = "shrunk";
 /// The prefix of the copied programs' names.
@@ -194,10 +193,8 @@ impl Progress {
 
     /// Writes the report atomically.
     pub(super) fn write_report(&self, report: &str) -> anyhow::Result<()> {
-        let temp_path = self.directory.join(TEMP_REPORT_FILE);
         let path = self.report_path();
-        fs::write(&temp_path, report)
-            .and_then(|()| fs::rename(&temp_path, &path))
+        atomic::write(&path, report.as_bytes(), atomic::Options::default())
             .with_context(|| format!("cannot write the report to {}", path.display()))
     }
 
@@ -241,9 +238,9 @@ fn append(file: &mut File, line: &impl Serialize) -> io::Result<()> {
 /// `--fresh` must never delete a user's files.
 pub(super) fn check_directory(directory: &Path) -> Result<(), CliError> {
     let is_known = |name: &str| {
-        [PROGRESS_FILE, LOCK_FILE, REPORT_FILE, TEMP_REPORT_FILE, TRACES_DIR, SHRUNK_DIR]
-            .contains(&name)
+        [PROGRESS_FILE, LOCK_FILE, REPORT_FILE, TRACES_DIR, SHRUNK_DIR].contains(&name)
             || name.starts_with(PROGRAM_PREFIX)
+            || (name.starts_with("report.") && name.ends_with(".part"))
     };
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();

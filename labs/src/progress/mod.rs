@@ -15,6 +15,7 @@ use crate::error::CliError;
 use crate::layout::paragraph;
 use crate::run;
 use crate::targets::Workspace;
+use raftlab_table::{LEFT, RIGHT};
 use std::process::ExitCode;
 
 /// The column where lists start.
@@ -54,8 +55,7 @@ pub fn render(course: &Course) -> String {
 }
 
 fn table(course: &Course) -> String {
-    let mut out =
-        format!("{:<8}{:>17}{:>19}{:>14}\n", "part", "functions written", "tests passed", "points");
+    let mut rows = vec![["part", "functions written", "tests passed", "points"].map(str::to_owned)];
     // Points earned and points possible across all parts.
     let mut sum = Some((0, 0));
     for part in &course.parts {
@@ -69,21 +69,18 @@ fn table(course: &Course) -> String {
         let points = points.map_or("unknown".to_owned(), |(earned_points, maximum)| {
             format!("{earned_points} of {maximum}")
         });
-        out.push_str(&format!("{:<8}{functions:>17}{tests:>19}{points:>14}\n", part.lab));
+        rows.push([part.lab.clone(), functions, tests, points]);
     }
-    match sum {
-        Some((earned_points, maximum)) => {
-            out.push_str(&format!(
-                "{:<44}{:>14}\n",
-                "all",
-                format!("{earned_points} of {maximum}")
-            ));
-        }
-        None => out.push_str(
-            "\nPoints are shown once a part has been built. `cargo labs run` builds all parts.\n",
-        ),
+
+    let mut note = "";
+    if let Some((earned_points, maximum)) = sum {
+        rows.push(["all", "", "", &format!("{earned_points} of {maximum}")].map(str::to_owned));
+    } else {
+        note =
+            "\nPoints are shown once a part has been built. `cargo labs run` builds all parts.\n";
     }
-    out
+    let columns = [LEFT.at_least(6), RIGHT, RIGHT.at_least(17), RIGHT.at_least(12)];
+    raftlab_table::render(&columns, &rows) + note
 }
 
 fn describe_part(out: &mut String, part: &PartProgress) {

@@ -17,6 +17,7 @@ use crate::fingerprint;
 use crate::run::{self, Suite};
 use crate::targets::{Binary, Workspace};
 use indicatif::{ProgressBar, ProgressStyle};
+use labrpc::atomic;
 use scenario::Plan;
 use scenario::line::{Line, RunLine, ShrunkLine};
 use std::path::{Path, PathBuf};
@@ -74,9 +75,7 @@ pub(crate) fn write(schedule: &Schedule, shrunk: &ShrunkLine, path: &Path) -> Re
     let parent = path.parent().unwrap_or(Path::new("/"));
     let write_result = std::fs::create_dir_all(parent).and_then(|()| {
         // A full disk must not destroy the file saved for an earlier failure.
-        let temp_file = tempfile::NamedTempFile::new_in(parent)?;
-        std::fs::write(temp_file.path(), text)?;
-        temp_file.persist(path).map(drop).map_err(|error| error.error)
+        atomic::write(path, text.as_bytes(), atomic::Options { is_private: false, is_shared: true })
     });
     write_result.map_err(|error| {
         CliError::usage(format!(

@@ -3,6 +3,7 @@
 //! Output from student code is never mistaken for a result. A program that crashed or was stopped
 //! is distinguished from one that finished.
 
+use crate::cargo::Artifact;
 use crate::error::CliError;
 use anyhow::Context;
 use scenario::line::{Line, Listed, RunLine};
@@ -139,6 +140,13 @@ fn stop(mut child: Child) -> Termination {
     let _ = child.kill();
     let _ = child.wait();
     Termination::Stopped
+}
+
+impl From<Artifact> for Binary {
+    fn from(artifact: Artifact) -> Binary {
+        let directory = artifact.package_directory().to_owned();
+        Binary::at(artifact.executable, directory)
+    }
 }
 
 impl Binary {

@@ -10,9 +10,9 @@ mod isolated;
 pub use binary::{Binary, Request, Seeds, Termination, Traces, describe_crash};
 pub use isolated::Cores;
 
+use crate::cargo;
 use crate::error::CliError;
 use scenario::packages_with_part;
-use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -45,30 +45,15 @@ pub struct Workspace {
     pub target_directory: Option<PathBuf>,
 }
 
-fn cargo() -> Command {
-    let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    // `cargo run` describes its package in variables. Some build scripts, such as ring's, run again
-    // if those change.
-    for (name, _) in std::env::vars_os() {
-        if ["CARGO_PKG_", "CARGO_MANIFEST_"]
-            .iter()
-            .any(|prefix| name.to_string_lossy().starts_with(prefix))
-        {
-            command.env_remove(name);
-        }
-    }
-    command
-}
-
 impl Workspace {
     /// Returns the workspace that contains the current directory.
     ///
     /// # Errors
     /// Returns an error if there is none, or if cargo cannot read it.
     pub fn current() -> Result<Workspace, CliError> {
-        let mut command = cargo();
+        let mut command = cargo::command();
         command.args(["locate-project", "--workspace", "--message-format", "plain"]);
-        let output = command.output().map_err(cargo_spawn_error)?;
+        let output = command.output().map_err(cargo::spawn_error)?;
         let manifest = PathBuf::from(String::from_utf8_lossy(&output.stdout).trim());
         if let (true, Some(root)) = (output.status.success(), manifest.parent()) {
             return Ok(Workspace { root: root.to_owned(), target_directory: None });
@@ -80,13 +65,12 @@ impl Workspace {
                  directory first",
             ));
         }
-        eprint!("{stderr}");
-        Err(unreadable_error())
+        Err(cargo::unreadable_error(&output.stderr))
     }
 
     /// Returns a cargo command that runs in this workspace.
     pub fn cargo(&self) -> Command {
-        let mut command = cargo();
+        let mut command = cargo::command();
         command.current_dir(&self.root);
         if let Some(directory) = &self.target_directory {
             command.env("CARGO_TARGET_DIR", directory);
@@ -106,7 +90,7 @@ impl Workspace {
     /// Whether this name selects scenarios of the production server. Starters do not have them.
     pub(crate) fn is_store_test(&self, name: &str) -> bool {
         name.split('_').next() == Some(STORE_PREFIX)
-            && self.root.join("kvserver/simulation").is_dir()
+            && self.root.join("kvserver/tests/simulation").is_dir()
     }
 
     fn build_command_for_tests(&self, tests: &[String]) -> Result<Command, CliError> {
@@ -163,8 +147,11 @@ impl Workspace {
 
     fn build_with(&self, tests: &[String], arguments: &[String]) -> Result<Vec<Binary>, CliError> {
         let mut command = self.build_command_for_tests(tests)?;
-        let output =
-            command.args(arguments).stderr(Stdio::inherit()).output().map_err(cargo_spawn_error)?;
+        let output = command
+            .args(arguments)
+            .stderr(Stdio::inherit())
+            .output()
+            .map_err(cargo::spawn_error)?;
         if !output.status.success() {
             return Err(CliError::failed(
                 "the code does not compile, so no tests were run. Fix the errors above first",
@@ -176,20 +163,9 @@ impl Workspace {
     /// Returns the packages whose scenarios include these tests or parts. Returns all packages with
     /// scenarios if the list is empty, or if a test is not found in the sources.
     pub(crate) fn packages(&self, tests: &[String]) -> Result<Vec<String>, CliError> {
-        let mut command = self.cargo();
-        command.args(["metadata", "--no-deps", "--format-version", "1"]).stderr(Stdio::inherit());
-        let output = command.output().map_err(cargo_spawn_error)?;
-        let metadata: Value =
-            serde_json::from_slice(&output.stdout).map_err(|_| unreadable_error())?;
-        let packages = metadata["packages"].as_array().into_iter().flatten();
-        let scenario_packages = packages.filter(|package| {
-            let mut targets = package["targets"].as_array().into_iter().flatten();
-            targets.any(|target| target["name"] == TARGET && target["kind"][0] == "test")
-        });
-        let mut names: Vec<String> = scenario_packages
-            .filter_map(|package| package["name"].as_str())
-            .map(str::to_owned)
-            .collect();
+        let mut packages = cargo::metadata(self.cargo(), &["--no-deps"])?.packages;
+        packages.retain(|package| package.targets.iter().any(|target| target.is_test(TARGET)));
+        let mut names: Vec<String> = packages.into_iter().map(|package| package.name).collect();
         names.sort();
         let owners: Vec<Vec<String>> =
             tests.iter().map(|test| packages_with_part(&self.root, test)).collect();
@@ -205,12 +181,10 @@ impl Workspace {
 
 /// Returns the directory in which cargo builds the workspace at `root`.
 pub fn directory(root: &Path) -> PathBuf {
-    let mut command = cargo();
-    command.args(["metadata", "--no-deps", "--offline", "--format-version", "1"]).current_dir(root);
-    let output =
-        command.stderr(Stdio::null()).output().map(|output| output.stdout).unwrap_or_default();
-    let metadata: Value = serde_json::from_slice(&output).unwrap_or_default();
-    metadata["target_directory"].as_str().map_or_else(|| root.join("target"), PathBuf::from)
+    let mut command = cargo::command();
+    command.current_dir(root);
+    cargo::metadata(command, &["--no-deps"])
+        .map_or_else(|_| root.join("target"), |metadata| metadata.target_directory)
 }
 
 /// Returns the directory for the latest test results, given the build directory.
@@ -219,30 +193,12 @@ pub(crate) fn results_directory(target: &Path) -> PathBuf {
     configured_dir.map_or_else(|| target.join("raftlab"), PathBuf::from)
 }
 
-/// Creates the error for a failure to start cargo.
-pub fn cargo_spawn_error(error: std::io::Error) -> CliError {
-    CliError::failed(format!(
-        "cannot start cargo: {error}. Make sure that Rust is installed and cargo is in the PATH"
-    ))
-}
-
-fn unreadable_error() -> CliError {
-    CliError::failed("cargo cannot read this workspace. Fix the error above first")
-}
-
 /// Returns the test programs listed in cargo's JSON messages, ordered by package.
 pub fn binaries(messages: &str) -> Vec<Binary> {
-    let mut binaries: Vec<Binary> = messages.lines().filter_map(binary).collect();
+    let mut binaries: Vec<Binary> = cargo::artifacts(messages)
+        .filter(|artifact| artifact.target.is_test(TARGET) || artifact.target.is_test(STORE_TARGET))
+        .map(Binary::from)
+        .collect();
     binaries.sort_by(|left, right| left.directory().cmp(right.directory()));
     binaries
-}
-
-fn binary(message: &str) -> Option<Binary> {
-    let message: Value = serde_json::from_str(message).ok()?;
-    let has_scenarios = message["reason"] == "compiler-artifact"
-        && [TARGET, STORE_TARGET].iter().any(|target| message["target"]["name"] == *target)
-        && message["target"]["kind"][0] == "test";
-    let path = PathBuf::from(message["executable"].as_str().filter(|_| has_scenarios)?);
-    let directory = Path::new(message["manifest_path"].as_str()?).parent()?.to_owned();
-    Some(Binary::at(path, directory))
 }

@@ -1,8 +1,8 @@
 //! Builds the test programs for `watch`, and condenses the compiler's errors.
 
+use crate::cargo;
 use crate::error::CliError;
-use crate::targets::{Binary, Workspace, binaries, cargo_spawn_error};
-use serde_json::Value;
+use crate::targets::{Binary, Workspace, binaries};
 use std::process::Stdio;
 
 /// The maximum number of errors to show after the first, one line each.
@@ -21,7 +21,7 @@ pub(crate) fn build(workspace: &Workspace, tests: &[String]) -> Result<Build, Cl
     command.args(["test", "--no-run", "--test", "labs", "--message-format=json", "--quiet"]);
     command.args(workspace.packages(tests)?.iter().flat_map(|name| ["--package", name]));
     let output =
-        command.stdin(Stdio::null()).stderr(Stdio::piped()).output().map_err(cargo_spawn_error)?;
+        command.stdin(Stdio::null()).stderr(Stdio::piped()).output().map_err(cargo::spawn_error)?;
     let messages = String::from_utf8_lossy(&output.stdout);
     if output.status.success() {
         return Ok(Build::Succeeded(binaries(&messages)));
@@ -37,18 +37,21 @@ pub fn errors(messages: &str) -> String {
     // The compiler reports an error in a library twice: once for the library and once for its
     // tests.
     let mut errors: Vec<(String, String)> = Vec::new();
-    for line in messages.lines() {
-        let message = serde_json::from_str::<Value>(line).unwrap_or_default()["message"].take();
-        // An error without a location is just a summary of the others.
-        let has_location = message["spans"].as_array().is_some_and(|spans| !spans.is_empty());
-        if message["level"] == "error" && has_location {
-            let rendered = message["rendered"].as_str().unwrap_or_default().trim_end().to_owned();
-            let error = (one_line(&message), rendered);
-            if !errors.contains(&error) {
-                errors.push(error);
-            }
+    // An error without a location is just a summary of the others.
+    for diagnostic in cargo::diagnostics(messages) {
+        if diagnostic.level != "error" || diagnostic.spans.is_empty() {
+            continue;
+        }
+        let location = diagnostic
+            .primary_span()
+            .map(|span| format!("{}:{}: ", span.file_name, span.line_start));
+        let one_line = location.unwrap_or_default() + &diagnostic.message;
+        let error = (one_line, diagnostic.rendered.trim_end().to_owned());
+        if !errors.contains(&error) {
+            errors.push(error);
         }
     }
+
     let Some(((_, first), others)) = errors.split_first() else { return String::new() };
     let mut out = first.clone();
     if !others.is_empty() {
@@ -61,14 +64,4 @@ pub fn errors(messages: &str) -> String {
         out.push_str(&format!("\nand {} more errors", others.len() - MAX_SHORT_ERRORS));
     }
     out
-}
-
-/// Returns the location and the message of an error in one line.
-fn one_line(error: &Value) -> String {
-    let spans = error["spans"].as_array();
-    let primary = spans.into_iter().flatten().find(|span| span["is_primary"] == true);
-    let location = primary.map(|span| {
-        format!("{}:{}: ", span["file_name"].as_str().unwrap_or_default(), span["line_start"])
-    });
-    format!("{}{}", location.unwrap_or_default(), error["message"].as_str().unwrap_or_default())
 }

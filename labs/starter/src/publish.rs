@@ -113,12 +113,7 @@ fn write(
     let starter = Workspace { root: out.to_owned(), target_directory: None };
     // The lock file still lists dependencies of the course's own tree. Cargo would otherwise remove
     // them on the first build.
-    let mut cargo_command = starter.cargo();
-    cargo_command
-        .args(["metadata", "--offline", "--format-version", "1"])
-        .stdout(Stdio::null())
-        .stderr(Stdio::null());
-    let _ = cargo_command.status();
+    let _ = labs::cargo::metadata(starter.cargo(), &[]);
     if with_crates {
         vendor::add(&starter)?;
     }

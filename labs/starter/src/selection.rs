@@ -7,20 +7,20 @@
 use labs::files::Files;
 
 /// Folders and files that stay in the course's own tree.
-const COURSE_ONLY_PATHS: [&str; 12] = [
+const COURSE_ONLY_PATHS: [&str; 10] = [
     "grading/",
     "kvserver/operator/",
-    "kvserver/simulation/",
-    "kvserver/testing/",
+    "tracecheck/testkit/",
     ".ci/",
     ".github/",
     "labs/book/instructors/",
-    "labs/lesson/",
     "labs/starter/",
     "ARCHITECTURE.md",
     "CONTRIBUTING.md",
     "labs/COMMANDS.md",
 ];
+/// The one package among the kit's own tests that students run, as `cargo labs chaos`.
+const CHAOS_DIR: &str = "kvserver/tests/chaos/";
 /// The directory that holds a package's graded tests.
 const GRADED_TESTS: &str = "tests/labs/";
 /// (text, replacement) pairs for text in the graded tests that refers to the kit's own tests, which
@@ -33,6 +33,9 @@ pub(crate) fn select(course: &Files) -> Files {
     let packages = course.keys().filter_map(|path| path.strip_suffix("Cargo.toml"));
     let packages: Vec<&str> = packages.filter(|package| !package.is_empty()).collect();
     let is_selected = |path: &str| {
+        if let Some(relative_path) = path.strip_prefix(CHAOS_DIR) {
+            return !is_for_developers(relative_path);
+        }
         let mut relative_paths = packages.iter().filter_map(|package| path.strip_prefix(package));
         !COURSE_ONLY_PATHS.iter().any(|prefix| path.starts_with(prefix))
             && !relative_paths.any(is_for_developers)

@@ -5,8 +5,9 @@
 //! it. That saves two thirds of the space.
 
 use anyhow::{Context, anyhow, bail};
+use labs::cargo;
 use labs::files::{self, Files};
-use labs::targets::{Workspace, cargo_spawn_error};
+use labs::targets::Workspace;
 use labs::upgrade::kit_record;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -41,7 +42,7 @@ const KEEP_LINE_ENDINGS: &str = "/vendor/** -text\n";
 pub(crate) fn add(starter: &Workspace) -> anyhow::Result<()> {
     let mut vendor = starter.cargo();
     vendor.args(["vendor", "--quiet", "--versioned-dirs", "vendor"]).stdin(Stdio::null());
-    let output = vendor.output().map_err(cargo_spawn_error)?;
+    let output = vendor.output().map_err(cargo::spawn_error)?;
     if !output.status.success() {
         let stderr = String::from_utf8_lossy(&output.stderr);
         bail!("cannot download the dependencies (network access is required): {}", stderr.trim());
@@ -70,23 +71,10 @@ pub(crate) fn add(starter: &Workspace) -> anyhow::Result<()> {
 fn needed_crates(starter: &Workspace) -> anyhow::Result<BTreeSet<String>> {
     let mut needed = BTreeSet::new();
     for platform in PLATFORMS {
-        let mut metadata = starter.cargo();
-        metadata.args([
-            "metadata",
-            "--offline",
-            "--format-version",
-            "1",
-            "--filter-platform",
-            platform,
-        ]);
-        let output = metadata.stdin(Stdio::null()).output().map_err(cargo_spawn_error)?;
-        let stderr = String::from_utf8_lossy(&output.stderr);
-        let metadata: Value = serde_json::from_slice(&output.stdout)
-            .map_err(|_| anyhow!("cargo cannot read the vendored crates: {}", stderr.trim()))?;
-        let packages = metadata["packages"].as_array().into_iter().flatten();
-        needed.extend(packages.filter_map(|package| {
-            Some(format!("{}-{}", package["name"].as_str()?, package["version"].as_str()?))
-        }));
+        let metadata = cargo::metadata(starter.cargo(), &["--filter-platform", platform])?;
+        needed.extend(
+            metadata.packages.iter().map(|package| format!("{}-{}", package.name, package.version)),
+        );
     }
     Ok(needed)
 }

@@ -5,15 +5,11 @@
 //! `RAFTLAB_SUITE` set, it is a test program with simple scenarios.
 
 #[macro_use]
-#[path = "../../scenario/tests/test_list/mod.rs"]
-mod test_list;
+extern crate scenario_fixtures;
 
 mod seeds;
 mod shrunk;
 mod suite;
-// The simulated scenarios that also test the harness.
-#[path = "../../scenario/tests/fake/troubled.rs"]
-mod troubled;
 // Uses a shell script in place of cargo.
 #[cfg(unix)]
 mod watch;
@@ -33,7 +29,7 @@ fn main() -> ExitCode {
     let tests = seeds::TESTS.iter().chain(shrunk::TESTS);
     #[cfg(unix)]
     let tests = tests.chain(watch::TESTS);
-    scenario::main(&[], tests.map(test_list::extra_test).collect())
+    scenario::main(&[], tests.map(scenario_fixtures::extra_test).collect())
 }
 
 /// Runs a `cargo labs` command on the generated suite.

@@ -29,8 +29,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         scenario("lab2a_03_script", false, steady),
         scenario("lab2b_01_dies", true, crashes),
         // Scenarios with faults, whose failures can be shrunk.
-        scenario("lab2c_01_troubled", true, crate::troubled::with_faults),
-        scenario("lab2c_02_expects_trouble", true, crate::troubled::expects_faults),
+        scenario("lab2c_01_troubled", true, scenario_fixtures::troubled::with_faults),
+        scenario("lab2c_02_expects_trouble", true, scenario_fixtures::troubled::expects_faults),
     ]
 }
 
@@ -65,7 +65,7 @@ fn crashes(seed: u64) -> Run {
 
 /// Runs a server s1 that starts term 1 and then, if it differs, term `second_term`.
 fn run_election(name: &str, seed: u64, second_term: Term) -> Run {
-    let header = crate::troubled::setting(name, seed, &[S1]).header;
+    let header = scenario_fixtures::troubled::setting(name, seed, &[S1]).header;
     let state = |term, role| {
         let voted_for = (term > 0).then_some(S1);
         State {

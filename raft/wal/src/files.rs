@@ -226,11 +226,16 @@ fn create_durably(path: &Path, create: fn(&Path) -> io::Result<()>) -> io::Resul
     sync_directory(parent)
 }
 
-/// Atomically creates or replaces a file with these contents, and makes it durable.
-pub(crate) fn replace(folder: &dyn Folder, name: &str, bytes: &[u8]) -> io::Result<()> {
+/// Atomically creates or replaces a file in a folder, and makes it durable. `text` returns the
+/// contents, given the temporary name of the new file.
+pub fn replace(
+    folder: &dyn Folder,
+    name: &str,
+    text: impl FnOnce(&str) -> io::Result<String>,
+) -> io::Result<()> {
     let new = format!("{name}.new");
     let file = folder.create(&new)?;
-    file.write_at(0, bytes)?;
+    file.write_at(0, text(&new)?.as_bytes())?;
     file.sync()?;
     folder.rename(&new, name)?;
     folder.sync()

@@ -84,7 +84,7 @@ impl IdentityFile {
 
     /// Writes the file and makes it durable.
     pub(crate) fn write(&self, folder: &dyn Folder) -> Result<(), OpenError> {
-        replace(folder, FILE, self.encode().as_bytes())
+        replace(folder, FILE, |_| Ok(self.encode()))
             .map_err(io_context("write", &folder.path(FILE)))
     }
 

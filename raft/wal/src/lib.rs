@@ -51,6 +51,7 @@ mod files;
 mod housekeeper;
 mod identity;
 mod inspect;
+pub mod memory;
 mod metadata;
 mod open;
 mod pool;
@@ -72,7 +73,7 @@ mod writer;
 
 pub use descriptor::Descriptor;
 pub use error::{Fault, OpenError};
-pub use files::{Blob, FileId, Folder, RealFolder};
+pub use files::{Blob, FileId, Folder, RealFolder, replace};
 pub use identity::Identity;
 pub use inspect::{Inspection, SegmentInfo, SnapshotInfo, incarnation, inspect};
 pub use open::Options;

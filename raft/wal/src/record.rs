@@ -72,32 +72,45 @@ pub struct KeptSnapshots {
     pub older: Option<Descriptor>,
 }
 
-/// The encoding of [`Record::Continues`].
+// The first byte of each kind of record.
+const SEGMENT_START: u8 = 1;
+const HARD: u8 = 2;
+const ENTRY: u8 = 3;
+const NO_OP: u8 = 4;
+const TRUNCATE: u8 = 5;
+const SNAPSHOTS: u8 = 6;
+const RESET: u8 = 7;
 pub(crate) const CONTINUES: u8 = 8;
 
 impl Record<'_> {
     /// Appends the encoded record to `out`.
     pub fn encode(&self, out: &mut Vec<u8>) {
         match self {
-            Record::SegmentStart { index, term } => put_fields(out, 1, &[*index, *term]),
-            Record::Hard(hard) => {
-                put_fields(out, 2, &[hard.term, hard.vote.map_or(0, |vote| 1 + u64::from(vote.0))])
+            Record::SegmentStart { index, term } => {
+                put_fields(out, SEGMENT_START, &[*index, *term])
             }
+            Record::Hard(hard) => put_fields(
+                out,
+                HARD,
+                &[hard.term, hard.vote.map_or(0, |vote| 1 + u64::from(vote.0))],
+            ),
             Record::Entry { index, term, command: Some(command) } => {
-                put_fields(out, 3, &[*index, *term, command.len() as u64]);
+                put_fields(out, ENTRY, &[*index, *term, command.len() as u64]);
                 out.extend_from_slice(command);
             }
-            Record::Entry { index, term, command: None } => put_fields(out, 4, &[*index, *term]),
-            Record::Truncate { from } => put_fields(out, 5, &[*from]),
+            Record::Entry { index, term, command: None } => {
+                put_fields(out, NO_OP, &[*index, *term])
+            }
+            Record::Truncate { from } => put_fields(out, TRUNCATE, &[*from]),
             Record::Snapshots(KeptSnapshots { newest, older }) => {
-                out.push(6);
+                out.push(SNAPSHOTS);
                 for snapshot in [newest, older] {
                     let bytes = snapshot.as_ref().map_or(Vec::new(), Descriptor::encode);
                     out.extend_from_slice(&(bytes.len() as u64).to_le_bytes());
                     out.extend_from_slice(&bytes);
                 }
             }
-            Record::Reset { index, term } => put_fields(out, 7, &[*index, *term]),
+            Record::Reset { index, term } => put_fields(out, RESET, &[*index, *term]),
             Record::Continues => out.push(CONTINUES),
         }
     }
@@ -128,20 +141,20 @@ impl<'a> Iterator for Records<'a> {
 impl<'a> Records<'a> {
     fn record(&mut self, kind: u8) -> Result<Record<'a>, Fault> {
         Ok(match kind {
-            1 => Record::SegmentStart { index: self.number()?, term: self.number()? },
-            2 => Record::Hard(Hard { term: self.number()?, vote: server(self.number()?)? }),
-            3 => Record::Entry {
+            SEGMENT_START => Record::SegmentStart { index: self.number()?, term: self.number()? },
+            HARD => Record::Hard(Hard { term: self.number()?, vote: server(self.number()?)? }),
+            ENTRY => Record::Entry {
                 index: self.number()?,
                 term: self.number()?,
                 command: Some(self.bytes()?),
             },
-            4 => Record::Entry { index: self.number()?, term: self.number()?, command: None },
-            5 => Record::Truncate { from: self.number()? },
-            6 => Record::Snapshots(KeptSnapshots {
+            NO_OP => Record::Entry { index: self.number()?, term: self.number()?, command: None },
+            TRUNCATE => Record::Truncate { from: self.number()? },
+            SNAPSHOTS => Record::Snapshots(KeptSnapshots {
                 newest: self.snapshot()?,
                 older: self.snapshot()?,
             }),
-            7 => Record::Reset { index: self.number()?, term: self.number()? },
+            RESET => Record::Reset { index: self.number()?, term: self.number()? },
             CONTINUES => Record::Continues,
             _ => return Err(Fault::Newer),
         })

@@ -5,10 +5,9 @@
 //! - The same seed produces the same bytes.
 //! - Every simulated result is possible on a real disk: each byte holds the value from the last
 //!   completed sync or from a later write.
-//!
-//! Never: uses a real disk.
 
-use crate::files::{Blob, Folder};
+use crate::files::Folder;
+use crate::memory::{Change, Journal, MemoryDisk};
 use crate::metadata::Summary;
 use crate::pool::{self, MIN_SEGMENT_BYTES, OpenSegment, Pool};
 use crate::record::Record;
@@ -16,10 +15,9 @@ use crate::recovery::Tail;
 use crate::segment::{BATCH_HEADER_BYTES, Segment, SegmentHeader};
 use crate::writer::Writer;
 use raft::core::{Index, Term};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::io;
-use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 /// A log that is being written.
 pub struct SimulatedLog {
@@ -82,7 +80,8 @@ impl SimulatedLog {
     /// # Errors
     /// Never fails in practice, because the disk is in memory.
     pub fn new(seed: u64, fsync: bool) -> io::Result<SimulatedLog> {
-        let disk = MemoryDisk::new(seed);
+        let disk = MemoryDisk::new(0);
+        disk.state().journal = Some(Journal { changes: Vec::new(), last_random: seed });
         let pool = Arc::new(Pool::new(
             Arc::new(disk.clone()),
             seed,
@@ -99,11 +98,12 @@ impl SimulatedLog {
     /// # Errors
     /// Returns an error if the log cannot be resumed there.
     pub fn resume(image: &CrashImage, tail: &Tail, fsync: bool) -> io::Result<SimulatedLog> {
-        let disk = MemoryDisk::new(image.last_random);
+        let disk = MemoryDisk::new(0);
         for segment in &image.segments {
             disk.create(&pool::file_name(segment.number))?.write_at(0, &segment.bytes)?;
         }
-        disk.state().changes.clear();
+        disk.state().journal =
+            Some(Journal { changes: Vec::new(), last_random: image.last_random });
         let pool = Pool::new(
             Arc::new(disk.clone()),
             0,
@@ -155,7 +155,7 @@ impl SimulatedLog {
     /// Returns the number of changes to the disk so far. A power failure can occur after any of
     /// them.
     pub fn changes(&self) -> usize {
-        self.disk.state().changes.len()
+        self.disk.state().journal.as_ref().map_or(0, |journal| journal.changes.len())
     }
 
     /// Returns the data that survives if the power fails after `changes` changes. An unsynced byte
@@ -167,18 +167,24 @@ impl SimulatedLog {
     /// Not generic, so that it is optimised with this crate.
     fn crash_image(&self, changes: usize, survives: &mut dyn FnMut(usize) -> bool) -> CrashImage {
         let state = self.disk.state();
-        let mut files = state.files.clone();
+        let journal = state.journal.as_ref().expect("a log's disk records its changes");
+
+        // Rewind to the moment of the failure. Name changes are durable immediately, because the
+        // pool syncs each one.
+        let mut files = state.contents();
         let mut names = &state.names;
-        for change in state.changes[changes..].iter().rev() {
+        for change in journal.changes[changes..].iter().rev() {
             match change {
                 Change::Written { file, at, old_bytes } => undo(&mut files[*file], *at, old_bytes),
                 Change::Names(old_names) => names = old_names,
                 Change::Synced(_) => {}
             }
         }
+
+        // Rewind each file further, to its last sync.
         let mut synced = files.clone();
         let mut is_synced = vec![false; files.len()];
-        for change in state.changes[..changes].iter().rev() {
+        for change in journal.changes[..changes].iter().rev() {
             match change {
                 Change::Synced(file) => is_synced[*file] = true,
                 Change::Written { file, at, old_bytes } if !is_synced[*file] => {
@@ -187,6 +193,7 @@ impl SimulatedLog {
                 _ => {}
             }
         }
+
         let mut surviving = synced.clone();
         for (surviving, written) in surviving.iter_mut().zip(&files) {
             surviving.resize(written.len(), 0);
@@ -204,6 +211,7 @@ impl SimulatedLog {
                 }
             }
         }
+
         let numbered =
             names.iter().filter_map(|(name, file)| Some((pool::segment_number(name)?, *file)));
         let numbered: Vec<(u64, usize)> = numbered.collect();
@@ -218,7 +226,7 @@ impl SimulatedLog {
         let mut written: Vec<WrittenBatch> = Vec::new();
         for (number, file) in &numbered {
             let Some(intact) = load_segment(&files, (*number, *file)) else { continue };
-            for change in &state.changes[..changes] {
+            for change in &journal.changes[..changes] {
                 let Change::Written { file: written_file, at, .. } = change else { continue };
                 if let Some(batch) = intact.batch_at(*at).filter(|_| written_file == file) {
                     let range = *at..*at + BATCH_HEADER_BYTES + batch.records.len();
@@ -239,150 +247,11 @@ impl SimulatedLog {
         written.dedup_by_key(|batch| batch.number);
         let segments =
             numbered.into_iter().filter_map(|file| load_segment(&surviving, file)).collect();
-        CrashImage { segments, written, last_random: state.last_random }
+        CrashImage { segments, written, last_random: journal.last_random }
     }
 }
 
 fn undo(file: &mut Vec<u8>, offset: usize, old_bytes: &[u8]) {
     file.truncate(offset);
     file.extend_from_slice(old_bytes);
-}
-
-/// A change to the disk, with the previous contents.
-enum Change {
-    /// The previous contents of the file from offset `at` to its end.
-    Written {
-        file: usize,
-        at: usize,
-        old_bytes: Vec<u8>,
-    },
-    /// The previous file names. Name changes are durable immediately, because the pool syncs each
-    /// one.
-    Names(BTreeMap<String, usize>),
-    Synced(usize),
-}
-
-#[derive(Default)]
-struct State {
-    files: Vec<Vec<u8>>,
-    names: BTreeMap<String, usize>,
-    changes: Vec<Change>,
-    /// The most recently generated number. Salts only need to be distinct, so a simple counter is
-    /// enough.
-    last_random: u64,
-}
-
-/// An in-memory disk that records its changes. Clones share the same contents.
-#[derive(Clone)]
-struct MemoryDisk(Arc<Mutex<State>>);
-
-impl MemoryDisk {
-    fn new(seed: u64) -> MemoryDisk {
-        MemoryDisk(Arc::new(Mutex::new(State { last_random: seed, ..State::default() })))
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        // No panic can leave a change half done.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Applies a change to the file names. Fails if the file does not exist.
-    fn update_names(
-        &self,
-        change: impl FnOnce(&mut BTreeMap<String, usize>) -> Option<()>,
-    ) -> io::Result<()> {
-        let mut state = self.state();
-        let old_names = state.names.clone();
-        change(&mut state.names).ok_or(io::ErrorKind::NotFound)?;
-        state.changes.push(Change::Names(old_names));
-        Ok(())
-    }
-}
-
-impl Folder for MemoryDisk {
-    fn names(&self) -> io::Result<Vec<String>> {
-        Ok(self.state().names.keys().cloned().collect())
-    }
-
-    fn open(&self, name: &str) -> io::Result<Box<dyn Blob>> {
-        let file = *self.state().names.get(name).ok_or(io::ErrorKind::NotFound)?;
-        Ok(Box::new(MemoryFile { disk: self.clone(), file }))
-    }
-
-    fn create(&self, name: &str) -> io::Result<Box<dyn Blob>> {
-        let file = self.state().files.len();
-        self.state().files.push(Vec::new());
-        self.update_names(|names| {
-            names.insert(name.to_owned(), file);
-            Some(())
-        })?;
-        self.open(name)
-    }
-
-    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        self.update_names(|names| {
-            let file = names.remove(from)?;
-            names.insert(to.to_owned(), file);
-            Some(())
-        })
-    }
-
-    fn remove(&self, name: &str) -> io::Result<()> {
-        self.update_names(|names| names.remove(name).map(drop))
-    }
-
-    fn sync(&self) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn free_bytes(&self) -> io::Result<u64> {
-        Ok(u64::MAX)
-    }
-
-    fn random_u64(&self) -> io::Result<u64> {
-        let mut state = self.state();
-        state.last_random = state.last_random.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        Ok(state.last_random)
-    }
-
-    fn path(&self, name: &str) -> PathBuf {
-        PathBuf::from(name)
-    }
-}
-
-struct MemoryFile {
-    disk: MemoryDisk,
-    file: usize,
-}
-
-impl Blob for MemoryFile {
-    fn length(&self) -> io::Result<u64> {
-        Ok(self.disk.state().files[self.file].len() as u64)
-    }
-
-    fn read_at(&self, offset: u64, limit: u64) -> io::Result<Vec<u8>> {
-        let bytes = &self.disk.state().files[self.file];
-        let start = bytes.len().min(offset as usize);
-        let end = bytes.len().min(offset.saturating_add(limit) as usize);
-        Ok(bytes[start..end].to_vec())
-    }
-
-    fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        let state = &mut *self.disk.state();
-        let file = &mut state.files[self.file];
-        let at = offset as usize;
-        let end = at + bytes.len();
-        // Save everything to the end of the file, so that undoing the change also restores its
-        // length.
-        let old_bytes = file.get(at..).unwrap_or_default().to_vec();
-        file.resize(file.len().max(end), 0);
-        file[at..end].copy_from_slice(bytes);
-        state.changes.push(Change::Written { file: self.file, at, old_bytes });
-        Ok(())
-    }
-
-    fn sync(&self) -> io::Result<()> {
-        self.disk.state().changes.push(Change::Synced(self.file));
-        Ok(())
-    }
 }

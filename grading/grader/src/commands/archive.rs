@@ -20,11 +20,11 @@ use crate::runner::session::Options;
 use anyhow::Context;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use labrpc::atomic::{self, Replacement};
 use labs::error::CliError;
 use labs::files::{self, Files};
 use labs::targets::Workspace;
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -49,9 +49,8 @@ pub fn main(arguments: &ArchiveArguments) -> Result<ExitCode, CliError> {
 
 /// Writes an archive. The output is deterministic.
 fn write(path: &Path, folders: &[(&str, &Files)]) -> std::io::Result<()> {
-    let partial_path = path.with_extension("part");
-    let mut archive =
-        tar::Builder::new(GzEncoder::new(File::create(&partial_path)?, Compression::default()));
+    let replacement = Replacement::create(path, atomic::Options::default())?;
+    let mut archive = tar::Builder::new(GzEncoder::new(replacement.file(), Compression::default()));
     for (folder, files) in folders {
         for (path, bytes) in *files {
             let mut header = tar::Header::new_gnu();
@@ -61,7 +60,7 @@ fn write(path: &Path, folders: &[(&str, &Files)]) -> std::io::Result<()> {
         }
     }
     archive.into_inner()?.finish()?.sync_all()?;
-    std::fs::rename(&partial_path, path)
+    replacement.commit()
 }
 
 /// Runs `rehearse`: regrades a class with the current kit and shows whose grades would change. The

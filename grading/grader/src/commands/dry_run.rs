@@ -11,7 +11,6 @@ use jiff::Timestamp;
 use labs::student_files::StudentFiles;
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
-use unicode_width::UnicodeWidthStr;
 
 /// Prints the submissions, the rules, and what is doubtful about the times. `parts` are those that
 /// would be graded.
@@ -59,8 +58,7 @@ pub fn table(
     let label = |student: &MatchedStudent| {
         one_line(format!("{}  {}", student.person.id, student.person.name).trim_end())
     };
-    let max_width = students.iter().map(|student| label(student).width()).max().unwrap_or(0);
-    let format_line = |student: &MatchedStudent| {
+    let to_row = |student: &MatchedStudent| {
         let submission = contents
             .submissions
             .iter()
@@ -72,10 +70,9 @@ pub fn table(
                     + &describe_deadlines(&student.person, submission, student_files, rubric, parts)
             }
         };
-        let label = label(student);
-        format!("{label}{}  {description}\n", " ".repeat(max_width - label.width()))
+        [label(student), description]
     };
-    students.iter().map(format_line).collect()
+    raftlab_table::render(&[raftlab_table::LEFT], &Vec::from_iter(students.iter().map(to_row)))
 }
 
 /// Lists the deadlines, late rules, teams and seeds as they were read from the rubric, one per

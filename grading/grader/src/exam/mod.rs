@@ -12,6 +12,7 @@ use crate::intake::CRATES_DIR;
 use crate::interview::{
     MAX_CHANGES, QuizGenerator, cache_key, command_error, student_seed, submitted_rows,
 };
+use labs::cargo;
 use labs::error::CliError;
 use labs::targets;
 use std::collections::BTreeMap;
@@ -190,7 +191,7 @@ fn instructions(part: &str, minutes: u32) -> String {
 /// Copies all crates that this workspace needs.
 fn vendor(workspace: &Path, crates: &Path) -> Result<(), CliError> {
     note!("copying the crates to {}", crates.display());
-    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    let mut cargo = cargo::command();
     // The workspace's configuration refers to the vendored crates, which do not exist yet.
     cargo.args([
         "vendor",
@@ -200,7 +201,7 @@ fn vendor(workspace: &Path, crates: &Path) -> Result<(), CliError> {
         "--manifest-path",
     ]);
     cargo.arg(workspace.join("Cargo.toml")).arg(crates).stdout(Stdio::null());
-    if cargo.status().map_err(targets::cargo_spawn_error)?.success() {
+    if cargo.status().map_err(cargo::spawn_error)?.success() {
         return Ok(());
     }
     Err(CliError::failed("cannot copy the crates. Fix the error above, or omit --vendor"))

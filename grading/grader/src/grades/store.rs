@@ -13,6 +13,7 @@
 
 use crate::grades::record::{FORMAT_VERSION, Student};
 use flate2::read::GzDecoder;
+use labrpc::atomic;
 use labs::error::CliError;
 use labs::files::{self, Files};
 use serde::de::DeserializeOwned;
@@ -220,11 +221,8 @@ impl Store {
     /// # Errors
     /// Returns an error if it cannot be written.
     pub fn write(&self, path: &Path, bytes: &[u8]) -> Result<(), CliError> {
-        let mut partial_path = path.as_os_str().to_owned();
-        partial_path.push(".part");
-        let result = std::fs::write(&partial_path, bytes)
-            .and_then(|()| std::fs::rename(&partial_path, path));
-        result.map_err(|error| write_error(path, &error))
+        atomic::write(path, bytes, atomic::Options::default())
+            .map_err(|error| write_error(path, &error))
     }
 
     /// Writes a value as indented JSON.

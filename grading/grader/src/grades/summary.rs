@@ -10,9 +10,9 @@ use crate::grades::store::Store;
 use crate::people::{ADJUSTMENTS, Adjustment};
 use crate::{grades::spreadsheet, page, runner::seeds};
 use labs::error::CliError;
+use raftlab_table::{LEFT, RIGHT};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use unicode_width::UnicodeWidthStr;
 
 /// The contents of `grades.json`: everything except the failure reports, which are in the students'
 /// own files.
@@ -209,25 +209,23 @@ fn load_rows(store: &Store, file: &str) -> Result<Vec<Row>, CliError> {
 /// problem.
 pub fn table(gradebook: &Gradebook) -> String {
     let labs = labs(gradebook.rows.iter().map(|row| &row.student));
-    let label = |row: &Row| one_line(&row.member);
-    let max_width = gradebook.rows.iter().map(|row| label(row).width()).max().unwrap_or(0);
-    let max_width = max_width.max("student".len());
-    let mut out = format!("student{}", " ".repeat(max_width - "student".len()));
-    labs.iter().for_each(|lab| out.push_str(&format!("  {lab:>6}")));
-    out.push_str("  first problem\n");
+    let mut header = vec!["student".to_owned()];
+    header.extend(labs.iter().map(ToString::to_string));
+    header.push("first problem".to_owned());
+
+    let mut rows = vec![header];
     for row in &gradebook.rows {
-        let label = label(row);
-        out.push_str(&format!("{label}{}", " ".repeat(max_width - label.width())));
-        for lab in &labs {
-            let points = row.points(lab);
-            out.push_str(&format!("  {:>6}", points.format_short()));
-        }
-        let problem = match &row.member.submission {
+        let mut cells = vec![one_line(&row.member)];
+        cells.extend(labs.iter().map(|lab| row.points(lab).format_short()));
+        cells.push(match &row.member.submission {
             None => "no submission".to_owned(),
             Some(_) => row.student.first_problem().map_or_else(String::new, describe_problem),
-        };
-        out.push_str(&format!("  {problem}\n"));
+        });
+        rows.push(cells);
     }
+
+    let columns = [vec![LEFT], vec![RIGHT.at_least(6); labs.len()], vec![LEFT]].concat();
+    let mut out = raftlab_table::render(&columns, &rows);
     if gradebook.rows.iter().any(Row::needs_review) {
         out.push_str(
             "\n?  Some tests could not be graded and need your review. Run `cargo grade show \

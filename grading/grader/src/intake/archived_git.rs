@@ -4,10 +4,10 @@
 //! Branches stay in memory.
 
 use super::names;
-use super::repository::Repository;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read};
+use std::path::Path;
 use tempfile::TempDir;
 
 /// The most that is copied. A repository that is larger has no history here.
@@ -46,7 +46,7 @@ impl ArchivedGit {
         self.root == root && (is_text || is_object(git_path)) && self.bytes <= MAX_BYTES
     }
 
-    /// Copies a file that is [wanted](Self::wants).
+    /// Copies a file that is [needed](Self::needs_file).
     pub(super) fn copy(&mut self, path: &str, reader: &mut dyn Read) -> io::Result<()> {
         const MAX_TEXT_BYTES: u64 = 1024 * 1024;
         let path = names::split_path(path).0.split_off(self.root.len());
@@ -67,8 +67,8 @@ impl ArchivedGit {
         Ok(())
     }
 
-    /// Opens the copy at the commit that is checked out.
-    pub(super) fn open(&self) -> Option<Repository> {
+    /// Completes the copy at the commit that is checked out, and returns its git directory.
+    pub(super) fn finish(&self) -> Option<&Path> {
         let folder = self.folder.as_ref()?.path();
         let head = self.texts.get("HEAD")?.trim();
         let commit = match head.strip_prefix("ref: ") {
@@ -83,6 +83,6 @@ impl ArchivedGit {
         fs::write(folder.join("HEAD"), commit).ok()?;
         fs::write(folder.join("shallow"), self.texts.get("shallow").map_or("", String::as_str))
             .ok()?;
-        Repository::open(folder).ok().filter(|_| self.bytes <= MAX_BYTES)
+        (self.bytes <= MAX_BYTES).then_some(folder)
     }
 }

@@ -47,7 +47,8 @@ impl History {
         collector.git = Some(ArchivedGit::default());
         submission.pieces.iter().for_each(|piece| unpack::read_piece(&mut collector, piece));
         let copy = collector.git.take()?;
-        let history = History { repository: copy.open()?, _copy: Some(copy) };
+        let history =
+            History { repository: Repository::open(copy.finish()?).ok()?, _copy: Some(copy) };
         let committed_files = history.files(&history.repository.commit, student_files)?.files;
         (committed_files == super::extract(submission, student_files).files).then_some(history)
     }

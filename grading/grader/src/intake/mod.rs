@@ -39,6 +39,7 @@ mod repository;
 pub(crate) mod source_text;
 mod tar_archive;
 mod unpack;
+mod walk;
 mod zip_archive;
 
 pub(crate) use class_entries::CRATES_DIR;

@@ -3,7 +3,7 @@
 use super::archives::{self, ArchiveFormat, HEADER_BYTES};
 use super::collect::{Collector, FileHandling};
 use super::input::Input;
-use super::{Location, Piece, folder, tar_archive, zip_archive};
+use super::{Location, Piece, tar_archive, walk, zip_archive};
 use flate2::read::MultiGzDecoder;
 use labs::student_files::StudentFiles;
 use std::io::{self, Cursor, Read};
@@ -17,7 +17,7 @@ pub(super) fn collector(student_files: &StudentFiles) -> Collector {
 pub(super) fn read_piece(collector: &mut Collector, piece: &Piece) {
     let name = &piece.name;
     match &piece.location {
-        Location::Disk(path) => folder::read_piece(collector, path, name),
+        Location::Disk(path) => walk::read_piece(collector, path, name),
         Location::Zipped(archive, index) => {
             zip_archive::read_entry(collector, &mut (**archive).clone(), *index, name, 0);
         }

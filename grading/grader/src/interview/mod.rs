@@ -17,6 +17,7 @@ use crate::runner::kit::Kit;
 use crate::runner::prepared::KitArtifacts;
 use crate::{commands::checkout, commands::locked, commands::show};
 use anyhow::{Context, anyhow};
+use labs::cargo;
 use labs::error::CliError;
 use labs::files::{self, Files};
 use labs::student_files::{CORE_DIR, OWN_CORE};
@@ -32,7 +33,7 @@ use stored_questions::QuestionCache;
 pub(crate) use stored_questions::cache_key;
 
 const TASKS: &str = include_str!("tasks.toml");
-const QUIZ_DIRS: [&str; 2] = ["labs/quiz/", "labs/mutants/"];
+const QUIZ_DIRS: [&str; 2] = ["labs/quiz/", "labs/mutator/"];
 /// The number of modified versions of a submission to build. This is enough for a few questions or
 /// one bug; building all versions takes three times as long.
 pub(crate) const MAX_CHANGES: &str = "150";
@@ -238,10 +239,10 @@ impl QuizGenerator {
         let kit = Kit::discover()?;
         let executable = std::env::current_exe().map_err(CliError::failed)?;
         let programs = executable.parent().unwrap_or(&kit.root).to_owned();
-        let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+        let mut cargo = cargo::command();
         cargo.args(["build", "--quiet", "--bin", "quiz", "--bin", "hunt"]).current_dir(&kit.root);
         cargo.args(programs.ends_with("release").then_some("--release"));
-        if !cargo.status().map_err(targets::cargo_spawn_error)?.success() {
+        if !cargo.status().map_err(cargo::spawn_error)?.success() {
             return Err(CliError::failed(
                 "cannot build the quiz program. Fix the error above first",
             ));

@@ -1,8 +1,8 @@
 //! Runs cargo for submissions: inside the sandbox and without network access.
 
 use crate::sandbox::{Job, Level, Limits, Purpose, Sandbox};
+use labs::cargo;
 use labs::error::CliError;
-use labs::targets::cargo_spawn_error;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -30,7 +30,7 @@ impl Toolchain {
             .args(["--print", "sysroot"])
             .current_dir(root)
             .output()
-            .map_err(cargo_spawn_error)?;
+            .map_err(cargo::spawn_error)?;
         let sysroot = PathBuf::from(String::from_utf8_lossy(&output.stdout).trim());
         let home = std::env::var_os("CARGO_HOME").map(PathBuf::from);
         let home = home.or_else(|| Some(std::env::home_dir()?.join(".cargo"))).unwrap_or_default();
@@ -43,7 +43,7 @@ impl Toolchain {
         let version = Command::new(sysroot.join("bin/rustc"))
             .arg("-vV")
             .output()
-            .map_err(cargo_spawn_error)?;
+            .map_err(cargo::spawn_error)?;
         let settings = std::fs::read_to_string(home.join("config.toml")).unwrap_or_default();
         let description = String::from_utf8_lossy(&version.stdout).into_owned() + &settings;
         Ok(Toolchain { sysroot, home, description })

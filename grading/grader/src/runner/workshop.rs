@@ -13,11 +13,11 @@ use crate::people::Rubric;
 use crate::runner::kit::Kit;
 use crate::runner::toolchain::Toolchain;
 use crate::sandbox::{Job, Limits, Outcome, Purpose, Sandbox};
+use labs::cargo;
 use labs::error::CliError;
 use labs::files::Files;
-use labs::targets::{Binary, Workspace, cargo_spawn_error};
+use labs::targets::{Binary, Workspace};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::File;
@@ -315,7 +315,7 @@ impl Workshop {
             .stdin(Stdio::null())
             .stderr(Stdio::piped())
             .output()
-            .map_err(cargo_spawn_error)?;
+            .map_err(cargo::spawn_error)?;
         let messages = String::from_utf8_lossy(&output.stdout);
         if output.status.success() {
             // Without the marker the next build merely has a longer time limit.
@@ -414,42 +414,24 @@ fn last_file(kit: &Kit, files: &Files) -> Option<String> {
 
 /// Returns the programs listed in cargo's JSON messages, each with its package directory.
 fn programs(messages: &str) -> Vec<Binary> {
-    let parse_program = |line: &str| {
-        let message: Value = serde_json::from_str(line).ok()?;
-        // Cargo also builds the ordinary programs of a package whose tests it builds.
-        let path = PathBuf::from(
-            message["executable"].as_str().filter(|_| message["target"]["kind"][0] != "bin")?,
-        );
-        Some(Binary::at(path, Path::new(message["manifest_path"].as_str()?).parent()?.to_owned()))
-    };
-    messages.lines().filter_map(parse_program).collect()
+    // Cargo also builds the ordinary programs of a package whose tests it builds.
+    cargo::artifacts(messages)
+        .filter(|artifact| artifact.target.kind != ["bin"])
+        .map(Binary::from)
+        .collect()
 }
 
 /// Returns the errors in cargo's JSON messages, each with its file. An error inside a macro is
 /// attributed to the call site.
 fn errors(messages: &str) -> Vec<(String, CompileError)> {
     let mut errors = Vec::new();
-    for line in messages.lines() {
-        let message = serde_json::from_str::<Value>(line).unwrap_or_default()["message"].take();
-        let spans = message["spans"].as_array();
-        let Some(span) = spans.into_iter().flatten().find(|span| span["is_primary"] == true) else {
+    for error in cargo::diagnostics(messages).filter(|diagnostic| diagnostic.level == "error") {
+        let Some(span) = error.primary_span().and_then(|span| span.with_call_sites().last()) else {
             continue;
         };
-        if message["level"] != "error" {
-            continue;
-        }
-        let mut span = span;
-        while span["expansion"]["span"].is_object() {
-            span = &span["expansion"]["span"];
-        }
-        let path = span["file_name"].as_str().unwrap_or_default().replace('\\', "/");
-        let summary = format!(
-            "{path}:{}: {}",
-            span["line_start"],
-            message["message"].as_str().unwrap_or_default()
-        );
-        let full = message["rendered"].as_str().unwrap_or_default().trim_end().to_owned();
-        errors.push((path, CompileError { summary, full }));
+        let path = span.file_name.replace('\\', "/");
+        let summary = format!("{path}:{}: {}", span.line_start, error.message);
+        errors.push((path, CompileError { summary, full: error.rendered.trim_end().to_owned() }));
     }
     errors
 }

@@ -1,7 +1,7 @@
 //! Connects to a server knowing nothing but the public key of its certificate authority.
 
 use crate::tls::ANY_SERVER;
-use crate::tls::endpoint::provider;
+use crate::tls::verify::provider;
 use labrpc::tcp::Stream;
 use rustls::pki_types::{CertificateDer, ServerName, TrustAnchor};
 use rustls::{CertificateError, ClientConfig, Error, RootCertStore};

@@ -2,7 +2,7 @@
 
 use crate::tls::plaintext::{Socket, open};
 use crate::tls::verify::{
-    Verifier, explain_tls_error, is_valid_for, servers, wrong_authority_message,
+    Verifier, explain_tls_error, is_valid_for, provider, servers, wrong_authority_message,
     wrong_server_message,
 };
 use crate::tls::x509::expiry_times;
@@ -319,11 +319,6 @@ fn checksums(files: &Files) -> [Option<u32>; 3] {
     let Files { authority, certificate, key } = files;
     [authority, certificate, key]
         .map(|path| std::fs::read(path).ok().map(|bytes| crc32fast::hash(&bytes)))
-}
-
-#[allow(deprecated, reason = "ring supports the default TLS versions")]
-pub(super) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
 }
 
 fn read<T>(

@@ -2,6 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use labrpc::atomic;
 use labrpc::private;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -31,9 +32,10 @@ pub(crate) fn to_pem<'a>(certificates: impl IntoIterator<Item = &'a CertificateD
     certificates.into_iter().map(to_block).collect()
 }
 
-/// The next content of a file. It is deleted when this is dropped, unless it has been committed.
+/// The next content of a PEM file. It is deleted when this is dropped, unless it has been
+/// committed.
 pub(crate) struct Replacement {
-    temp_path: PathBuf,
+    file: atomic::Replacement,
     path: PathBuf,
 }
 
@@ -41,44 +43,24 @@ impl Replacement {
     /// Writes the content next to the file. Only its owner can read a private key.
     pub(crate) fn prepare(path: &Path, text: &str) -> io::Result<Replacement> {
         // Several servers may share a directory.
-        static COUNT: AtomicU64 = AtomicU64::new(0);
-        let extension =
-            format!("{}-{}.part", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
-        let replacement =
-            Replacement { temp_path: path.with_extension(extension), path: path.to_owned() };
-        let temporary = &replacement.temp_path;
-        let file = if text.contains("PRIVATE KEY") {
-            private::create(temporary)
-        } else {
-            File::create(temporary)
-        };
-        file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()))
-            .map_err(|error| replacement.write_error(&error))?;
-        Ok(replacement)
+        let options = atomic::Options { is_private: text.contains("PRIVATE KEY"), is_shared: true };
+        let result = atomic::Replacement::create(path, options).and_then(|file| {
+            file.file().write_all(text.as_bytes())?;
+            // A full disk must show now, before any file of a set is replaced.
+            file.file().sync_all()?;
+            Ok(Replacement { file, path: path.to_owned() })
+        });
+        result.map_err(|error| write_error(path, &error))
     }
 
     /// Replaces the file atomically and durably.
     pub(crate) fn commit(self) -> io::Result<()> {
-        let folder = self
-            .path
-            .parent()
-            .filter(|folder| !folder.as_os_str().is_empty())
-            .unwrap_or(Path::new("."));
-        let sync = |()| if cfg!(unix) { File::open(folder)?.sync_all() } else { Ok(()) };
-        fs::rename(&self.temp_path, &self.path)
-            .and_then(sync)
-            .map_err(|error| self.write_error(&error))
-    }
-
-    fn write_error(&self, error: &io::Error) -> io::Error {
-        io::Error::new(error.kind(), format!("cannot write {}: {error}", self.path.display()))
+        self.file.commit_durably().map_err(|error| write_error(&self.path, &error))
     }
 }
 
-impl Drop for Replacement {
-    fn drop(&mut self) {
-        let _ = fs::remove_file(&self.temp_path);
-    }
+fn write_error(path: &Path, error: &io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("cannot write {}: {error}", path.display()))
 }
 
 pub(crate) fn replace(path: &Path, text: &str) -> io::Result<()> {

@@ -3,12 +3,12 @@
 //! Servers both accept and open connections, so a server's certificate must be valid for both
 //! roles.
 
-use crate::tls::endpoint::provider;
 use crate::tls::plaintext::should_log;
 use crate::tls::x509::subject_alt_names;
 use crate::tls::{ANY_SERVER, server_name};
 use rustls::client::danger::ServerCertVerifier;
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
@@ -19,6 +19,11 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use x509_parser::time::ASN1Time;
+
+#[allow(deprecated, reason = "ring supports the default TLS versions")]
+pub(super) fn provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
 
 /// Verifies certificates the way other servers do.
 pub(crate) struct Verifier {

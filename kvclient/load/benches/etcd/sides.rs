@@ -137,9 +137,8 @@ impl RaftlabCluster {
         if let Some(program) = env::var_os("KVSERVER") {
             return Ok(program.into());
         }
-        let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
         let build = ["build", "--profile", "dist", "--quiet", "--package", "raftlab-kvserver"];
-        let status = Command::new(cargo).args(build).status();
+        let status = labrpc::process::cargo().args(build).status();
         if !status.is_ok_and(|status| status.success()) {
             bail!("cannot build kvserver. Set KVSERVER to the path of the binary");
         }

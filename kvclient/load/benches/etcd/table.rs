@@ -3,6 +3,7 @@
 use crate::measurements::ReplacementLatency;
 use crate::speed::Speed;
 use crate::{BenchCase, Protocol, Results, Task};
+use raftlab_table::{LEFT, RIGHT};
 use serde_json::{Value, json};
 use std::fmt::Write;
 
@@ -30,16 +31,8 @@ fn median<T>(rounds: &[T], value_of: impl Fn(&T) -> f64) -> f64 {
 
 /// Returns a table with one row per measurement, with a column for etcd if it was measured.
 pub(crate) fn text(raftlab: &Results, etcd_results: Option<&Results>) -> String {
-    let mut text = String::new();
-    let mut add_row = |cells: [&str; 11]| {
-        let [name, cells @ ..] = cells;
-        let mut row = format!("{name:<34}");
-        for case in cells {
-            row += &format!("{case:>11}");
-        }
-        text += row.trim_end();
-        text.push('\n');
-    };
+    let mut rows = Vec::new();
+    let mut add_row = |cells: [&str; 11]| rows.push(cells.map(str::to_owned));
     let (etcd, ratio) = if etcd_results.is_some() { ("etcd", "ratio") } else { ("", "") };
     if !raftlab.speeds.is_empty() {
         add_row([
@@ -91,6 +84,8 @@ pub(crate) fn text(raftlab: &Results, etcd_results: Option<&Results>) -> String 
             &failed.to_string(),
         ]);
     }
+
+    let mut text = raftlab_table::render(&[LEFT.at_least(34), RIGHT.at_least(9)], &rows);
     for (name, results) in [("raftlab", Some(raftlab)), ("etcd", etcd_results)] {
         let Some(results) = results else { continue };
         write_other_results(&mut text, name, results).expect("writing to a string cannot fail");

@@ -9,9 +9,10 @@ use crate::peers::disk_history::{
     Conflict, DiskHistory, DiskIdentity, KnownServer, PeerRefusal, RefusalAction, StartStatus,
 };
 use crate::storage::cluster_files::format_servers;
-use crate::storage::directory::{DataDir, replace};
+use crate::storage::directory::DataDir;
 use kv_cluster::handshake::ServerIdentity;
 use raft::core::{Index, Server};
+use raft_wal::replace;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};

@@ -3,7 +3,7 @@
 use crate::error::StartError;
 use crate::settings::Settings;
 use labrpc::Host;
-use raft_wal::{Blob, Folder, RealFolder, Wal};
+use raft_wal::{Blob, Folder, RealFolder, Wal, replace};
 use std::io::{self, ErrorKind, Read, Write};
 use std::path::Path;
 use std::rc::Rc;
@@ -77,20 +77,6 @@ pub(crate) fn ignore_not_found<T>(result: io::Result<T>) -> io::Result<Option<T>
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         result => result.map(Some),
     }
-}
-
-/// Replaces a file atomically. `text` receives the temporary name of the new file.
-pub(crate) fn replace(
-    folder: &dyn Folder,
-    name: &str,
-    text: impl FnOnce(&str) -> io::Result<String>,
-) -> io::Result<()> {
-    let new = format!("{name}.new");
-    let file = folder.create(&new)?;
-    file.write_at(0, text(&new)?.as_bytes())?;
-    file.sync()?;
-    folder.rename(&new, name)?;
-    folder.sync()
 }
 
 /// Reads or writes a file from its beginning.

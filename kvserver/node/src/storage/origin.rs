@@ -16,8 +16,9 @@
 
 use crate::error::{StartError, failed_to};
 use crate::settings::Settings;
-use crate::storage::directory::{DataDir, ignore_not_found, replace};
+use crate::storage::directory::{DataDir, ignore_not_found};
 use raft_wal::FileId;
+use raft_wal::replace;
 use std::io::{self};
 
 /// The maximum number of starts stored in the file.

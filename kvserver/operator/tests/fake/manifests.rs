@@ -50,7 +50,7 @@ fn documents(file: &str) -> Vec<Value> {
         .collect()
 }
 
-const LESSON_MANIFEST: &str = "../../../labs/lesson/kubernetes/lesson.yaml";
+const LESSON_MANIFEST: &str = "../../../grading/lesson/kubernetes/lesson.yaml";
 
 #[test]
 fn manifests_contain_only_known_fields() {

@@ -10,6 +10,8 @@ pub(crate) mod environment;
 mod file;
 mod managed;
 mod plan;
+#[cfg(test)]
+mod reference;
 mod table;
 pub(crate) mod values;
 mod yaml;

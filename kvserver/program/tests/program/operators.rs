@@ -1,6 +1,6 @@
 //! Integration with the deployment environment: manual pages, Compose and Kubernetes.
 
-use crate::{kvserver, output};
+use crate::support::{kvserver, output};
 use kv_cluster::certificates::{Holder, make};
 use std::fs;
 use std::path::Path;

@@ -1,6 +1,6 @@
 //! Where settings come from, and how invalid ones are reported.
 
-use crate::{kvserver, output};
+use crate::support::{kvserver, output};
 use kv_cluster::certificates::{Holder, make};
 use std::fs;
 use std::net::TcpListener;

@@ -1,6 +1,6 @@
 //! A single server that is started again and again: its signals, data directory and logs.
 
-use crate::{http_ok, kvserver, parse_port};
+use crate::support::{SINGLE_SERVER, http_ok, kvserver, parse_port};
 use kv_testing::{Cluster, Program, wait_for};
 use labrpc::process::http;
 use nix::sys::signal::Signal;
@@ -10,15 +10,6 @@ use std::path::Path;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::thread;
-
-/// Options for a single server on ports that the operating system chooses.
-pub(crate) const SINGLE_SERVER: [&str; 5] = [
-    "run",
-    "--cluster-nodes",
-    "s1=127.0.0.1:0",
-    "--api-listen=127.0.0.1:0",
-    "--health-listen=127.0.0.1:0",
-];
 
 #[test]
 fn a_single_server_starts_logs_and_stops() {

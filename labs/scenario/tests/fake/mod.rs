@@ -2,10 +2,10 @@
 
 mod examples;
 mod trace;
-pub(crate) mod troubled;
 
 use labrpc::NotImplemented;
 use scenario::{Abort, Ending, Run, Scenario, unmet};
+use scenario_fixtures::troubled;
 use std::sync::atomic::{AtomicU64, Ordering};
 use trace::{Trace, follower, leader};
 use tracecheck::Witness;

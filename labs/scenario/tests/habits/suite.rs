@@ -115,7 +115,7 @@ where
     T: Future<Output = u64> + 'static,
 {
     let servers: Vec<Server> = (1..=4).map(Server).collect();
-    let setting = crate::fake::troubled::setting(name, seed, &servers);
+    let setting = scenario_fixtures::troubled::setting(name, seed, &servers);
     let main = async move |sim: Sim| {
         let running = Rc::new(Cell::new(0));
         for me in servers {

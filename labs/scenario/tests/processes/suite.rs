@@ -30,7 +30,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
 
 fn run(name: &'static str, seed: u64) -> Run {
     let servers = vec![Server(1), Server(2)];
-    let setting = crate::fake::troubled::setting(name, seed, &servers);
+    let setting = scenario_fixtures::troubled::setting(name, seed, &servers);
     let main = async move |sim: labrpc_sim::Sim| {
         for server in servers {
             drop(sim.start(server.into()));

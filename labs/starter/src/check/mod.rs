@@ -16,6 +16,7 @@ mod tree;
 use crate::cli::CheckArguments;
 use crate::{Handout, Style, generate};
 use anyhow::Context;
+use labs::cargo::{self, Package};
 use labs::error::CliError;
 use labs::files::Files;
 use labs::signatures;
@@ -135,18 +136,13 @@ fn dependents_without_student_files(
     tree: &Tree<'_>,
     list: &StudentFiles,
 ) -> Result<Vec<String>, CliError> {
-    let mut command = tree.workspace().cargo();
-    command.args(["metadata", "--no-deps", "--offline", "--format-version", "1"]);
-    let output = command.output().map_err(targets::cargo_spawn_error)?;
-    let metadata: serde_json::Value =
-        serde_json::from_slice(&output.stdout).context("cargo cannot read the starter")?;
-    let packages = metadata["packages"].as_array().map_or(&[][..], Vec::as_slice);
-    let name_of =
-        |package: &serde_json::Value| package["name"].as_str().unwrap_or_default().to_owned();
-    let has_student_files = |package: &&serde_json::Value| {
-        let manifest = Path::new(package["manifest_path"].as_str().unwrap_or_default());
-        let folder =
-            manifest.parent().and_then(|folder| folder.strip_prefix(&tree.workspace().root).ok());
+    let packages = cargo::metadata(tree.workspace().cargo(), &["--no-deps"])?.packages;
+    let name_of = |package: &Package| package.name.clone();
+    let has_student_files = |package: &&Package| {
+        let folder = package
+            .manifest_path
+            .parent()
+            .and_then(|folder| folder.strip_prefix(&tree.workspace().root).ok());
         folder.is_some_and(|folder| {
             list.files().iter().any(|file| Path::new(file).starts_with(folder.join("src")))
         })
@@ -155,9 +151,11 @@ fn dependents_without_student_files(
         packages.iter().filter(has_student_files).map(name_of).collect();
     let mut affected_packages = student_packages.clone();
     loop {
-        let is_dependent = |package: &&serde_json::Value| {
-            let mut dependencies = package["dependencies"].as_array().into_iter().flatten();
-            dependencies.any(|dependency| affected_packages.contains(&name_of(dependency)))
+        let is_dependent = |package: &&Package| {
+            package
+                .dependencies
+                .iter()
+                .any(|dependency| affected_packages.contains(&dependency.name))
         };
         let dependents: Vec<String> = packages.iter().filter(is_dependent).map(name_of).collect();
         let before = affected_packages.len();
@@ -173,7 +171,7 @@ fn dependents_without_student_files(
 fn check_compiles(tree: &Tree<'_>, unaffected_packages: &[String]) -> Result<(), CliError> {
     let mut fmt_command = tree.workspace().cargo();
     fmt_command.args(["fmt", "--all", "--check"]).stdin(Stdio::null());
-    let output = fmt_command.output().map_err(targets::cargo_spawn_error)?;
+    let output = fmt_command.output().map_err(cargo::spawn_error)?;
     if !output.status.success() {
         let diff = String::from_utf8_lossy(&output.stdout);
         return Err(CliError::failed(format!(
@@ -185,9 +183,12 @@ fn check_compiles(tree: &Tree<'_>, unaffected_packages: &[String]) -> Result<(),
 
 /// Runs a cargo command, and fails if it reports a warning or an error.
 fn run_without_warnings(tree: &Tree<'_>, mut command: Command) -> Result<(), CliError> {
-    let output = command.output().map_err(targets::cargo_spawn_error)?;
+    let output = command.output().map_err(cargo::spawn_error)?;
     let messages = String::from_utf8_lossy(&output.stdout);
-    let mut problems: Vec<String> = messages.lines().filter_map(warning_or_error).collect();
+    let mut problems: Vec<String> = cargo::diagnostics(&messages)
+        .filter(|diagnostic| diagnostic.level == "warning" || diagnostic.level.starts_with("error"))
+        .map(|diagnostic| diagnostic.rendered)
+        .collect();
     let stderr = String::from_utf8_lossy(&output.stderr);
     let warnings = stderr.lines().filter(|line| line.starts_with("warning: "));
     problems.extend(warnings.map(|line| format!("{line}\n")));
@@ -202,14 +203,6 @@ fn run_without_warnings(tree: &Tree<'_>, mut command: Command) -> Result<(), Cli
         tree.workspace().root.display(),
         problems.join("")
     )))
-}
-
-/// Returns the compiler's output if this cargo message is a warning or an error.
-fn warning_or_error(line: &str) -> Option<String> {
-    let message: serde_json::Value = serde_json::from_str(line).ok()?;
-    let level = message["message"]["level"].as_str()?;
-    let is_reported = level == "warning" || level.starts_with("error");
-    message["message"]["rendered"].as_str().filter(|_| is_reported).map(str::to_owned)
 }
 
 /// Checks the scenarios' results with these parts solved and the others unsolved.

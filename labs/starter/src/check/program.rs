@@ -6,6 +6,7 @@
 //! - Rejected: a build for each part, which takes minutes.
 
 use super::tree::Tree;
+use labs::cargo;
 use labs::error::CliError;
 use labs::run::{self, Suite};
 use labs::student_files::Part;
@@ -66,7 +67,7 @@ impl Program {
     pub(super) fn build(tree: &Tree<'_>) -> Result<Program, CliError> {
         let mut command = tree.build_command(tree.workspace().build_command()?);
         command.stderr(Stdio::piped());
-        let output = command.output().map_err(targets::cargo_spawn_error)?;
+        let output = command.output().map_err(cargo::spawn_error)?;
         if !output.status.success() {
             let stderr = String::from_utf8_lossy(&output.stderr);
             return Err(CliError::failed(format!(

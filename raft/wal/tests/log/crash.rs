@@ -1,11 +1,11 @@
 //! Injects a crash at every change to the disk. Synced data must survive, and no data may appear
 //! that was never written.
 
-use super::disk::TestDisk;
 use super::server::TestServer;
+use raft_wal::memory::MemoryDisk;
 
 /// Runs a server for `steps` steps or until the power fails. Returns whether the power failed.
-fn run(disk: &TestDisk, server: &mut TestServer, steps: usize) -> bool {
+fn run(disk: &MemoryDisk, server: &mut TestServer, steps: usize) -> bool {
     let result = (0..steps).try_for_each(|_| server.step());
     let failed = disk.has_crashed();
     assert!(failed || result.is_ok(), "{result:?}");
@@ -14,14 +14,14 @@ fn run(disk: &TestDisk, server: &mut TestServer, steps: usize) -> bool {
 
 #[test]
 fn a_crash_at_any_change_loses_no_synced_data() {
-    let disk = TestDisk::new(1);
+    let disk = MemoryDisk::new(1);
     let mut server = TestServer::start(&disk, 1).expect("an empty disk opens");
     run(&disk, &mut server, 150);
     let changes = disk.state().changes;
     assert!(changes > 200);
     for crash_at in 1..=changes {
         for seed in 0..3 {
-            let disk = TestDisk::new(seed);
+            let disk = MemoryDisk::new(seed);
             disk.state().crash_at = crash_at;
             let previous = TestServer::start(&disk, 1).ok().map(|mut server| {
                 run(&disk, &mut server, 150);
@@ -37,7 +37,7 @@ fn a_crash_at_any_change_loses_no_synced_data() {
 
 /// Runs a server through several crashes and restarts.
 fn run_with_crashes(seed: u64, fsync: bool) {
-    let disk = TestDisk::new(seed);
+    let disk = MemoryDisk::new(seed);
     let mut server: Option<TestServer> = None;
     for incarnation in 0..8 {
         let now = disk.state().changes;
@@ -74,9 +74,9 @@ fn without_syncs_a_crash_loses_only_the_latest_writes() {
 /// again.
 #[test]
 fn two_crashes_while_opening_leave_a_directory_that_opens() {
-    let used_disk = TestDisk::new(0);
+    let used_disk = MemoryDisk::new(0);
     TestServer::start(&used_disk, 1).expect("an empty disk opens");
-    for initial_disk in [TestDisk::new(0), used_disk] {
+    for initial_disk in [MemoryDisk::new(0), used_disk] {
         for seed in 0..2000 {
             let disk = initial_disk.copy(seed);
             for change in [seed % 6, seed / 6 % 6] {

@@ -1,9 +1,9 @@
 //! Tests how the log handles disk failures, full disks and lost snapshots.
 
-use super::disk::TestDisk;
 use super::server::{TestServer, open_log, options, state_at};
 use raft::core::{Change, Entry, Write};
 use raft_wal::Folder;
+use raft_wal::memory::MemoryDisk;
 use raft_wal::{Descriptor, Options};
 use std::io;
 
@@ -11,7 +11,7 @@ use std::io;
 fn data_readable_after_a_failed_sync_is_rewritten_before_use() {
     let mut extra_survivors = 0;
     for seed in 0..200 {
-        let disk = TestDisk::new(seed);
+        let disk = MemoryDisk::new(seed);
         let mut server = TestServer::start(&disk, seed).expect("an empty disk opens");
         for _ in 0..40 {
             server.step().expect("the disk works");
@@ -40,7 +40,7 @@ fn data_readable_after_a_failed_sync_is_rewritten_before_use() {
 #[test]
 fn every_sync_fails_after_a_failed_one() {
     let open_failing_log = || {
-        let disk = TestDisk::new(1);
+        let disk = MemoryDisk::new(1);
         let (log, _) = open_log(&disk, &options()).expect("an empty disk opens");
         disk.state().fail_sync = true;
         (disk, log)
@@ -64,7 +64,7 @@ fn every_sync_fails_after_a_failed_one() {
 
 #[test]
 fn rejecting_writes_at_low_space_prevents_a_full_disk() {
-    let disk = TestDisk::new(1);
+    let disk = MemoryDisk::new(1);
     disk.state().capacity = 100_000;
     let options = Options { reserve_bytes: Some(30_000), ..options() };
     let (mut wal, _) = open_log(&disk, &options).expect("an empty disk opens");
@@ -99,7 +99,7 @@ fn rejecting_writes_at_low_space_prevents_a_full_disk() {
 
 #[test]
 fn a_segment_grows_if_there_is_no_space_for_another() {
-    let disk = TestDisk::new(1);
+    let disk = MemoryDisk::new(1);
     let (mut wal, _) = open_log(&disk, &options()).expect("an empty disk opens");
     let extra_bytes = 2 * options().segment_bytes - 1;
     let used = u64::MAX - disk.free_bytes().expect("the free space is known");
@@ -116,7 +116,7 @@ fn a_segment_grows_if_there_is_no_space_for_another() {
 
 #[test]
 fn an_exceeded_quota_is_handled_like_a_full_disk() {
-    let disk = TestDisk::new(1);
+    let disk = MemoryDisk::new(1);
     let (mut wal, _) = open_log(&disk, &options()).expect("an empty disk opens");
     let used = u64::MAX - disk.free_bytes().expect("the free space is known");
     // Enough space for half a segment.
@@ -134,7 +134,7 @@ fn an_exceeded_quota_is_handled_like_a_full_disk() {
 
 #[test]
 fn a_server_starts_on_a_full_disk() {
-    let disk = TestDisk::new(1);
+    let disk = MemoryDisk::new(1);
     let (mut wal, _) = open_log(&disk, &options()).expect("an empty disk opens");
     wal.write(&entry(1, 50));
     wal.sync().expect("the disk has space");
@@ -150,7 +150,7 @@ fn a_server_starts_on_a_full_disk() {
 #[test]
 fn a_server_restarts_after_its_disk_was_full() {
     for seed in 0..50 {
-        let disk = TestDisk::new(seed);
+        let disk = MemoryDisk::new(seed);
         disk.state().capacity = 60_000 + seed * 1000;
         let mut server = TestServer::start(&disk, seed).expect("an empty disk opens");
         let error = loop {
@@ -174,8 +174,8 @@ fn entry(index: u64, bytes: usize) -> Write {
 
 /// Returns a disk with entries 1 to 90 and snapshots at indexes 30 and 60, and the snapshots' file
 /// names.
-fn two_snapshots() -> (TestDisk, Vec<String>) {
-    let disk = TestDisk::new(1);
+fn two_snapshots() -> (MemoryDisk, Vec<String>) {
+    let disk = MemoryDisk::new(1);
     let (mut wal, _) = open_log(&disk, &options()).expect("an empty disk opens");
     let mut names = Vec::new();
     for index in 1..=90 {
@@ -219,7 +219,7 @@ fn a_nearly_full_disk_keeps_only_one_readable_snapshot() {
         let (disk, names) = two_snapshots();
         let (mut wal, _) = open_log(&disk, &options()).expect("the log opens");
         wal.maintain().expect("the disk works");
-        let list_files = |disk: &TestDisk| disk.names().expect("the file names can be read");
+        let list_files = |disk: &MemoryDisk| disk.names().expect("the file names can be read");
         let before = list_files(&disk).len();
         if damaged {
             disk.flip(&names[1], 5000, 3);
@@ -243,7 +243,7 @@ fn a_nearly_full_disk_keeps_only_one_readable_snapshot() {
 
 #[test]
 fn a_missing_snapshot_is_rejected() {
-    let disk = TestDisk::new(1);
+    let disk = MemoryDisk::new(1);
     let (mut wal, _) = open_log(&disk, &options()).expect("an empty disk opens");
     let descriptor = Descriptor { index: 5, term: 1, length: 10, checksum: 1, members: None };
     wal.write(&Write::Snapshot(descriptor.to_snap()));
@@ -255,11 +255,11 @@ fn a_missing_snapshot_is_rejected() {
 
 #[test]
 fn an_interrupted_transfer_resumes() {
-    let disk = TestDisk::new(1);
+    let disk = MemoryDisk::new(1);
     let (wal, _) = open_log(&disk, &options()).expect("an empty disk opens");
     let state: Vec<u8> = (0..300_000_u32).map(|number| (number / 7) as u8).collect();
     let sent = wal.snapshots.write(9, 2, |out| out.write_all(&state)).expect("the disk works");
-    let other = TestDisk::new(2);
+    let other = MemoryDisk::new(2);
     let (receiver, _) = open_log(&other, &options()).expect("an empty disk opens");
     for part in 1..=3 {
         // The connection breaks after every 100,000 bytes.
@@ -296,7 +296,7 @@ fn an_interrupted_transfer_resumes() {
 
     // The same applies to a file that could not be synced: it may be readable now but missing after
     // a power failure.
-    let third_disk = TestDisk::new(3);
+    let third_disk = MemoryDisk::new(3);
     let (receiver, _) = open_log(&third_disk, &options()).expect("an empty disk opens");
     let mut incoming_snapshot = receiver.snapshots.receive(&sent).expect("the disk works");
     incoming_snapshot.append(&state).expect("the disk works");

@@ -1,7 +1,6 @@
 //! Tests the log under crashes, bit rot and full disks, and on real files.
 
 mod crash;
-mod disk;
 mod faults;
 mod format;
 mod real;

@@ -1,13 +1,13 @@
 //! Tests bit rot and missing files, which must be either detected or harmless.
 
-use super::disk::TestDisk;
 use super::server::{TestServer, open_log, options};
 use raft::core::Saved;
 use raft_wal::Folder;
+use raft_wal::memory::MemoryDisk;
 
 /// Returns a disk with several segments and two snapshots after a clean shutdown, and its contents.
-fn closed_disk(seed: u64) -> (TestDisk, Saved) {
-    let disk = TestDisk::new(seed);
+fn closed_disk(seed: u64) -> (MemoryDisk, Saved) {
+    let disk = MemoryDisk::new(seed);
     let mut server = TestServer::start(&disk, seed).expect("an empty disk opens");
     while server.wal.kept().older.is_none() || server.current.log.entries().len() < 10 {
         server.step().expect("the disk works");
@@ -93,7 +93,7 @@ fn a_renamed_segment_is_rejected() {
 
 #[test]
 fn a_damaged_snapshot_is_rejected() {
-    let disk = TestDisk::new(1);
+    let disk = MemoryDisk::new(1);
     let (wal, _) = open_log(&disk, &options()).expect("an empty disk opens");
     let state: Vec<u8> = (0..200_000_u32).map(|number| (number / 1000) as u8).collect();
     let write = |wal: &raft_wal::SteppedLog| wal.snapshots.write(9, 2, |out| out.write_all(&state));
@@ -127,7 +127,7 @@ fn a_damaged_snapshot_is_rejected() {
     assert!(error.to_string().contains("the chunk at byte 69636 is damaged"), "{error}");
 
     // A file from another disk is rejected, whatever its name.
-    let other = TestDisk::new(2);
+    let other = MemoryDisk::new(2);
     let (wal, _) = open_log(&other, &options()).expect("an empty disk opens");
     let copied = other.create(&descriptor.file_name()).expect("the disk has space");
     copied.write_at(0, &disk.bytes(&descriptor.file_name())).expect("the disk has space");

@@ -1,9 +1,9 @@
 //! A simulated server that performs random operations on its log, as Raft would, and tracks which
 //! states are possible after a crash.
 
-use super::disk::TestDisk;
 use raft::core::{Change, Entry, Hard, Index, Saved, Server, Term, Write};
 use raft::storage::{apply, durable};
+use raft_wal::memory::MemoryDisk;
 use raft_wal::segment::{HEAD, Segment, SegmentHeader};
 use raft_wal::{
     Folder, Identity, MIN_SEGMENT_BYTES, OpenError, Options, SteppedLog, segment_number,
@@ -31,7 +31,7 @@ fn normalize(mut saved: Saved) -> Saved {
 }
 
 pub(crate) fn open_log(
-    disk: &TestDisk,
+    disk: &MemoryDisk,
     options: &Options,
 ) -> Result<(SteppedLog, Saved), OpenError> {
     SteppedLog::open(Arc::new(disk.clone()), &identity(), options)
@@ -53,13 +53,13 @@ pub(crate) struct TestServer {
 }
 
 impl TestServer {
-    pub(crate) fn start(disk: &TestDisk, seed: u64) -> Result<TestServer, OpenError> {
+    pub(crate) fn start(disk: &MemoryDisk, seed: u64) -> Result<TestServer, OpenError> {
         TestServer::start_after(disk, seed, None)
     }
 
     /// Restarts the crashed server `before` and checks the recovered state.
     pub(crate) fn start_after(
-        disk: &TestDisk,
+        disk: &MemoryDisk,
         seed: u64,
         before: Option<&TestServer>,
     ) -> Result<TestServer, OpenError> {
@@ -68,7 +68,7 @@ impl TestServer {
 
     /// Like [`start_after`](TestServer::start_after), but syncs can be disabled.
     pub(crate) fn start_with(
-        disk: &TestDisk,
+        disk: &MemoryDisk,
         seed: u64,
         before: Option<&TestServer>,
         fsync: bool,
@@ -215,7 +215,7 @@ impl TestServer {
 
 /// Checks that no segment contains a batch that could later be mistaken for the continuation of the
 /// log.
-fn check_segments(disk: &TestDisk) {
+fn check_segments(disk: &MemoryDisk) {
     for (name, number) in
         disk.names().iter().flatten().filter_map(|name| Some((name, segment_number(name)?)))
     {

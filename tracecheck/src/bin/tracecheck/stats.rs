@@ -5,6 +5,7 @@ use crate::check::Format;
 use crate::files::{Files, InputError};
 use crate::input;
 use crate::output::{Output, print_error};
+use raftlab_table::{Column, LEFT, RIGHT};
 use serde_json::json;
 use tracecheck::schema::{Action, Node, Record};
 use tracecheck::sequence::Sequencer;
@@ -162,15 +163,12 @@ fn print_leaders(stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
     if stats.leaders.is_empty() {
         return Ok(());
     }
-    out.line("\n  leader     term        from       until")?;
+    let mut rows = vec![["leader", "term", "from", "until"].map(str::to_owned)];
     for Reign { server, term, from_ns, until_ns } in stats.leaders.iter().take(MAX_LEADERS_SHOWN) {
         let until = until_ns.map_or("the end".to_owned(), format_seconds);
-        out.line(&format!(
-            "  {:<7}{term:>8}{:>12}{until:>12}",
-            server.to_string(),
-            format_seconds(*from_ns)
-        ))?;
+        rows.push([server.to_string(), term.to_string(), format_seconds(*from_ns), until]);
     }
+    print_rows(&[LEFT.at_least(7), RIGHT.at_least(6), RIGHT.at_least(10)], &rows, out)?;
     match stats.leaders.len() {
         count if count > MAX_LEADERS_SHOWN => {
             out.line(&format!("  and {} more", count - MAX_LEADERS_SHOWN))
@@ -183,25 +181,25 @@ fn print_messages(stats: &Stats, out: &mut Output) -> anyhow::Result<()> {
     if stats.messages.is_empty() && stats.kv_messages.is_empty() && stats.lost_unknown == 0 {
         return Ok(());
     }
-    out.line("\n  message               sent   handled      lost")?;
+    let mut rows = vec![["message", "sent", "handled", "lost"].map(str::to_owned)];
     for (kind, traffic) in &stats.messages {
-        let kind = kind.to_string();
-        out.line(&format!(
-            "  {kind:<16}{:>10}{:>10}{:>10}",
-            traffic.sent, traffic.handled, traffic.lost
-        ))?;
+        let [sent, handled, lost] =
+            [traffic.sent, traffic.handled, traffic.lost].map(|count| count.to_string());
+        rows.push([kind.to_string(), sent, handled, lost]);
     }
     for (kind, traffic) in &stats.kv_messages {
-        let kind = format!("{kind:?}");
-        out.line(&format!("  {kind:<16}{:>10}{:>10}", traffic.sent, traffic.handled))?;
+        let [sent, handled] = [traffic.sent, traffic.handled].map(|count| count.to_string());
+        rows.push([format!("{kind:?}"), sent, handled, String::new()]);
     }
     if stats.lost_unknown > 0 {
-        out.line(&format!(
-            "  {:<16}{:>10}{:>10}{:>10}",
-            "of unknown kind", "", "", stats.lost_unknown
-        ))?;
+        rows.push(["of unknown kind", "", "", &stats.lost_unknown.to_string()].map(str::to_owned));
     }
-    Ok(())
+    print_rows(&[LEFT.at_least(16), RIGHT.at_least(8)], &rows, out)
+}
+
+fn print_rows(columns: &[Column], rows: &[[String; 4]], out: &mut Output) -> anyhow::Result<()> {
+    out.line("")?;
+    raftlab_table::render(columns, rows).lines().try_for_each(|line| out.line(&format!("  {line}")))
 }
 
 fn as_json(stats: &Stats) -> serde_json::Value {

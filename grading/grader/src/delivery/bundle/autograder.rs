@@ -21,6 +21,7 @@ use crate::runner::time_budget::ReferenceTimes;
 use crate::runner::workshop::{CourseLimits, Product, Workshop};
 use crate::sandbox::{Level, Sandbox};
 use anyhow::anyhow;
+use labrpc::atomic;
 use labs::error::CliError;
 use labs::files::Files;
 use std::path::{Path, PathBuf};
@@ -179,10 +180,7 @@ impl LiveResults {
 /// Replaces the file atomically, because the platform may read it at any moment.
 fn write(path: &Path, results: Option<String>) {
     let Some(results) = results else { return };
-    let partial_path = path.with_extension("part");
-    if let Err(error) =
-        std::fs::write(&partial_path, results).and_then(|()| std::fs::rename(&partial_path, path))
-    {
+    if let Err(error) = atomic::write(path, results.as_bytes(), atomic::Options::default()) {
         say!("error: cannot write {}: {error}", path.display());
     }
 }

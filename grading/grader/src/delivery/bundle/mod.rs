@@ -29,12 +29,12 @@ use crate::runner::session::{Options, PreparedKit};
 use crate::runner::workshop::CourseLimits;
 use crate::sandbox::Level;
 use anyhow::Context;
+use labrpc::atomic::{self, Replacement};
 use labs::error::CliError;
 use labs::files::Files;
 use scenario::last_result::SEEDS;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::io::Write;
 use std::path::Path;
 use std::process::ExitCode;
@@ -186,13 +186,13 @@ fn format_parts(config: &BundleConfig) -> String {
 
 /// Writes the archive. Files that start with `#!` are executable.
 pub(super) fn write(files: &Files, path: &Path) -> std::io::Result<()> {
-    let partial_path = path.with_extension("part");
-    let mut archive = ZipWriter::new(File::create(&partial_path)?);
+    let replacement = Replacement::create(path, atomic::Options::default())?;
+    let mut archive = ZipWriter::new(replacement.file());
     for (path, bytes) in files {
         let mode = if bytes.starts_with(b"#!") { 0o755 } else { 0o644 };
         archive.start_file(path.as_str(), SimpleFileOptions::default().unix_permissions(mode))?;
         archive.write_all(bytes)?;
     }
     archive.finish()?.sync_all()?;
-    std::fs::rename(&partial_path, path)
+    replacement.commit()
 }

@@ -2,7 +2,7 @@
 //! JSON, and must return the same responses, errors and events. Ours is a cluster, and each request
 //! goes to another of its servers.
 //!
-//! `kvserver/etcd/clients/install-etcd` installs the right version.
+//! `kvserver/tests/etcd/install-etcd` installs the right version.
 
 mod leases;
 mod watches;

@@ -1,4 +1,4 @@
-//! Writes random databases and reads them back. `kvserver/etcd/clients` checks both directions
+//! Writes random databases and reads them back. `kvserver/tests/etcd` checks both directions
 //! against etcd.
 
 use super::{Database, Value, Writer};

@@ -1,0 +1,29 @@
+//! The tests that need a browser or a sandbox.
+
+mod pages;
+#[cfg(target_os = "linux")]
+mod sandbox;
+#[allow(dead_code, reason = "shared with the other test programs")]
+mod support;
+
+fn main() -> std::process::ExitCode {
+    let mut tests = testkit::tests![pages::the_staff_page_sorts_and_reports_fit_a_narrow_window];
+    #[cfg(target_os = "linux")]
+    tests.extend(testkit::tests![
+        sandbox::every_protection_works,
+        sandbox::every_protection_works_without_landlock,
+        sandbox::test_binary_with_student_code_runs_in_the_sandbox,
+        sandbox::cargo_ignores_the_configuration_of_parent_folders,
+        sandbox::without_isolation_attempts_succeed_and_limits_apply,
+        sandbox::a_server_in_the_sandbox_accepts_connections_in_its_folder,
+        sandbox::killing_the_watcher_kills_the_program,
+        sandbox::a_program_is_killed_when_the_grader_dies,
+        sandbox::a_program_cannot_pretend_that_the_sandbox_stopped_it,
+        sandbox::a_missing_program_is_reported_as_not_started,
+        sandbox::an_inaccessible_program_is_reported_with_a_fix,
+        sandbox::the_compiler_works_but_cannot_read_files_outside,
+    ]);
+    #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+    tests.extend(testkit::tests![sandbox::the_x32_interface_is_blocked]);
+    testkit::run(tests)
+}

@@ -1,0 +1,236 @@
+//! Builds two protocols outside the workspace, as their authors would, and reads the reports about
+//! planted mistakes.
+
+use std::fs;
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+use tracecheck::schema::{Event, Line, Record, read_line};
+
+const TWO_PHASE_COMMIT: &str = "two-phase-commit";
+const GOSSIP: &str = "gossip";
+const CODE_FILE: &str = "src/lib.rs";
+const TESTS_FILE: &str = "tests/labs/main.rs";
+
+/// The shared settings that the template expects of its workspace.
+const MANIFEST: &str = r#"
+[workspace]
+resolver = "3"
+members = ["gossip", "two-phase-commit"]
+package.edition = "2024"
+lints.rust.warnings = "deny"
+
+[workspace.dependencies]
+labrpc = { path = 'KIT/labrpc' }
+serde = "1.0"
+tarpc = "0.38"
+tracing = "0.1"
+
+[profile.dev]
+debug = false
+"#;
+
+/// A change to one file, and what the report must then say.
+struct Mistake {
+    package: &'static str,
+    file: &'static str,
+    old: &'static str,
+    new: &'static str,
+    report: &'static [&'static str],
+}
+
+const fn mistake(
+    (package, file): (&'static str, &'static str),
+    (old, new): (&'static str, &'static str),
+    report: &'static [&'static str],
+) -> Mistake {
+    Mistake { package, file, old, new, report }
+}
+
+#[rustfmt::skip]
+const MISTAKES: [Mistake; 11] = [
+    // A participant replies before its vote is on disk.
+    mistake((TWO_PHASE_COMMIT, CODE_FILE), ("self.write(&mut account, Record::Prepared \
+                                             { txn, change }).await;",
+        "account.prepared = Some((txn, change)); let node = self.node.clone();
+         tokio::spawn(async move { node.store(&Record::Prepared { txn, change }).await; info!(txn, \"Vote stored\") });"),
+        &["recorded \"Voted\" (yes=true) for txn=", "before it had recorded \"Vote stored\"", "durable-vote:"]),
+    // A participant aborts on a timeout after voting yes.
+    mistake((TWO_PHASE_COMMIT, CODE_FILE), ("if let Ok(Some(commit)) = client.decide(context(), \
+                                             txn, None).await {",
+        "if let Some(commit) = client.decide(context(), txn, None).await.unwrap_or(Some(false)) {"),
+        &["recorded \"Finished\" (commit=false)", "no-lone-abort:"]),
+    // The coordinator announces its decision before it is on disk.
+    mistake((TWO_PHASE_COMMIT, CODE_FILE), ("self.node.store(&(txn, commit)).await;",
+        "if commit { self.announce(transfer, txn, commit); } self.node.store(&(txn, \
+         commit)).await;"),
+        &["recorded \"Finished\" (commit=true)", "durable-decision:"]),
+    // The coordinator takes silence for a yes.
+    mistake((TWO_PHASE_COMMIT, CODE_FILE), ("matches!(vote, Ok(Ok(true)))", "!matches!(vote, Ok(Ok(false)))"),
+        &["of 2 yes votes", "unanimity:"]),
+    // A participant does not ask about its open transaction after a crash.
+    mistake((TWO_PHASE_COMMIT, CODE_FILE), ("let in_doubt = account.prepared;", "let in_doubt = account.prepared.filter(|_| false);"),
+        &["but never recorded \"Finished\"", "termination:", "crash"]),
+    // A read ignores the transaction that holds the account.
+    mistake((TWO_PHASE_COMMIT, CODE_FILE), ("account.prepared.is_none().then_some(account.balance)", "Some(account.balance)"),
+        &["but in every valid order of the operations it returns", "linearizability:"]),
+    // The mistake that the chapter plants.
+    mistake((GOSSIP, CODE_FILE), ("while client.submit", "if client.submit"),
+        &["never recorded \"Delivered\"", "delivery:", "cargo labs replay gossip_01_faults"]),
+    mistake((GOSSIP, TESTS_FILE), ("eventually_everywhere(\"Accepted\",", "eventually_everywhere(\"Acepted\","),
+        &["nothing in the run triggered it. It needs an event \"Acepted\""]),
+    mistake((GOSSIP, TESTS_FILE), ("&[\"value\"]", "&[\"valu\"]"), &["undecided", "has no field `valu`"]),
+    mistake((GOSSIP, TESTS_FILE), ("eventually_everywhere(\"Accepted\",", "at_most_once("),
+        &["recorded \"Delivered\" for value=1, although", "had done so before"]),
+    mistake((GOSSIP, CODE_FILE), ("info!(value, \"Delivered\");", "println!(\"red \\x1b[31m\"); info!(\"<b>\\x1b[2J\");"),
+        &["prints: red", "\\u{1b}[2J"]),
+];
+
+struct Project {
+    root: PathBuf,
+    target: PathBuf,
+}
+
+impl Project {
+    fn create(root: &Path) -> Project {
+        let kit_root =
+            Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("grading is in the workspace");
+        let read = |path: &str| fs::read(kit_root.join(path)).expect("the file exists");
+        let mut files = labs::files::Files::new();
+        files.extend(
+            labs::new::files(GOSSIP)
+                .into_iter()
+                .map(|(path, bytes)| (format!("{GOSSIP}/{path}"), bytes)),
+        );
+        for path in [CODE_FILE, TESTS_FILE, "Cargo.toml.in"] {
+            files.insert(
+                format!("{TWO_PHASE_COMMIT}/{}", path.trim_end_matches(".in")),
+                read(&format!("labs/protocol/examples/{TWO_PHASE_COMMIT}/{path}")),
+            );
+        }
+        files.extend([
+            ("Cargo.toml".to_owned(), MANIFEST.into()),
+            ("Cargo.lock".to_owned(), read("Cargo.lock")),
+        ]);
+        for (_, bytes) in files.iter_mut().filter(|(path, _)| path.ends_with(".toml")) {
+            let text = String::from_utf8_lossy(bytes)
+                .replace("../../../", "KIT/")
+                .replace("../../", "KIT/labs/");
+            *bytes = text
+                .replace("KIT", &kit_root.display().to_string().replace('\\', "/"))
+                .into_bytes();
+        }
+        labs::files::mirror(&files, root).expect("the directory is writable");
+        Project {
+            root: root.to_owned(),
+            target: Path::new(env!("CARGO_TARGET_TMPDIR")).join("protocol"),
+        }
+    }
+
+    /// Runs a package's tests. Returns whether they pass, and the output without line breaks.
+    fn test(&self, package: &str) -> (bool, String) {
+        // With the whole workspace selected, both packages get the same dependency features.
+        let filter = if package == TWO_PHASE_COMMIT { "commit_" } else { package };
+        let mut cargo = Command::new(env!("CARGO"));
+        cargo.args(["test", "--offline", "--workspace", filter]).current_dir(&self.root);
+        let output = cargo.env("CARGO_TARGET_DIR", &self.target).output().expect("cargo starts");
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        println!("{text}");
+        (output.status.success(), text.split_whitespace().collect::<Vec<_>>().join(" "))
+    }
+
+    fn check(&self, Mistake { package, file, old, new, report }: &Mistake) {
+        let path = self.root.join(package).join(file);
+        let correct_source = fs::read_to_string(&path).expect("the file exists");
+        assert_eq!(correct_source.matches(old).count(), 1, "{old}");
+        fs::write(&path, correct_source.replace(old, new)).expect("the file is writable");
+        let (passed, output) = self.test(package);
+        assert!(!passed && !output.contains('\x1b'), "{new}");
+        report
+            .iter()
+            .for_each(|words| assert!(output.contains(words), "the report lacks `{words}`"));
+        fs::write(&path, correct_source).expect("the file is writable");
+    }
+
+    /// Runs the broadcast over TCP, with a server that is killed and one that starts late.
+    fn check_processes(&self) {
+        let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port is free"));
+        let addresses =
+            listeners.map(|listener| listener.local_addr().expect("it is bound").to_string());
+        let program = self.target.join("debug").join(GOSSIP);
+        let data = self.root.join("data");
+        let start = |node| {
+            Process(
+                Command::new(&program)
+                    .arg(node)
+                    .arg(&data)
+                    .args(&addresses)
+                    .spawn()
+                    .expect("it starts"),
+            )
+        };
+        let has_delivered = |file: &str| {
+            let is_delivery = |record: &Record| matches!(&record.event, Event::Logged { name, .. } if name == "Delivered");
+            records(&data.join(file)).iter().any(is_delivery)
+        };
+        let first = start("s1");
+        let mut client = start("c1");
+        testkit::wait_until("the client exits", || {
+            client.0.try_wait().expect("it is a child").is_some()
+        });
+        drop(first);
+        let servers = ["s1", "s2", "s3"].map(start);
+        testkit::wait_until("all servers deliver", || {
+            ["s1-2.jsonl", "s2-1.jsonl", "s3-1.jsonl"].into_iter().all(has_delivered)
+        });
+        drop(servers);
+        let mut spans = tracecheck::otlp::Spans::default();
+        ["c1-1.jsonl", "s1-1.jsonl"].iter().flat_map(|file| records(&data.join(file))).for_each(
+            |record| {
+                spans.record(&record);
+            },
+        );
+        let export: serde_json::Value =
+            serde_json::from_str(&spans.finish().0).expect("the export is JSON");
+        let span = &export["resourceSpans"][0]["scopeSpans"][0]["spans"][0];
+        assert_eq!(
+            [&span["name"], &span["events"][1]["name"]],
+            ["broadcast", "Delivered"],
+            "{export}"
+        );
+        assert!(span["attributes"][0]["value"]["intValue"].is_string(), "{export}");
+    }
+}
+
+struct Process(Child);
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.0.kill().and_then(|()| self.0.wait());
+    }
+}
+
+/// Returns the complete records of a trace file that may still be growing.
+fn records(path: &Path) -> Vec<Record> {
+    let text = fs::read_to_string(path).unwrap_or_default();
+    let parse_record = |line| {
+        if let Ok(Line::Record(parse_record)) = read_line(line, false) {
+            Some(parse_record)
+        } else {
+            None
+        }
+    };
+    text.lines().filter_map(parse_record).collect()
+}
+
+#[test]
+fn external_protocols_pass_and_their_bugs_are_reported() {
+    let folder = tempfile::tempdir().expect("a temporary directory can be created");
+    let project = Project::create(folder.path());
+    for (package, result) in [(TWO_PHASE_COMMIT, "ok. 2 passed"), (GOSSIP, "ok. 1 passed")] {
+        let (passed, output) = project.test(package);
+        assert!(passed && output.contains(result), "{package} does not pass");
+    }
+    project.check_processes();
+    MISTAKES.iter().for_each(|mistake| project.check(mistake));
+}

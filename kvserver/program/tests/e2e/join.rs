@@ -1,0 +1,246 @@
+//! Servers that manage their own certificates, and join with tokens.
+
+use crate::support::{kvserver, output};
+use kv_cluster::auth::{AuthRequest, Credentials};
+use kv_cluster::protocol::NodeError;
+use kv_cluster::tls::rotation::{RotationRequest, Step};
+use kv_cluster::{Cluster, Files, NodeClient, Options, Tls};
+use kv_store::auth::{AuthChange, Secret};
+use kv_testing::{Program, block_on, wait_for};
+use kvclient::Patience;
+use labrpc::context;
+use nix::sys::signal::Signal;
+use raftlab_types::Server;
+use std::fs;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+use tarpc::client::RpcError;
+
+/// A machine with its own directory and address. Its server gets its ID when it joins.
+struct Machine {
+    cluster: kv_testing::Cluster,
+}
+
+impl Machine {
+    fn new() -> Machine {
+        Machine { cluster: kv_testing::Cluster::new(1) }
+    }
+
+    fn command(&self, options: &[&str]) -> std::process::Command {
+        let mut command = kvserver(&[
+            "run",
+            "--api-listen=off",
+            &format!("--cluster-address={}", self.cluster.address(1)),
+        ]);
+        command.args(options).current_dir(self.cluster.folder());
+        command
+    }
+
+    fn start(&self, options: &[&str]) -> Program {
+        let program = Program::start(&mut self.command(options));
+        program.wait_for_line("is listening on");
+        program
+    }
+
+    fn file(&self, name: &str) -> PathBuf {
+        self.cluster.folder().join("kv-data/tls").join(name)
+    }
+
+    /// Copies root's files to where the server does not replace them.
+    fn copy_root_files(&self) -> Files {
+        let [authority, certificate, key] = ["ca.pem", "root.pem", "root-key.pem"].map(|name| {
+            fs::copy(self.file(name), self.cluster.folder().join(name)).expect("the file exists");
+            self.cluster.folder().join(name)
+        });
+        Files { authority, certificate, key }
+    }
+
+    /// Connects as root with the certificate, or without a certificate.
+    fn connect(&self, has_certificate: bool, credentials: Option<Credentials>) -> Cluster {
+        let file = |name| self.file(name);
+        let [certificate, key] = ["root.pem", "root-key.pem"]
+            .map(|name| if has_certificate { file(name) } else { PathBuf::new() });
+        let tls = Tls::open(Files { authority: file("ca.pem"), certificate, key })
+            .expect("the files are valid");
+        Cluster::new(
+            vec![self.cluster.address(1).to_string()],
+            Options { tls: Some(tls), credentials, ..Options::default() },
+        )
+    }
+
+    fn request<T>(
+        &self,
+        call: impl AsyncFn(&NodeClient) -> Result<Result<T, NodeError>, RpcError>,
+    ) -> T {
+        let send = || block_on(async { self.connect(true, None).request(&call).await });
+        wait_for("a server responds", || send().ok()?.ok())
+    }
+
+    fn token(&self, seconds: u64) -> String {
+        format!(
+            "--cluster-token={}",
+            self.request(async |node| node.join_token(context(), seconds).await).to_text()
+        )
+    }
+
+    fn join_option(&self) -> String {
+        format!("--cluster-join={}", self.cluster.address(1))
+    }
+}
+
+#[test]
+fn a_token_admits_one_machine() {
+    let [first, second, third, late_machine, foreign_machine] = [(); 5].map(|()| Machine::new());
+    let first_server = first.start(&["--security-auto"]);
+    let _other = foreign_machine.start(&["--security-auto"]);
+    let grant = AuthChange::GrantRole { user: "root".to_owned(), role: "root".to_owned() };
+    let password = || Secret("secret".to_owned());
+    let login_with = |password| Some(Credentials::Password("root".to_owned(), password));
+    let is_served =
+        |credentials| block_on(async { first.connect(false, credentials).members().await }).is_ok();
+    for request in [
+        AuthRequest::AddUser("root".to_owned(), Some(password())),
+        AuthRequest::Change(grant),
+        AuthRequest::Enable,
+    ] {
+        assert!(
+            !is_served(login_with(password())),
+            "without authentication, a certificate is required"
+        );
+        first.request(async |node| node.auth(context(), request.clone()).await);
+    }
+    assert_eq!(
+        [None, login_with(Secret("wrong".to_owned())), login_with(password())].map(is_served),
+        [false, false, true]
+    );
+
+    let token = first.token(60);
+    let second_server = second.start(&[&first.join_option(), &token]);
+    second_server.wait_for_line("joined the cluster as a voter");
+    for (token, expected) in [
+        (token.clone(), "already been used by s2"),
+        (first.token(0), "has expired"),
+        (foreign_machine.token(60), "from a different cluster"),
+        (token[..100].to_owned(), "incomplete or mistyped"),
+    ] {
+        let (code, _, error) = output(&mut late_machine.command(&[&second.join_option(), &token]));
+        assert!(
+            code == Some(2) && error.contains(expected) && !error.contains("kvjoin"),
+            "{error}"
+        );
+    }
+    // Any server admits further ones, and a restart needs no token.
+    let next_token = second.token(60);
+    let (code, _, error) =
+        output(&mut late_machine.command(&[&second.join_option(), &next_token, "--id=s1"]));
+    assert!(code == Some(2) && error.contains("ID s1 has already been used"), "{error}");
+    let mut command = third.command(&[&second.join_option(), "--id=s7"]);
+    command.env("KVSERVER_CLUSTER_TOKEN", next_token.trim_start_matches("--cluster-token="));
+    Program::start(&mut command).wait_for_line("joined the cluster as a voter");
+    drop(second_server);
+    let _restarted = (second.start(&[&first.join_option(), &token]), third.start(&[]));
+    assert_eq!(
+        third.request(async |node| node.transfer(context(), Some(Server(7))).await),
+        Server(7)
+    );
+    assert!(!first_server.output_lines().concat().contains("kvjoin"));
+}
+
+#[test]
+fn contradictory_settings_are_refused_before_anything_is_stored() {
+    let machine = Machine::new();
+    for (options, expected) in [
+        (&["--security-auto", "--cluster-join=127.0.0.1:1"], "cluster.token is missing"),
+        (&["--security-auto", "--security-key=key.pem"], "cannot be combined"),
+        (&["--security-auto", "--cluster-nodes=s1=127.0.0.1:1"], "both set"),
+    ] {
+        let (code, _, error) = output(&mut machine.command(options));
+        assert!(code == Some(2) && error.contains(expected), "{error}");
+        assert_eq!(machine.cluster.folder().read_dir().expect("the directory exists").count(), 0);
+    }
+}
+
+#[test]
+fn rotation_under_load_survives_a_crash_without_write_failures() {
+    let machines = [(); 3].map(|()| Machine::new());
+    let [first, second, third] = &machines;
+    let first_server = first.start(&["--security-auto"]);
+    let mut others = [second, third].map(|machine| {
+        let program = machine.start(&[&first.join_option(), &first.token(60)]);
+        program.wait_for_line("joined the cluster as a voter");
+        program
+    });
+    let early_token = first.token(600);
+    let old_files = first.copy_root_files();
+    let wait_for_step = |request, step| {
+        wait_for("the rotation has reached every server", || {
+            let status = third.request(async |node| node.rotation(context(), request).await);
+            status
+                .steps
+                .iter()
+                .all(|(server, current)| *current >= step || status.down.contains(server))
+                .then_some(())
+        });
+    };
+    let is_done = AtomicBool::new(false);
+    let write = async {
+        let mut client = third
+            .connect(true, None)
+            .client(Patience::default())
+            .await
+            .expect("the servers respond");
+        let mut count = 0;
+        while !is_done.load(Ordering::Relaxed) {
+            client.append("count", "x").await.expect("the write succeeds");
+            count += 1;
+        }
+        assert_eq!(client.get("count").await.expect("the read succeeds").len(), count);
+    };
+    let _restarted = std::thread::scope(|scope| {
+        let rotation = scope.spawn(|| {
+            let _stop_writing = SetOnDrop(&is_done);
+            // The leader dies with the only copy of the new key, or just after it has handed it on.
+            first.request(async |node| node.rotation(context(), RotationRequest::Start).await);
+            first_server.signal(Signal::SIGKILL);
+            wait_for_step(RotationRequest::Start, Step::TrustsBoth);
+            let restarted_server = first.start(&[]);
+            wait_for_step(RotationRequest::Start, Step::TrustsBoth);
+            third.request(async |node| node.rotation(context(), RotationRequest::Finish).await);
+            others[0].signal(Signal::SIGKILL);
+            wait_for_step(RotationRequest::Finish, Step::Finished);
+            others[0] = second.start(&[]);
+            second.request(async |node| node.transfer(context(), Some(Server(2))).await);
+            wait_for_step(RotationRequest::Finish, Step::Finished);
+            restarted_server
+        });
+        labrpc::real::run(write).expect("a runtime");
+        rotation.join().expect("the rotation succeeds")
+    });
+    for machine in &machines {
+        let trusted_cas = fs::read_to_string(machine.file("ca.pem")).expect("the file exists");
+        assert_eq!(trusted_cas.matches("BEGIN").count(), 1);
+        fs::write(&old_files.authority, trusted_cas).expect("the file is writable");
+        let tls = Tls::open(old_files.clone()).ok();
+        let options = Options { tls, ..Options::default() };
+        let members = async {
+            Cluster::new(vec![machine.cluster.address(1).to_string()], options).members().await
+        };
+        let error = block_on(members).expect_err("the old CA is not trusted");
+        assert!(error.to_string().contains("rejected the client certificate"), "{error}");
+    }
+    others[1].wait_for_line("refused a client: its certificate was not issued by a trusted CA");
+    let late_machine = Machine::new();
+    assert_eq!(output(&mut late_machine.command(&[&third.join_option(), &early_token])).0, Some(2));
+    late_machine
+        .start(&[&third.join_option(), &third.token(60)])
+        .wait_for_line("joined the cluster as a voter");
+}
+
+/// Sets a flag, also during a panic.
+struct SetOnDrop<'a>(&'a AtomicBool);
+
+impl Drop for SetOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}

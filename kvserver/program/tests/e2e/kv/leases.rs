@@ -1,0 +1,68 @@
+//! Leases, and the service registrations that are built on them.
+
+use super::command::{Kv, negative_result};
+use kv_testing::{Cluster, wait_for, wait_until};
+
+pub(crate) fn keys_are_deleted_when_their_lease_expires(cluster: &mut Cluster) {
+    let expired = negative_result("the lease does not exist or has expired; grant a new one");
+    // On a busy machine, the lease can expire before it is renewed.
+    let lease = wait_for("a lease is renewed in time", || {
+        let lease = cluster.ok(&["lease", "grant", "1"]).trim().to_owned();
+        let put = cluster.kv(&["put", "a", "1", "--lease", &lease], "");
+        let renewal = cluster.kv(&["lease", "renew", &lease], "");
+        (renewal != expired).then(|| {
+            assert_eq!((put.0, renewal.0, &*renewal.1), (0, 0, "1 s\n"));
+            lease
+        })
+    });
+    wait_until("the lease has expired", || cluster.kv(&["get", "a"], "").0 == 1);
+    assert_eq!(cluster.kv(&["lease", "renew", &lease], ""), expired);
+}
+
+pub(crate) fn a_lease_is_kept_alive_until_it_is_revoked(cluster: &mut Cluster) {
+    let grant = |seconds| cluster.ok(&["lease", "grant", seconds]).trim().to_owned();
+    let long_lease = grant("60");
+    let short_lease = grant("3");
+    std::thread::scope(|scope| {
+        let keep_alive = scope.spawn(|| cluster.kv(&["lease", "keep-alive", &short_lease], ""));
+        assert_eq!(cluster.ok(&["lease", "list"]).lines().count(), 2);
+        cluster.ok(&["put", "a", "1", "--lease", &short_lease]);
+        let longer_lease = grant("5");
+        wait_until("a longer lease has expired", || {
+            !cluster.ok(&["lease", "list"]).contains(&longer_lease)
+        });
+        assert_eq!(cluster.ok(&["get", "a"]), "1\n");
+        cluster.ok(&["lease", "revoke", &short_lease]);
+        let (code, stdout, _) = keep_alive.join().expect("the process exits");
+        assert!(code == 1 && stdout.starts_with("3 s\n3 s\n"), "{stdout}");
+    });
+    let expected = format!("{{\"lease\":\"{long_lease}\",\"seconds\":60}}\n");
+    assert_eq!(cluster.ok(&["lease", "list", "--json"]), expected);
+}
+
+pub(crate) fn services_are_registered_until_their_lease_expires(cluster: &mut Cluster) {
+    cluster.ok(&["service", "register", "web", "10.0.0.1:80", "10.0.0.2:80", "--ttl", "60"]);
+    cluster.ok(&["service", "register", "mail", "[::1]:25", "--ttl", "1"]);
+    assert_eq!(cluster.ok(&["service", "list", "web"]), "web\t10.0.0.1:80\nweb\t10.0.0.2:80\n");
+    assert_eq!(cluster.ok(&["service", "renew", "web", "10.0.0.2:80"]), "60 s\n");
+    // The name of another service may have the same prefix.
+    let run = ["service", "run", "we", "here:1", "--", "sh", "-c", "exit 3"];
+    assert_eq!(cluster.kv(&run, "").0, 3);
+    assert_eq!(
+        cluster.kv(&["service", "list", "we"], ""),
+        negative_result("we has no registered addresses")
+    );
+    cluster.ok(&["service", "deregister", "web", "10.0.0.1:80"]);
+    assert_eq!(cluster.kv(&["service", "deregister", "web", "10.0.0.1:80"], "").0, 1);
+    wait_until("the registration has expired", || {
+        cluster.kv(&["service", "list", "mail"], "").0 == 1
+    });
+    let not_registered_result = negative_result(
+        "mail is not registered at [::1]:25, or its registration has expired. Register it again",
+    );
+    assert_eq!(cluster.kv(&["service", "renew", "mail", "[::1]:25"], ""), not_registered_result);
+    assert_eq!(
+        cluster.ok(&["service", "list", "--json"]),
+        "{\"address\":\"10.0.0.2:80\",\"name\":\"web\"}\n"
+    );
+}

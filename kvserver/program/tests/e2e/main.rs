@@ -1,0 +1,13 @@
+//! Runs `kvserver` and `kv` the way users and service managers do: as processes, with files,
+//! options, signals and sockets.
+
+mod access;
+mod dev;
+mod join;
+mod kv;
+mod restore;
+#[path = "../program/support.rs"]
+mod support;
+mod tls;
+#[cfg(unix)]
+mod upgrade;

@@ -1,0 +1,200 @@
+//! The functions that students write, and their possible mutations.
+
+use crate::regions;
+use crate::{Body, Mutant, Names};
+use labs::error::CliError;
+use labs::files::Files;
+use labs::student_files::StudentFiles;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+/// In this part, students write scripts instead of code.
+const SCRIPT_PART: &str = "lab4b";
+/// The parts whose scenarios are in the `raft` package. All other parts have their scenarios in
+/// `kvserver`.
+pub const RAFT_PARTS: [&str; 5] = ["lab2a", "lab2b", "lab2c", "lab2d", "lab4a"];
+
+/// A generated mutant and its location.
+#[derive(Clone, Debug)]
+pub struct GeneratedMutant {
+    /// The path of the file.
+    pub path: String,
+    /// The name of the function, for example `Machine::execute`.
+    pub function: String,
+    /// The part in which students write the function.
+    pub lab: String,
+    /// Whether students write the function. Other functions in the same file come with the starter.
+    pub is_student_code: bool,
+    /// The package whose scenarios test the function.
+    pub package: String,
+    /// The name of the block that encloses the change, as it appears in the coverage file.
+    pub block: String,
+    /// The change itself.
+    pub mutant: Mutant,
+}
+
+impl GeneratedMutant {
+    /// Whether `name` selects this mutant. `name` can be a part, a function, a file, or a file with
+    /// a line number.
+    pub fn matches(&self, name: &str) -> bool {
+        let file = self.path.rsplit('/').next().unwrap_or_default();
+        let location = format!("{file}:{}", self.mutant.line);
+        self.lab == name
+            || self.function == name
+            || self.function.ends_with(&format!("::{name}"))
+            || location == name
+            || file == name
+    }
+
+    /// Returns a key that is stable across edits to the surrounding code: the change, its line of
+    /// code, and a counter if the same change can be made several times on that line.
+    pub fn key(&self, text: &str) -> String {
+        let start = text[..self.mutant.at.start].rfind('\n').map_or(0, |newline| newline + 1);
+        let end = text[start..].find('\n').map_or(text.len(), |length| start + length);
+        let old = text[self.mutant.at.clone()].lines().next().unwrap_or_default();
+        let earlier_matches =
+            if old.is_empty() { 0 } else { text[start..self.mutant.at.start].matches(old).count() };
+        let occurrence = if earlier_matches == 0 {
+            String::new()
+        } else {
+            format!(" ({})", earlier_matches + 1)
+        };
+        format!("{}{occurrence} in `{}`", self.mutant.describe(text), text[start..end].trim())
+    }
+}
+
+/// Returns the packages whose scenarios test these mutants.
+pub fn packages(mutants: &[GeneratedMutant]) -> BTreeSet<String> {
+    mutants.iter().map(|mutant| mutant.package.clone()).collect()
+}
+
+/// A source file of the solution.
+#[derive(Debug)]
+struct Source {
+    /// The name of the package that contains the file.
+    package: String,
+    text: String,
+    bodies: Vec<Body>,
+    /// For each function, the part that it belongs to, and whether students write it.
+    labs: Vec<(String, bool)>,
+}
+
+/// The source files of the solution.
+#[derive(Debug)]
+pub struct Sources {
+    files: BTreeMap<String, Source>,
+    names: Names,
+}
+
+impl Sources {
+    /// Reads the solution from the files of the workspace at `root`.
+    ///
+    /// # Errors
+    /// Returns an error if a file is not valid Rust, or the list of student files cannot be read.
+    pub fn read(root: &Path, workspace: &Files) -> Result<Sources, CliError> {
+        let student_files = StudentFiles::load(root).map_err(CliError::usage)?;
+        let text = |path: &str| {
+            workspace.get(path).map(|bytes| String::from_utf8_lossy(bytes).into_owned())
+        };
+        let mut names = Names::default();
+        for path in workspace.keys().filter(|path| path.ends_with(".rs") && path.contains("/src/"))
+        {
+            if ["raft/", "tracecheck/types/src/raft.rs", "kvserver/src/", "kvclient/src/"]
+                .iter()
+                .any(|prefix| path.starts_with(prefix))
+            {
+                names.read(&text(path).unwrap_or_default());
+            }
+        }
+        let mut files = BTreeMap::new();
+        for part in student_files.parts.iter().filter(|part| part.lab != SCRIPT_PART) {
+            for path in &part.files {
+                let Some(text) = text(path) else { continue };
+                let parse_error =
+                    |error: &dyn std::fmt::Display| CliError::usage(format!("{path}: {error}"));
+                let bodies = crate::bodies(&text).map_err(|error| parse_error(&error))?;
+                let regions = regions::find(&text).map_err(|error| parse_error(&error.message))?;
+                let lab_of = |body: &Body| {
+                    let body_text = &text[body.bytes.clone()];
+                    let region =
+                        regions.iter().find(|region| std::ptr::eq(region.body(&text), body_text));
+                    // Files without markers contain a student's own design.
+                    region.map_or_else(
+                        || (part.lab.clone(), regions.is_empty()),
+                        |region| (region.lab.clone(), true),
+                    )
+                };
+                let labs = bodies.iter().map(lab_of).collect();
+                let package = package_of(path, workspace);
+                files.entry(path.clone()).or_insert(Source { package, text, bodies, labs });
+            }
+        }
+        Ok(Sources { files, names })
+    }
+
+    /// Returns the text of a file.
+    pub fn text(&self, path: &str) -> &str {
+        self.files.get(path).map_or("", |source| &source.text)
+    }
+
+    /// Returns the package that contains a file.
+    pub fn package(&self, path: &str) -> String {
+        self.files.get(path).map_or_else(String::new, |source| source.package.clone())
+    }
+
+    /// Returns the functions of a file.
+    pub fn bodies(&self, path: &str) -> &[Body] {
+        self.files.get(path).map_or(&[], |source| &source.bodies)
+    }
+
+    /// Returns all mutants for which `is_selected` is true, ordered by file and line.
+    pub fn generate(
+        &self,
+        is_selected: impl Fn(&GeneratedMutant) -> bool,
+    ) -> Result<Vec<GeneratedMutant>, CliError> {
+        Ok(self.generate_in(|_| true)?.into_iter().filter(is_selected).collect())
+    }
+
+    /// Returns all mutants in the files whose paths `is_selected` accepts, ordered by file and
+    /// line.
+    pub fn generate_in(
+        &self,
+        is_selected: impl Fn(&str) -> bool,
+    ) -> Result<Vec<GeneratedMutant>, CliError> {
+        let mut mutants = Vec::new();
+        for (path, source) in self.files.iter().filter(|(path, _)| is_selected(path)) {
+            let parse_error = |error| CliError::usage(format!("{path}: {error}"));
+            let result = crate::find(&source.text, &self.names).map_err(parse_error)?;
+            let blocks = crate::program::blocks(&source.text).map_err(parse_error)?;
+            let generated = result.mutants.into_iter().map(|mutant| {
+                let (lab, is_student_code) = source.labs[mutant.body].clone();
+                let package =
+                    if RAFT_PARTS.contains(&lab.as_str()) { "raft" } else { "kvserver" }.to_owned();
+                let function = source.bodies[mutant.body].name.clone();
+                let block = crate::program::block_name(path, &blocks, &mutant.at);
+                GeneratedMutant {
+                    path: path.clone(),
+                    block,
+                    function,
+                    lab,
+                    is_student_code,
+                    package,
+                    mutant,
+                }
+            });
+            mutants.extend(generated);
+        }
+        Ok(mutants)
+    }
+}
+
+/// Returns the name of the package that contains this file, read from its manifest.
+fn package_of(path: &str, files: &Files) -> String {
+    let folder = path.split_once("/src/").map_or(path, |(folder, _)| folder);
+    let manifest =
+        files.get(&format!("{folder}/Cargo.toml")).map(|bytes| String::from_utf8_lossy(bytes));
+    let manifest: Option<toml_edit::DocumentMut> = manifest.and_then(|text| text.parse().ok());
+    let name = manifest
+        .and_then(|manifest| Some(manifest.get("package")?.get("name")?.as_str()?.to_owned()));
+    name.unwrap_or_else(|| folder.to_owned())
+}

@@ -1,0 +1,102 @@
+//! Plain-text tables for all command-line programs. This is a separate crate so that `kv` and
+//! `kvserver` can use it without building the judge.
+
+use unicode_width::UnicodeWidthStr;
+
+const GAP: &str = "  ";
+
+/// The alignment and the width of a column. Widths are in terminal cells.
+#[derive(Clone, Copy, Debug)]
+pub struct Column {
+    is_right_aligned: bool,
+    min_width: usize,
+    max_width: usize,
+}
+
+/// A column for text.
+pub const LEFT: Column = Column { is_right_aligned: false, min_width: 0, max_width: usize::MAX };
+/// A column for numbers.
+pub const RIGHT: Column = Column { is_right_aligned: true, ..LEFT };
+
+impl Column {
+    /// Makes the column at least this wide.
+    #[must_use]
+    pub const fn at_least(self, min_width: usize) -> Column {
+        Column { min_width, ..self }
+    }
+
+    /// Lets longer cells exceed the column instead of widening it.
+    #[must_use]
+    pub const fn at_most(self, max_width: usize) -> Column {
+        Column { max_width, ..self }
+    }
+}
+
+/// Returns one line for each row. The last of `columns` also applies to any further ones.
+///
+/// The last cell of a short row may exceed its column. The last cell of any row may have several
+/// lines, which are indented to its column.
+pub fn render(columns: &[Column], rows: &[impl AsRef<[String]>]) -> String {
+    let widths = widths(columns, rows);
+    let mut text = String::new();
+    for row in rows {
+        let mut line = String::new();
+        for (index, cell) in row.as_ref().iter().enumerate() {
+            let padding = " ".repeat(widths[index].saturating_sub(cell.width()));
+            let cell = cell.replace('\n', &format!("\n{}", " ".repeat(line.width())));
+            if column(columns, index).is_right_aligned {
+                line.extend([&padding, &cell, GAP]);
+            } else {
+                line.extend([&cell, &padding, GAP]);
+            }
+        }
+        text.extend([line.trim_end(), "\n"]);
+    }
+    text
+}
+
+/// Returns where the last column begins, so that the caller can wrap its text.
+pub fn last_column_offset(columns: &[Column], rows: &[impl AsRef<[String]>]) -> usize {
+    widths(columns, rows).iter().rev().skip(1).map(|width| width + GAP.len()).sum()
+}
+
+fn column(columns: &[Column], index: usize) -> Column {
+    columns.get(index).or(columns.last()).copied().unwrap_or(LEFT)
+}
+
+fn widths(columns: &[Column], rows: &[impl AsRef<[String]>]) -> Vec<usize> {
+    let count = rows.iter().map(|row| row.as_ref().len()).max().unwrap_or(0);
+    let width = |index: usize| {
+        let Column { min_width, max_width, .. } = column(columns, index);
+        let rows = rows.iter().map(AsRef::as_ref);
+        rows.filter(|row| row.len() == count || index + 1 < row.len())
+            .map(|row| row[index].width())
+            .filter(|width| *width <= max_width)
+            .fold(min_width, usize::max)
+    };
+    (0..count).map(width).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rows(text: &[&str]) -> Vec<Vec<String>> {
+        text.iter().map(|row| row.split('|').map(str::to_owned).collect()).collect()
+    }
+
+    #[test]
+    fn columns_are_aligned_in_terminal_cells() {
+        let rows = rows(&["name|n|note", "名前|100|one\ntwo", "e\u{301}|7|"]);
+        let columns = [LEFT, RIGHT.at_least(4), LEFT];
+        let expected = "name     n  note\n名前   100  one\n            two\ne\u{301}        7\n";
+        assert_eq!(render(&columns, &rows), expected);
+        assert_eq!(last_column_offset(&columns, &rows), 12);
+    }
+
+    #[test]
+    fn long_cells_and_short_rows_do_not_widen_a_column() {
+        let rows = rows(&["a|b|c", "too long|b|c", "s1|down"]);
+        assert_eq!(render(&[LEFT.at_most(5)], &rows), "a   b  c\ntoo long  b  c\ns1  down\n");
+    }
+}
