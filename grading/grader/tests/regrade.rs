@@ -228,12 +228,11 @@ fn late_days_are_spent_over_the_whole_term() {
     );
 }
 
-/// A dry run reads the list of tests from the handouts, whereas a real run gets it from the test
-/// programs.
+/// A dry run reads a stored list of tests, whereas a real run gets it from the test programs.
 #[test]
-fn the_handouts_list_every_test() {
+fn the_stored_list_has_every_test() {
     let kit = crate::support::kit();
-    let tests = grader::runner::prepared::KitArtifacts::tests_in_handouts(&kit);
+    let tests = grader::runner::prepared::KitArtifacts::stored_tests(&kit);
     let parts: Vec<&str> = kit.student_files.parts.iter().map(|part| part.lab.as_str()).collect();
     assert!(parts.iter().all(|part| tests.iter().any(|test| test.part == *part)), "{tests:?}");
     let lab1: u32 = tests.iter().filter(|test| test.part == "lab1").map(|test| test.points).sum();

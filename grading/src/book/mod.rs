@@ -22,12 +22,14 @@ use crate::cli::BookArguments;
 use crate::corpus::{self};
 use crate::edit;
 use crate::update_status;
+use labs::cargo;
 use labs::error::CliError;
 use labs::files::Files;
 use mutants::tree::Tree;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::{Command, ExitCode};
+use tables::SCENARIOS_PATH;
 
 /// The directory that contains the books.
 pub const BOOK_DIR: &str = "labs/book/";
@@ -40,17 +42,30 @@ const TOUR_MUTANT: &str = "09-refusal-restarts-timer";
 
 /// Runs the command.
 pub fn main(arguments: &BookArguments) -> Result<ExitCode, CliError> {
-    let course = Course::discover()?;
-    let root = &course.workspace.root;
+    let mut course = Course::discover()?;
     if arguments.follow {
         follow::main(&course, arguments)?;
         return Ok(ExitCode::SUCCESS);
     }
+
+    // The tables are generated from the stored list, so it is updated first.
+    let scenarios = tables::list_scenarios(&course.workspace)?.into_bytes();
+    let root = &course.workspace.root;
+    if course.files.get(SCENARIOS_PATH) != Some(&scenarios) {
+        if arguments.check {
+            return Ok(update_status::finish(&[SCENARIOS_PATH.to_owned()], true, "cargo kit book"));
+        }
+        let list = Files::from([(SCENARIOS_PATH.to_owned(), scenarios)]);
+        labs::files::write(&list, root)?;
+        course.files.extend(list);
+    }
+
     if arguments.tables {
         return update(root, &course.files, arguments.check, |block_name| {
             table(block_name, &course.files)
         });
     }
+
     let folder = bench::temporary_directory()?;
     let program = folder.path().join("mistaken");
     build_tour_mutant(&course, &program)?;
@@ -151,7 +166,7 @@ fn output(mut cargo: Command, command: &str, program: &Path) -> Result<String, C
     if tool == "labs" {
         cargo.arg("--binary").arg(program);
     }
-    let output = cargo.output().map_err(labs::targets::cargo_spawn_error)?;
+    let output = cargo.output().map_err(cargo::spawn_error)?;
     let text = String::from_utf8_lossy(&output.stdout).trim_end().to_owned();
     if text.is_empty() {
         let stderr = String::from_utf8_lossy(&output.stderr);

@@ -1,19 +1,14 @@
-//! Tables of tests, points and rules for the books, read from the sources.
+//! Tables of tests, points and rules for the books.
 
 use anyhow::bail;
+use labs::error::CliError;
 use labs::files::Files;
+use labs::targets::Workspace;
+use scenario::line::Listed;
 use std::fmt::Write;
 
-/// A test, as declared in the scenario table.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Test {
-    /// Its full name.
-    pub name: String,
-    /// Its points.
-    pub points: u32,
-    /// What it checks.
-    pub description: String,
-}
+/// A copy of what the test programs list, for commands that must work without building them.
+pub const SCENARIOS_PATH: &str = "grading/grader/src/runner/scenarios.jsonl";
 
 /// Returns the table that a page asks for: `tests of lab2a`, or `rules E` for the rules whose ids
 /// start with E.
@@ -30,10 +25,9 @@ pub fn table(block_name: &str, files: &Files) -> anyhow::Result<String> {
         Some(("tests", part)) => {
             out.push_str("| test | points | what it shows |\n|---|---:|---|\n");
             let part = part.trim_start_matches("of ");
-            let rows =
-                tests(files).into_iter().filter(|test| test.name.starts_with(&format!("{part}_")));
-            rows.map(|Test { name, points, description }| {
-                format!("| `{name}` | {points} | {description} |")
+            let rows = tests(files).into_iter().filter(|test| test.part == part);
+            rows.map(|Listed { name, points, sentence, .. }| {
+                format!("| `{name}` | {points} | {sentence} |")
             })
             .collect()
         }
@@ -58,74 +52,32 @@ pub fn table(block_name: &str, files: &Files) -> anyhow::Result<String> {
 }
 
 /// Returns one row per part, giving its test count and total points.
-fn points(tests: &[Test]) -> Vec<String> {
-    let part_of = |test: &Test| test.name.split('_').next().unwrap_or_default().to_owned();
-    let parts = tests.chunk_by(|previous, next| part_of(previous) == part_of(next));
-    let sum_points = |tests: &[Test]| tests.iter().map(|test| test.points).sum::<u32>();
+fn points(tests: &[Listed]) -> Vec<String> {
+    let parts = tests.chunk_by(|previous, next| previous.part == next.part);
+    let sum_points = |tests: &[Listed]| tests.iter().map(|test| test.points).sum::<u32>();
     parts
-        .map(|tests| {
-            format!("| {} | {} | {} |", part_of(&tests[0]), tests.len(), sum_points(tests))
-        })
+        .map(|tests| format!("| {} | {} | {} |", tests[0].part, tests.len(), sum_points(tests)))
         .collect()
 }
 
-/// Returns every scenario, parsed from the sources: one line holds its name and points, and its
-/// description starts on the next.
-pub fn tests(files: &Files) -> Vec<Test> {
-    let sources =
-        files.iter().filter(|(path, _)| path.contains("/tests/labs/") && path.ends_with(".rs"));
-    let texts = sources.filter_map(|(_, bytes)| std::str::from_utf8(bytes).ok());
-    let mut tests: Vec<Test> = texts.flat_map(parse_tests).collect();
-    tests.sort();
-    tests
-}
+/// Builds the test programs, and returns their scenarios in the format of [`SCENARIOS_PATH`].
+///
+/// # Errors
+/// Returns an error if a program does not compile.
+pub fn list_scenarios(workspace: &Workspace) -> Result<String, CliError> {
+    let suites = labs::run::suites(workspace, &[])?;
+    let mut scenarios: Vec<Listed> = suites.into_iter().flat_map(|suite| suite.scenarios).collect();
+    scenarios.sort_by(|left, right| left.name.cmp(&right.name));
 
-fn parse_tests(text: &str) -> Vec<Test> {
-    let line_ends = text.match_indices('\n').map(|(end, _)| end);
-    let starts = std::iter::once(0).chain(line_ends.clone().map(|end| end + 1));
-    starts
-        .zip(line_ends)
-        .filter_map(|(start, end)| parse_test(&text[start..end], &text[end..]))
-        .collect()
-}
-
-/// Parses the line with a scenario's name, and the description in the text below it.
-fn parse_test(line: &str, following_text: &str) -> Option<Test> {
-    let name = line.split('"').find(|word| is_test_name(word))?;
-    let after = line.split_once(&format!("\"{name}\""))?.1;
-    let points = after.split(',').find_map(|word| word.trim().parse().ok())?;
-    Some(Test {
-        name: name.to_owned(),
-        points,
-        description: parse_literal(following_text.trim_start())?,
-    })
-}
-
-/// Returns the value of the string literal at the start of `text`. The literal can span several
-/// lines using `\` continuations.
-fn parse_literal(text: &str) -> Option<String> {
-    let mut value = String::new();
-    let mut rest = text.strip_prefix('"')?;
-    loop {
-        let end = rest.find(['"', '\\'])?;
-        value.push_str(&rest[..end]);
-        let Some(next) = rest[end..].strip_prefix('\\') else { return Some(value) };
-        if next.starts_with('\n') {
-            rest = next.trim_start();
-        } else {
-            let escaped = next.chars().next()?;
-            value.push(escaped);
-            rest = &next[escaped.len_utf8()..];
-        }
+    let mut text = String::new();
+    for scenario in &scenarios {
+        text += &(serde_json::to_string(scenario).map_err(CliError::failed)? + "\n");
     }
+    Ok(text)
 }
 
-/// Returns whether `word` looks like the full name of a scenario, such as `lab2a_01_first_leader`.
-pub fn is_test_name(word: &str) -> bool {
-    let mut parts = word.splitn(3, '_');
-    let lab = parts.next().is_some_and(|lab| lab.starts_with("lab") && lab.len() > 3);
-    let has_number = parts
-        .next()
-        .is_some_and(|digits| digits.len() == 2 && digits.bytes().all(|b| b.is_ascii_digit()));
-    lab && has_number && parts.next().is_some_and(|rest| !rest.is_empty())
+/// Returns every scenario of the stored list, ordered by name.
+pub fn tests(files: &Files) -> Vec<Listed> {
+    let text = String::from_utf8_lossy(files.get(SCENARIOS_PATH).map_or(&[], Vec::as_slice));
+    text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
 }

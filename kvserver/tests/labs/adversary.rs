@@ -13,12 +13,24 @@ use adversary::{Adversary, Dice, Target};
 use clients::Clients;
 use labrpc::schema::Action;
 use monitors::kv::{Conduct, Limits};
-use scenario::{Run, ScenarioResult};
+use scenario::{Run, Scenario, ScenarioResult};
 use std::rc::Rc;
 use std::time::Duration;
 
-pub(crate) fn single_server(seed: u64) -> Run {
-    const NAME: &str = "lab1_11_adversary";
+pub(crate) const ADVERSARY: Scenario = Scenario {
+    name: "lab1_11_adversary",
+    part: "lab1",
+    points: 10,
+    sentence: "An adversary injects faults right after events, and holds messages back. Every \
+               result is true, and every call returns.",
+    source: "Lab 1",
+    rules: &["K1", "K2", "K3", "K5", "K6", "K7"],
+    seeded: true,
+    run: single_server,
+};
+
+fn single_server(seed: u64) -> Run {
+    const NAME: &str = ADVERSARY.name;
     simulate_single_server(seed, Setup::new(NAME, 1), async move |world| {
         let milestones = vec![Action::Invoke, Action::Return, Action::Executed, Action::PutRecvd];
         let allows_duplicates = seed.is_multiple_of(2);

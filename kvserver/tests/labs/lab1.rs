@@ -21,48 +21,36 @@ use std::time::Duration;
 use tracecheck::Witness;
 
 /// The scenarios, from easy to hard.
-#[rustfmt::skip]
 pub(crate) fn scenarios() -> Vec<Scenario> {
-    let scenario = |name, points, rules, sentence, is_seeded, run| {
-        Scenario { name, part: "lab1", sentence, source: "Lab 1", points, rules, seeded: is_seeded, run }
-    };
     vec![
-        scenario("lab1_01_basic", 10, &["K1", "K2", "K3", "K5", "K6", "K7"],
-            "One client runs get, put, append, compare-and-swap and delete on a reliable network.", true, basic),
-        scenario("lab1_02_many_clients", 10, &["K1", "K2", "K3", "K5", "K6", "K7"],
-            "Ten clients run concurrently. Their results must be linearizable.", true, many_clients),
-        scenario("lab1_03_unreliable", 10, &["K3", "K5", "K6", "K7"],
-            "Requests and replies are lost or delayed. Every operation is retried until it \
-             succeeds, and takes effect exactly once.", true, unreliable),
-        scenario("lab1_04_lost_reply", 10, &["K5", "K6", "K7"],
-            "The server executes a write, but its reply is lost. The retry must get the same \
-             result without being executed again.", true, lost_reply),
-        scenario("lab1_05_duplicate_requests", 10, &["K5", "K6"],
-            "Half of the requests arrive twice. Every operation must take effect only once.", true, duplicate_requests),
-        scenario("lab1_06_late_duplicates", 10, &["K5", "K6"],
-            "Duplicates of requests arrive after their client has moved on to its next operation. \
-             They must have no effect.", true, late_duplicates),
-        scenario("lab1_07_unknown_outcome", 10, &["K1", "K2"],
-            "The server stops responding, temporarily or permanently. The client retries, and \
-             reports an unknown outcome if the operation may have been \
-             executed.", true, unknown_outcome),
-        scenario("lab1_08_memory", 10, &[],
-            "After serving 100,000 clients, the server stores at most 200 bytes per client.", false, memory),
-        scenario("lab1_09_retry_after_other_write", 5, &["K5", "K6", "K7"],
-            "A failed compare-and-swap, a delete and a put are retried after another client has written. None of \
-             them may be executed twice.", true, retries::retry_after_other_write),
-        scenario("lab1_10_server_refuses", 5, &["K1", "K2"],
-            "The server refuses every request immediately. The client pauses between retries, and \
-             eventually reports that the operation did not take effect.", true, retries::refused),
-        scenario("lab1_11_adversary", 10, &["K1", "K2", "K3", "K5", "K6", "K7"],
-            "An adversary injects faults right after events, and holds messages back. \
-             Every result is true, and every call returns.", true,
-            adversary::single_server),
+        BASIC,
+        MANY_CLIENTS,
+        UNRELIABLE,
+        LOST_REPLY,
+        DUPLICATE_REQUESTS,
+        LATE_DUPLICATES,
+        UNKNOWN_OUTCOME,
+        MEMORY,
+        retries::RETRY_AFTER_OTHER_WRITE,
+        retries::SERVER_REFUSES,
+        adversary::ADVERSARY,
     ]
 }
 
+const BASIC: Scenario = Scenario {
+    name: "lab1_01_basic",
+    part: "lab1",
+    points: 10,
+    sentence: "One client runs get, put, append, compare-and-swap and delete on a reliable \
+               network.",
+    source: "Lab 1",
+    rules: &["K1", "K2", "K3", "K5", "K6", "K7"],
+    seeded: true,
+    run: basic,
+};
+
 fn basic(seed: u64) -> Run {
-    simulate_single_server(seed, Setup::new("lab1_01_basic", 1), async |world| {
+    simulate_single_server(seed, Setup::new(BASIC.name, 1), async |world| {
         let mut client = world.client(Patience::default());
         check_value("get a", &ok("get a", client.get("a").await)?, "")?;
         ok("put a 1", client.put("a", "1").await)?;
@@ -102,16 +90,39 @@ async fn check_empty_values(world: &SingleServerWorld, client: &mut Client) -> S
     Ok(())
 }
 
+const MANY_CLIENTS: Scenario = Scenario {
+    name: "lab1_02_many_clients",
+    part: "lab1",
+    points: 10,
+    sentence: "Ten clients run concurrently. Their results must be linearizable.",
+    source: "Lab 1",
+    rules: &["K1", "K2", "K3", "K5", "K6", "K7"],
+    seeded: true,
+    run: many_clients,
+};
+
 fn many_clients(seed: u64) -> Run {
-    simulate_single_server(seed, Setup::new("lab1_02_many_clients", 1), async |world| {
+    simulate_single_server(seed, Setup::new(MANY_CLIENTS.name, 1), async |world| {
         let workload = Workload::start_single_server(&world, 10, Mix::default());
         world.sleep_ms(1_000).await;
         workload.finish(2_000).await
     })
 }
 
+const UNRELIABLE: Scenario = Scenario {
+    name: "lab1_03_unreliable",
+    part: "lab1",
+    points: 10,
+    sentence: "Requests and replies are lost or delayed. Every operation is retried until it \
+               succeeds, and takes effect exactly once.",
+    source: "Lab 1",
+    rules: &["K3", "K5", "K6", "K7"],
+    seeded: true,
+    run: unreliable,
+};
+
 fn unreliable(seed: u64) -> Run {
-    let setup = Setup { link: Link::unreliable(), ..Setup::new("lab1_03_unreliable", 1) };
+    let setup = Setup { link: Link::unreliable(), ..Setup::new(UNRELIABLE.name, 1) };
     simulate_single_server(seed, setup, async |world| {
         let workload = Workload::start_single_server(
             &world,
@@ -141,8 +152,20 @@ async fn with_lost_replies<T>(world: &SingleServerWorld, operation: impl Future<
     join(operation, heal).await.0
 }
 
+const LOST_REPLY: Scenario = Scenario {
+    name: "lab1_04_lost_reply",
+    part: "lab1",
+    points: 10,
+    sentence: "The server executes a write, but its reply is lost. The retry must get the same \
+               result without being executed again.",
+    source: "Lab 1",
+    rules: &["K5", "K6", "K7"],
+    seeded: true,
+    run: lost_reply,
+};
+
 fn lost_reply(seed: u64) -> Run {
-    simulate_single_server(seed, Setup::new("lab1_04_lost_reply", 1), async |world| {
+    simulate_single_server(seed, Setup::new(LOST_REPLY.name, 1), async |world| {
         let mut client = world.client(Patience::default());
         ok("append a x", client.append("a", "x").await)?;
         for round in 0..5 {
@@ -160,10 +183,21 @@ fn lost_reply(seed: u64) -> Run {
     })
 }
 
+const DUPLICATE_REQUESTS: Scenario = Scenario {
+    name: "lab1_05_duplicate_requests",
+    part: "lab1",
+    points: 10,
+    sentence: "Half of the requests arrive twice. Every operation must take effect only once.",
+    source: "Lab 1",
+    rules: &["K5", "K6"],
+    seeded: true,
+    run: duplicate_requests,
+};
+
 fn duplicate_requests(seed: u64) -> Run {
     let setup = Setup {
         link: Link::unreliable().duplicating(500),
-        ..Setup::new("lab1_05_duplicate_requests", 1)
+        ..Setup::new(DUPLICATE_REQUESTS.name, 1)
     };
     simulate_single_server(seed, setup, async |world| {
         let mix = Mix { keys: 1, gets: 300, appends: 1_000, swaps: 0, pause_ms: 10, bytes: 0 };
@@ -173,11 +207,21 @@ fn duplicate_requests(seed: u64) -> Run {
     })
 }
 
+const LATE_DUPLICATES: Scenario = Scenario {
+    name: "lab1_06_late_duplicates",
+    part: "lab1",
+    points: 10,
+    sentence: "Duplicates of requests arrive after their client has moved on to its next \
+               operation. They must have no effect.",
+    source: "Lab 1",
+    rules: &["K5", "K6"],
+    seeded: true,
+    run: late_duplicates,
+};
+
 fn late_duplicates(seed: u64) -> Run {
-    let setup = Setup {
-        link: Link::reordering().duplicating(300),
-        ..Setup::new("lab1_06_late_duplicates", 1)
-    };
+    let setup =
+        Setup { link: Link::reordering().duplicating(300), ..Setup::new(LATE_DUPLICATES.name, 1) };
     simulate_single_server(seed, setup, async |world| {
         let mix = Mix { keys: 2, gets: 300, appends: 700, swaps: 0, pause_ms: 5, bytes: 0 };
         let workload = Workload::start_single_server(&world, 4, mix);
@@ -194,8 +238,20 @@ fn late_duplicates(seed: u64) -> Run {
     })
 }
 
+const UNKNOWN_OUTCOME: Scenario = Scenario {
+    name: "lab1_07_unknown_outcome",
+    part: "lab1",
+    points: 10,
+    sentence: "The server stops responding, temporarily or permanently. The client retries, and \
+               reports an unknown outcome if the operation may have been executed.",
+    source: "Lab 1",
+    rules: &["K1", "K2"],
+    seeded: true,
+    run: unknown_outcome,
+};
+
 fn unknown_outcome(seed: u64) -> Run {
-    simulate_single_server(seed, Setup::new("lab1_07_unknown_outcome", 1), async |world| {
+    simulate_single_server(seed, Setup::new(UNKNOWN_OUTCOME.name, 1), async |world| {
         let patience = Patience { operation: Duration::from_secs(5), ..Patience::default() };
         let mut client = world.client(patience);
         ok("put a 1", client.put("a", "1").await)?;
@@ -305,11 +361,22 @@ const CLIENTS: u32 = 100_000;
 /// The maximum number of bytes that the server may store for each client.
 const MAX_BYTES_PER_CLIENT: u64 = 200;
 
+const MEMORY: Scenario = Scenario {
+    name: "lab1_08_memory",
+    part: "lab1",
+    points: 10,
+    sentence: "After serving 100,000 clients, the server stores at most 200 bytes per client.",
+    source: "Lab 1",
+    rules: &[],
+    seeded: false,
+    run: memory,
+};
+
 fn memory(seed: u64) -> Run {
     // Recording is off, because the records would need more memory than the server's state.
     let options =
         Options { record: false, limit: Duration::from_secs(3_600), ..Options::default() };
-    let setup = Setup { options, ..Setup::new("lab1_08_memory", 1) };
+    let setup = Setup { options, ..Setup::new(MEMORY.name, 1) };
     simulate_single_server(seed, setup, async |world| {
         let host = world.sim.start(Node::Client(1));
         let remote = Remote::new(host.clone(), SERVER, connect(&world.sim, &host, SERVER));

@@ -22,104 +22,71 @@ use scenario::{Run, Scenario, ScenarioResult, unmet};
 const SETTLE_MS: u64 = 15_000;
 
 /// The scenarios, from easy to hard.
-#[rustfmt::skip]
 pub(crate) fn scenarios() -> Vec<Scenario> {
-    let scenario = |name, points, source, rules, sentence, is_seeded, run| {
-        Scenario { name, part: "lab3a", sentence, source, points, rules, seeded: is_seeded, run }
-    };
     vec![
-        scenario("lab3a_01_basic", 2, "the course's design", &["C1", "K1", "K2", "K3", "K4", "K5", "K6", "K7"],
-            "Clients write through each server in turn, and read the results back through the others.", true, basic),
-        scenario("lab3a_02_five_clients", 2, "the course's design", &["K4", "K5", "K6", "K7"],
-            "Five clients run on a reliable network, each using a different server.", true, five_clients),
-        scenario("lab3a_03_unreliable", 2, "the course's design", &["K4", "K5", "K6", "K7"],
-            "Requests, forwarded requests and replies are lost or delayed. Every operation takes effect exactly once.", true, unreliable),
-        scenario("lab3a_04_one_key", 2, "the course's design", &["K4", "K5", "K6"],
-            "Five clients append to and read a single key on a lossy network.", true, one_key),
-        scenario("lab3a_05_client_switches_server", 3, "the course's design", &["K2", "K4", "K6"],
-            "A client's server is cut off from the other servers, and reports that within 4 s. The \
-             client switches to another server, and notices when the first one is back, even after \
-             a long or repeated outage.", true, waiting::unavailable),
-        scenario("lab3a_06_minority", 2, "the course's design", &["K4", "K6"],
-            "Servers in a minority partition never report success. They serve requests again within 3 s of reconnecting.", true, waiting::minority),
-        scenario("lab3a_07_request_waits_for_election", 2, "the course's design", &["K4"],
-            "A request arrives while there is no coordinator. It waits, and completes after the election.", true, waiting::request_waits_for_election),
-        scenario("lab3a_08_no_quorum", 2, "the course's design", &["K4"],
-            "Without a quorum, a server refuses reads and writes within 4 s.", true, waiting::no_quorum),
-        scenario("lab3a_09_partitions", 1, "the course's design", &["K4", "K5", "K6"],
-            "Five servers and five clients, with partitions of all kinds.", true, partitions),
-        scenario("lab3a_10_crash_all", 3, "§5.6", &["K4", "K5", "K6"],
-            "All servers crash and restart three times while clients are running. No acknowledged write is lost.", true, crash_all),
-        scenario("lab3a_11_coordinator_changes", 2, "the course's design", &["K3", "K4", "K5"],
-            "The coordinator is cut off while requests are pending. Its successor completes them, and each takes \
-             effect exactly once.", true, waiting::coordinator_changes),
-        scenario("lab3a_12_no_forwarding_loops", 2, "the course's design", &["K3"],
-            "A forwarded request reaches a server that is not the coordinator. The server refuses it \
-             instead of forwarding it again.", true, waiting::no_forwarding_loops),
-        scenario("lab3a_13_paused_coordinator", 3, "thesis §6.4", &["K4", "K6"],
-            "A paused coordinator resumes after a new one has been elected. It still considers \
-             itself the coordinator, but must not serve reads from its stale \
-             state.", true, paused_coordinator),
-        scenario("lab3a_14_bounded_queue", 2, "the course's design", &["K3"],
-            "Without a coordinator, a server queues requests up to its limit and immediately refuses the rest.", true, waiting::bounded_queue),
-        scenario("lab3a_15_restart_catches_up", 2, "the course's design", &["S2", "K4"],
-            "A restarted server announces itself and is brought up to date within 60 ms, even if no client is writing.", true, restart_catches_up),
-        scenario("lab3a_16_speed", 2, "the course's design", &["K4"],
-            "One client runs a thousand sequential operations through a server that is not the \
-             coordinator. The average latency is at most 33 ms.", false, speed),
-        scenario("lab3a_17_crashes", 1, "§5.6", &["K4", "K5", "K6"],
-            "Servers crash and restart in quick succession.", true, crashes),
-        scenario("lab3a_18_one_way_links", 1, "the course's design", &["K4", "K6"],
-            "Some servers can send but not receive messages, or receive but not send them.", true, one_way),
-        scenario("lab3a_19_pauses", 1, "thesis §6.4", &["K4", "K6"],
-            "Coordinators are paused, and links are slow.", true, pauses),
-        scenario("lab3a_20_everything", 2, "the course's design", &["K4", "K5", "K6", "K7"],
-            "Fifteen clients, seven servers and random keys, with partitions, crashes and pauses. \
-             All results are linearizable, and every operation eventually \
-             completes.", true, everything),
-        scenario("lab3a_21_pending_requests_taken_over", 2, "the course's design", &["K3", "K4", "K5"],
-            "Requests are pending at a deposed coordinator, and at a server that forwarded them to a paused \
-             coordinator. The next coordinator completes them.", true, waiting::pending_requests_taken_over),
-        scenario("lab3a_22_lost_forward_reply", 2, "the course's design", &["K6"],
-            "A forwarded write is executed, but the reply to the forwarding server is lost. That server \
-             must not report that the write failed.", true, waiting::lost_forward_reply),
-        scenario("lab3a_23_no_flood", 2, "the course's design", &["K4"],
-            "Idle servers exchange no key/value messages. During 10 s without a quorum, a client \
-             keeps retrying, pausing between attempts, until it \
-             succeeds.", true, clients::no_flood),
-        scenario("lab3a_24_unavailable_server_skipped", 2, "the course's design", &["K4"],
-            "A client skips a server that it knows is cut off, and sticks with one that responds.", true, clients::unavailable_server_skipped),
-        scenario("lab3a_25_timeout_is_not_failure", 2, "the course's design", &["K4", "K6"],
-            "Requests time out while a coordinator is losing its quorum. Any that might still take effect must not \
-             be reported as failed.", true, timeouts::timeout_is_not_failure),
-        scenario("lab3a_26_overwritten_entries", 2, "§5.3", &["K4", "K5"],
-            "A paused coordinator's log entries are overwritten by its successor. The old coordinator must not \
-             respond to its pending requests with the results of the new entries.", true, timeouts::overwritten_entries),
-        scenario("lab3a_27_busy", 1, "the course's design", &["K4"],
-            "A server receives more requests than it can queue. Its clients retry, and do not treat it as cut off.", true, clients::busy),
-        scenario("lab3a_28_two_reads", 1, "thesis §6.4", &["K4"],
-            "Two clients read concurrently, and no other request follows. Both reads complete \
-             quickly, and so do a read whose heartbeats are lost and a read while writes keep \
-             arriving.", true, clients::two_reads),
-        scenario("lab3a_29_single_server", 1, "§5.3", &["K4", "K5"],
-            "A single-server cluster responds to clients immediately.", true, small_clusters::single_server),
-        scenario("lab3a_30_server_starts_first", 1, "the course's design", &["K4"],
-            "A server that starts before the others waits for them without flooding them with calls.", true, small_clusters::server_starts_first),
-        scenario("lab3a_31_read_at_follower", 1, "thesis §6.4", &["K4"],
-            "A server that is not the leader receives a read request. It immediately returns the leader's ID.", true, small_clusters::read_at_follower),
-        scenario("lab3a_32_two_servers", 0, "the course's design", &["K4"],
-            "A client can reach only one of two servers, and uses that one.", true, small_clusters::two_servers),
-        scenario("lab3a_33_slow_network", 0, "the course's design", &["K4"],
-            "Messages take up to 15 ms. A forwarded request completes without being retried.", true, small_clusters::slow_network),
-        scenario("lab3a_34_adversary", 4, "§8", &["K2", "K3", "K4", "K5", "K6"],
-            "An adversary injects faults right after events, and holds messages back. \
-             Every result is true, every call returns, and no work keeps growing.", true,
-            |seed| replicated::run(seed, "lab3a_34_adversary", false)),
+        BASIC,
+        FIVE_CLIENTS,
+        UNRELIABLE,
+        ONE_KEY,
+        waiting::CLIENT_SWITCHES_SERVER,
+        waiting::MINORITY,
+        waiting::REQUEST_WAITS_FOR_ELECTION,
+        waiting::NO_QUORUM,
+        PARTITIONS,
+        CRASH_ALL,
+        waiting::COORDINATOR_CHANGES,
+        waiting::NO_FORWARDING_LOOPS,
+        PAUSED_COORDINATOR,
+        waiting::BOUNDED_QUEUE,
+        RESTART_CATCHES_UP,
+        SPEED,
+        CRASHES,
+        ONE_WAY_LINKS,
+        PAUSES,
+        EVERYTHING,
+        waiting::PENDING_REQUESTS_TAKEN_OVER,
+        waiting::LOST_FORWARD_REPLY,
+        clients::NO_FLOOD,
+        clients::UNAVAILABLE_SERVER_SKIPPED,
+        timeouts::TIMEOUT_IS_NOT_FAILURE,
+        timeouts::OVERWRITTEN_ENTRIES,
+        clients::BUSY,
+        clients::TWO_READS,
+        small_clusters::SINGLE_SERVER,
+        small_clusters::SERVER_STARTS_FIRST,
+        small_clusters::READ_AT_FOLLOWER,
+        small_clusters::TWO_SERVERS,
+        small_clusters::SLOW_NETWORK,
+        ADVERSARY,
     ]
 }
 
+const ADVERSARY: Scenario = Scenario {
+    name: "lab3a_34_adversary",
+    part: "lab3a",
+    points: 4,
+    sentence: "An adversary injects faults right after events, and holds messages back. Every \
+               result is true, every call returns, and no work keeps growing.",
+    source: "§8",
+    rules: &["K2", "K3", "K4", "K5", "K6"],
+    seeded: true,
+    run: |seed| replicated::run(seed, ADVERSARY.name, false),
+};
+
+const BASIC: Scenario = Scenario {
+    name: "lab3a_01_basic",
+    part: "lab3a",
+    points: 2,
+    sentence: "Clients write through each server in turn, and read the results back through the \
+               others.",
+    source: "the course's design",
+    rules: &["C1", "K1", "K2", "K3", "K4", "K5", "K6", "K7"],
+    seeded: true,
+    run: basic,
+};
+
 fn basic(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_01_basic", 3), async |cluster| {
+    simulate(seed, Setup::new(BASIC.name, 3), async |cluster| {
         cluster.await_ready().await?;
         let mut clients: Vec<_> =
             cluster.all().into_iter().map(|first| cluster.client(first)).collect();
@@ -143,8 +110,19 @@ fn basic(seed: u64) -> Run {
     })
 }
 
+const FIVE_CLIENTS: Scenario = Scenario {
+    name: "lab3a_02_five_clients",
+    part: "lab3a",
+    points: 2,
+    sentence: "Five clients run on a reliable network, each using a different server.",
+    source: "the course's design",
+    rules: &["K4", "K5", "K6", "K7"],
+    seeded: true,
+    run: five_clients,
+};
+
 fn five_clients(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_02_five_clients", 3), async |cluster| {
+    simulate(seed, Setup::new(FIVE_CLIENTS.name, 3), async |cluster| {
         cluster.await_ready().await?;
         let workload = Workload::start(&cluster, 5, Mix::default());
         cluster.sleep_ms(1_500).await;
@@ -153,15 +131,38 @@ fn five_clients(seed: u64) -> Run {
     })
 }
 
+const UNRELIABLE: Scenario = Scenario {
+    name: "lab3a_03_unreliable",
+    part: "lab3a",
+    points: 2,
+    sentence: "Requests, forwarded requests and replies are lost or delayed. Every operation takes \
+               effect exactly once.",
+    source: "the course's design",
+    rules: &["K4", "K5", "K6", "K7"],
+    seeded: true,
+    run: unreliable,
+};
+
 fn unreliable(seed: u64) -> Run {
-    let setup = Setup { link: Link::unreliable(), ..Setup::new("lab3a_03_unreliable", 5) };
+    let setup = Setup { link: Link::unreliable(), ..Setup::new(UNRELIABLE.name, 5) };
     simulate(seed, setup, async |cluster| {
         run_workload(&cluster, 5, Mix::default(), &[], 0, 3_000).await
     })
 }
 
+const ONE_KEY: Scenario = Scenario {
+    name: "lab3a_04_one_key",
+    part: "lab3a",
+    points: 2,
+    sentence: "Five clients append to and read a single key on a lossy network.",
+    source: "the course's design",
+    rules: &["K4", "K5", "K6"],
+    seeded: true,
+    run: one_key,
+};
+
 fn one_key(seed: u64) -> Run {
-    let setup = Setup { link: Link::unreliable(), ..Setup::new("lab3a_04_one_key", 3) };
+    let setup = Setup { link: Link::unreliable(), ..Setup::new(ONE_KEY.name, 3) };
     let mix = Mix { keys: 1, gets: 400, appends: 1_000, ..Mix::default() };
     simulate(seed, setup, async move |cluster| run_workload(&cluster, 5, mix, &[], 0, 2_500).await)
 }
@@ -183,8 +184,20 @@ async fn run_workload(
     workload.finish(SETTLE_MS).await
 }
 
+const PAUSED_COORDINATOR: Scenario = Scenario {
+    name: "lab3a_13_paused_coordinator",
+    part: "lab3a",
+    points: 3,
+    sentence: "A paused coordinator resumes after a new one has been elected. It still considers \
+               itself the coordinator, but must not serve reads from its stale state.",
+    source: "thesis §6.4",
+    rules: &["K4", "K6"],
+    seeded: true,
+    run: paused_coordinator,
+};
+
 fn paused_coordinator(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_13_paused_coordinator", 3), async |cluster| {
+    simulate(seed, Setup::new(PAUSED_COORDINATOR.name, 3), async |cluster| {
         cluster.await_ready().await?;
         let servers = cluster.all();
         let old_leader = cluster.await_coordinator(&servers).await?;
@@ -214,15 +227,38 @@ fn paused_coordinator(seed: u64) -> Run {
     })
 }
 
+const PARTITIONS: Scenario = Scenario {
+    name: "lab3a_09_partitions",
+    part: "lab3a",
+    points: 1,
+    sentence: "Five servers and five clients, with partitions of all kinds.",
+    source: "the course's design",
+    rules: &["K4", "K5", "K6"],
+    seeded: true,
+    run: partitions,
+};
+
 fn partitions(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_09_partitions", 5), async |cluster| {
+    simulate(seed, Setup::new(PARTITIONS.name, 5), async |cluster| {
         let faults = [Fault::Partition, Fault::Bridge, Fault::OneWay];
         run_workload(&cluster, 5, Mix { pause_ms: 160, ..Mix::default() }, &faults, 8, 200).await
     })
 }
 
+const CRASH_ALL: Scenario = Scenario {
+    name: "lab3a_10_crash_all",
+    part: "lab3a",
+    points: 3,
+    sentence: "All servers crash and restart three times while clients are running. No \
+               acknowledged write is lost.",
+    source: "§5.6",
+    rules: &["K4", "K5", "K6"],
+    seeded: true,
+    run: crash_all,
+};
+
 fn crash_all(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_10_crash_all", 3), async |cluster| {
+    simulate(seed, Setup::new(CRASH_ALL.name, 3), async |cluster| {
         cluster.await_ready().await?;
         let workload = Workload::start(&cluster, 5, Mix { keys: 3, ..Mix::default() });
         for _ in 0..3 {
@@ -240,8 +276,20 @@ fn crash_all(seed: u64) -> Run {
 /// coordinator's own retry interval.
 const JOIN_MS: u64 = 60;
 
+const RESTART_CATCHES_UP: Scenario = Scenario {
+    name: "lab3a_15_restart_catches_up",
+    part: "lab3a",
+    points: 2,
+    sentence: "A restarted server announces itself and is brought up to date within 60 ms, even if \
+               no client is writing.",
+    source: "the course's design",
+    rules: &["S2", "K4"],
+    seeded: true,
+    run: restart_catches_up,
+};
+
 fn restart_catches_up(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_15_restart_catches_up", 3), async |cluster| {
+    simulate(seed, Setup::new(RESTART_CATCHES_UP.name, 3), async |cluster| {
         cluster.await_ready().await?;
         let servers = cluster.all();
         let coordinator = cluster.await_coordinator(&servers).await?;
@@ -284,8 +332,20 @@ fn restart_catches_up(seed: u64) -> Run {
     })
 }
 
+const SPEED: Scenario = Scenario {
+    name: "lab3a_16_speed",
+    part: "lab3a",
+    points: 2,
+    sentence: "One client runs a thousand sequential operations through a server that is not the \
+               coordinator. The average latency is at most 33 ms.",
+    source: "the course's design",
+    rules: &["K4"],
+    seeded: false,
+    run: speed,
+};
+
 fn speed(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_16_speed", 3), async |cluster| {
+    simulate(seed, Setup::new(SPEED.name, 3), async |cluster| {
         cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
         let mut client = cluster.client(cluster.others(&[coordinator])[0]);
@@ -311,21 +371,54 @@ fn speed(seed: u64) -> Run {
     })
 }
 
+const CRASHES: Scenario = Scenario {
+    name: "lab3a_17_crashes",
+    part: "lab3a",
+    points: 1,
+    sentence: "Servers crash and restart in quick succession.",
+    source: "§5.6",
+    rules: &["K4", "K5", "K6"],
+    seeded: true,
+    run: crashes,
+};
+
 fn crashes(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_17_crashes", 5), async |cluster| {
+    simulate(seed, Setup::new(CRASHES.name, 5), async |cluster| {
         run_workload(&cluster, 5, Mix { pause_ms: 200, ..Mix::default() }, &[Fault::Crash], 8, 200)
             .await
     })
 }
 
+const ONE_WAY_LINKS: Scenario = Scenario {
+    name: "lab3a_18_one_way_links",
+    part: "lab3a",
+    points: 1,
+    sentence: "Some servers can send but not receive messages, or receive but not send them.",
+    source: "the course's design",
+    rules: &["K4", "K6"],
+    seeded: true,
+    run: one_way,
+};
+
 fn one_way(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_18_one_way_links", 3), async |cluster| {
+    simulate(seed, Setup::new(ONE_WAY_LINKS.name, 3), async |cluster| {
         run_workload(&cluster, 4, Mix { keys: 2, ..Mix::default() }, &[Fault::OneWay], 6, 200).await
     })
 }
 
+const PAUSES: Scenario = Scenario {
+    name: "lab3a_19_pauses",
+    part: "lab3a",
+    points: 1,
+    sentence: "Coordinators are paused, and links are slow.",
+    source: "thesis §6.4",
+    rules: &["K4", "K6"],
+    seeded: true,
+    run: pauses,
+};
+
 fn pauses(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_19_pauses", 3), async |cluster| {
+    simulate(seed, Setup::new(PAUSES.name, 3), async |cluster| {
         run_workload(
             &cluster,
             4,
@@ -338,10 +431,22 @@ fn pauses(seed: u64) -> Run {
     })
 }
 
+const EVERYTHING: Scenario = Scenario {
+    name: "lab3a_20_everything",
+    part: "lab3a",
+    points: 2,
+    sentence: "Fifteen clients, seven servers and random keys, with partitions, crashes and \
+               pauses. All results are linearizable, and every operation eventually completes.",
+    source: "the course's design",
+    rules: &["K4", "K5", "K6", "K7"],
+    seeded: true,
+    run: everything,
+};
+
 fn everything(seed: u64) -> Run {
     let link =
         Link { delay_ns: 0..=10_000_000, lose_requests: 20, lose_replies: 20, ..Link::reliable() };
-    let setup = Setup { link, ..Setup::new("lab3a_20_everything", 7) };
+    let setup = Setup { link, ..Setup::new(EVERYTHING.name, 7) };
     let mix = Mix { keys: 10, pause_ms: 400, ..Mix::default() };
     simulate(seed, setup, async move |cluster| run_workload(&cluster, 15, mix, ALL, 7, 500).await)
 }

@@ -20,49 +20,52 @@ const MAX_SNAPSHOTS: u64 = 600;
 const SETTLE_MS: u64 = 15_000;
 
 /// The scenarios, from easy to hard.
-#[rustfmt::skip]
 pub(crate) fn scenarios() -> Vec<Scenario> {
-    let scenario = |name, points, source, rules, sentence, is_seeded, run| {
-        Scenario { name, part: "lab3b", sentence, source, points, rules, seeded: is_seeded, run }
-    };
     vec![
-        scenario("lab3b_01_log_is_compacted", 4, "§7", &["K5", "L10"],
-            "The log stays below eight times its limit while five clients read and write, and then \
-             while ten clients write heavily.", true, log_is_compacted),
-        scenario("lab3b_02_snapshot_is_small", 4, "§7", &["K5"],
-            "After 800 operations on two permanent and 200 deleted keys, the snapshot is at most 500 bytes.", false, snapshot_is_small),
-        scenario("lab3b_03_recovery", 5, "§7", &["K5", "L12"],
-            "All servers restart from their snapshots without losing data.", true, recovery),
-        scenario("lab3b_04_lagging_server", 5, "§7", &["K5", "L10"],
-            "A server that missed entries that have since been compacted receives the snapshot, \
-             and serves requests from it.", true, lagging_server),
-        scenario("lab3b_05_executed_once", 5, "§7", &["K5", "K6"],
-            "A write is executed but its reply is lost; then a snapshot is taken and all servers \
-             restart. The retry must not execute the write again.", true, executed_once),
-        scenario("lab3b_06_unreliable", 2, "§7", &["K5", "K6", "L10"],
-            "Servers take snapshots and crash on a lossy network.", true, unreliable),
-        scenario("lab3b_07_everything", 3, "§7", &["K4", "K5", "K6", "L10"],
-            "Fifteen clients and seven servers, with snapshots and every kind of fault.", true, everything),
-        scenario("lab3b_08_large_snapshot", 4, "§7", &["K5", "L10"],
-            "While clients are writing, a server that was cut off receives a 20,000-byte snapshot in forty messages.", true, large_snapshot),
-        scenario("lab3b_09_read_after_compaction", 2, "thesis §6.4", &["K4", "L10"],
-            "A snapshot covers the whole log, and no client is writing. Reads must still be served.", true, read_after_compaction),
-        scenario("lab3b_10_many_sessions", 2, "§7", &["K5", "L12"],
-            "Ten clients retry their writes after the servers have restarted from snapshots. None \
-             of the writes may be executed again.", true, many_sessions),
-        scenario("lab3b_11_adversary", 4, "§7", &["K5", "K6", "L10"],
-            "An adversary injects faults right after events, and holds messages back. \
-             Servers take and restore snapshots meanwhile.", true,
-            |seed| replicated::run(seed, "lab3b_11_adversary", true)),
+        LOG_IS_COMPACTED,
+        SNAPSHOT_IS_SMALL,
+        RECOVERY,
+        LAGGING_SERVER,
+        EXECUTED_ONCE,
+        UNRELIABLE,
+        EVERYTHING,
+        LARGE_SNAPSHOT,
+        READ_AFTER_COMPACTION,
+        MANY_SESSIONS,
+        ADVERSARY,
     ]
 }
+
+const ADVERSARY: Scenario = Scenario {
+    name: "lab3b_11_adversary",
+    part: "lab3b",
+    points: 4,
+    sentence: "An adversary injects faults right after events, and holds messages back. Servers \
+               take and restore snapshots meanwhile.",
+    source: "§7",
+    rules: &["K5", "K6", "L10"],
+    seeded: true,
+    run: |seed| replicated::run(seed, ADVERSARY.name, true),
+};
 
 fn setup_with_snapshots(name: &'static str, servers: u8) -> Setup {
     Setup::new(name, servers).with_snapshots(LOG_BYTES)
 }
 
+const LOG_IS_COMPACTED: Scenario = Scenario {
+    name: "lab3b_01_log_is_compacted",
+    part: "lab3b",
+    points: 4,
+    sentence: "The log stays below eight times its limit while five clients read and write, and \
+               then while ten clients write heavily.",
+    source: "§7",
+    rules: &["K5", "L10"],
+    seeded: true,
+    run: log_is_compacted,
+};
+
 fn log_is_compacted(seed: u64) -> Run {
-    simulate(seed, setup_with_snapshots("lab3b_01_log_is_compacted", 3), async |cluster| {
+    simulate(seed, setup_with_snapshots(LOG_IS_COMPACTED.name, 3), async |cluster| {
         cluster.await_ready().await?;
         let mix = Mix { keys: 3, gets: 300, appends: 0, swaps: 0, pause_ms: 5, bytes: 0 };
         let workload = Workload::start(&cluster, 5, mix);
@@ -109,8 +112,20 @@ fn check_log_size(cluster: &Cluster, server: Server) -> ScenarioResult {
     ))
 }
 
+const SNAPSHOT_IS_SMALL: Scenario = Scenario {
+    name: "lab3b_02_snapshot_is_small",
+    part: "lab3b",
+    points: 4,
+    sentence: "After 800 operations on two permanent and 200 deleted keys, the snapshot is at most \
+               500 bytes.",
+    source: "§7",
+    rules: &["K5"],
+    seeded: false,
+    run: snapshot_is_small,
+};
+
 fn snapshot_is_small(seed: u64) -> Run {
-    simulate(seed, setup_with_snapshots("lab3b_02_snapshot_is_small", 3), async |cluster| {
+    simulate(seed, setup_with_snapshots(SNAPSHOT_IS_SMALL.name, 3), async |cluster| {
         cluster.await_ready().await?;
         let mut client = cluster.client(cluster.all()[0]);
         for n in 0..800 {
@@ -184,8 +199,19 @@ async fn check_reads(cluster: &Cluster, servers: &[Server], expected: &str) -> S
     Ok(())
 }
 
+const RECOVERY: Scenario = Scenario {
+    name: "lab3b_03_recovery",
+    part: "lab3b",
+    points: 5,
+    sentence: "All servers restart from their snapshots without losing data.",
+    source: "§7",
+    rules: &["K5", "L12"],
+    seeded: true,
+    run: recovery,
+};
+
 fn recovery(seed: u64) -> Run {
-    simulate(seed, setup_with_snapshots("lab3b_03_recovery", 3), async |cluster| {
+    simulate(seed, setup_with_snapshots(RECOVERY.name, 3), async |cluster| {
         cluster.await_ready().await?;
         let servers = cluster.all();
         for round in 0..3 {
@@ -228,8 +254,20 @@ async fn check_snapshots_resume(cluster: &Cluster) -> ScenarioResult {
     ))
 }
 
+const LAGGING_SERVER: Scenario = Scenario {
+    name: "lab3b_04_lagging_server",
+    part: "lab3b",
+    points: 5,
+    sentence: "A server that missed entries that have since been compacted receives the snapshot, \
+               and serves requests from it.",
+    source: "§7",
+    rules: &["K5", "L10"],
+    seeded: true,
+    run: lagging_server,
+};
+
 fn lagging_server(seed: u64) -> Run {
-    simulate(seed, setup_with_snapshots("lab3b_04_lagging_server", 3), async |cluster| {
+    simulate(seed, setup_with_snapshots(LAGGING_SERVER.name, 3), async |cluster| {
         cluster.await_ready().await?;
         let servers = cluster.all();
         let coordinator = cluster.await_coordinator(&servers).await?;
@@ -245,8 +283,20 @@ fn lagging_server(seed: u64) -> Run {
     })
 }
 
+const EXECUTED_ONCE: Scenario = Scenario {
+    name: "lab3b_05_executed_once",
+    part: "lab3b",
+    points: 5,
+    sentence: "A write is executed but its reply is lost; then a snapshot is taken and all servers \
+               restart. The retry must not execute the write again.",
+    source: "§7",
+    rules: &["K5", "K6"],
+    seeded: true,
+    run: executed_once,
+};
+
 fn executed_once(seed: u64) -> Run {
-    simulate(seed, setup_with_snapshots("lab3b_05_executed_once", 3), async |cluster| {
+    simulate(seed, setup_with_snapshots(EXECUTED_ONCE.name, 3), async |cluster| {
         cluster.await_ready().await?;
         let servers = cluster.all();
         let coordinator = cluster.await_coordinator(&servers).await?;
@@ -305,9 +355,19 @@ async fn retry_until_done(cluster: &Cluster, raw_client: RawClient, request: &Re
     raw_client.stop();
 }
 
+const UNRELIABLE: Scenario = Scenario {
+    name: "lab3b_06_unreliable",
+    part: "lab3b",
+    points: 2,
+    sentence: "Servers take snapshots and crash on a lossy network.",
+    source: "§7",
+    rules: &["K5", "K6", "L10"],
+    seeded: true,
+    run: unreliable,
+};
+
 fn unreliable(seed: u64) -> Run {
-    let setup =
-        Setup { link: Link::unreliable(), ..setup_with_snapshots("lab3b_06_unreliable", 5) };
+    let setup = Setup { link: Link::unreliable(), ..setup_with_snapshots(UNRELIABLE.name, 5) };
     simulate(seed, setup, async |cluster| run_workload(&cluster, 5, &[Fault::Crash], 6).await)
 }
 
@@ -339,15 +399,38 @@ async fn run_workload(
     workload.finish(SETTLE_MS).await
 }
 
+const EVERYTHING: Scenario = Scenario {
+    name: "lab3b_07_everything",
+    part: "lab3b",
+    points: 3,
+    sentence: "Fifteen clients and seven servers, with snapshots and every kind of fault.",
+    source: "§7",
+    rules: &["K4", "K5", "K6", "L10"],
+    seeded: true,
+    run: everything,
+};
+
 fn everything(seed: u64) -> Run {
     let link =
         Link { delay_ns: 0..=10_000_000, lose_requests: 20, lose_replies: 20, ..Link::reliable() };
-    let setup = Setup { link, ..setup_with_snapshots("lab3b_07_everything", 7) };
+    let setup = Setup { link, ..setup_with_snapshots(EVERYTHING.name, 7) };
     simulate(seed, setup, async move |cluster| run_workload(&cluster, 15, ALL, 7).await)
 }
 
+const LARGE_SNAPSHOT: Scenario = Scenario {
+    name: "lab3b_08_large_snapshot",
+    part: "lab3b",
+    points: 4,
+    sentence: "While clients are writing, a server that was cut off receives a 20,000-byte \
+               snapshot in forty messages.",
+    source: "§7",
+    rules: &["K5", "L10"],
+    seeded: true,
+    run: large_snapshot,
+};
+
 fn large_snapshot(seed: u64) -> Run {
-    let setup = Setup { max_chunk: 512, ..setup_with_snapshots("lab3b_08_large_snapshot", 3) };
+    let setup = Setup { max_chunk: 512, ..setup_with_snapshots(LARGE_SNAPSHOT.name, 3) };
     simulate(seed, setup, async |cluster| {
         cluster.await_ready().await?;
         let servers = cluster.all();
@@ -383,8 +466,20 @@ fn large_snapshot(seed: u64) -> Run {
     })
 }
 
+const READ_AFTER_COMPACTION: Scenario = Scenario {
+    name: "lab3b_09_read_after_compaction",
+    part: "lab3b",
+    points: 2,
+    sentence: "A snapshot covers the whole log, and no client is writing. Reads must still be \
+               served.",
+    source: "thesis §6.4",
+    rules: &["K4", "L10"],
+    seeded: true,
+    run: read_after_compaction,
+};
+
 fn read_after_compaction(seed: u64) -> Run {
-    simulate(seed, setup_with_snapshots("lab3b_09_read_after_compaction", 3), async |cluster| {
+    simulate(seed, setup_with_snapshots(READ_AFTER_COMPACTION.name, 3), async |cluster| {
         cluster.await_ready().await?;
         let servers = cluster.all();
         // This value exceeds the log size limit, so it is compacted into a snapshot and the log
@@ -398,8 +493,20 @@ fn read_after_compaction(seed: u64) -> Run {
     })
 }
 
+const MANY_SESSIONS: Scenario = Scenario {
+    name: "lab3b_10_many_sessions",
+    part: "lab3b",
+    points: 2,
+    sentence: "Ten clients retry their writes after the servers have restarted from snapshots. \
+               None of the writes may be executed again.",
+    source: "§7",
+    rules: &["K5", "L12"],
+    seeded: true,
+    run: many_sessions,
+};
+
 fn many_sessions(seed: u64) -> Run {
-    simulate(seed, setup_with_snapshots("lab3b_10_many_sessions", 3), async |cluster| {
+    simulate(seed, setup_with_snapshots(MANY_SESSIONS.name, 3), async |cluster| {
         cluster.await_ready().await?;
         let servers = cluster.all();
         let coordinator = cluster.await_coordinator(&servers).await?;

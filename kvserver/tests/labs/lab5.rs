@@ -17,33 +17,15 @@ use scenario::{Run, Scenario, ScenarioResult};
 use std::collections::BTreeMap;
 
 /// The scenarios, from easy to hard.
-#[rustfmt::skip]
 pub(crate) fn scenarios() -> Vec<Scenario> {
-    let scenario = |name, points, sentence, run| {
-        Scenario { name, part: "lab5", sentence, source: "Lab 5", points, rules: &[], seeded: true, run }
-    };
     vec![
-        scenario("lab5_01_intact_log", 10,
-            "A log spans several segments, and the oldest ones have been deleted. Recovery returns \
-             everything that is left, at a cost proportional to its length.", intact_log),
-        scenario("lab5_02_torn_write", 20,
-            "The power fails at an arbitrary point, possibly in the middle of a write. Recovery \
-             returns every acknowledged batch and no partial batches.", torn_write),
-        scenario("lab5_03_reordered_sectors", 15,
-            "The power fails, and only some sectors of the last writes have reached the disk. An \
-             intact batch after a torn one does not always mean damage.", sectors),
-        scenario("lab5_04_reused_segments", 10,
-            "Segment files are reused, so stale batches remain past the end of the log. Recovery must ignore them.", reused_segments),
-        scenario("lab5_05_missing_segment", 10,
-            "A segment in the middle of the log is missing. Recovery must report corruption \
-             instead of truncating the log there.", missing_segment),
-        scenario("lab5_06_bit_flip", 20,
-            "A single bit on the disk has flipped. Either no data is affected, or recovery reports \
-             the damaged batch. It also reports an intact batch whose records are \
-             invalid.", bit_flip),
-        scenario("lab5_07_batches_after_gap", 15,
-            "A server that does not sync its writes loses a batch in the middle of the log. The \
-             batches after it must never reappear.", batches_after_gap),
+        INTACT_LOG,
+        TORN_WRITE,
+        REORDERED_SECTORS,
+        REUSED_SEGMENTS,
+        MISSING_SEGMENT,
+        BIT_FLIP,
+        BATCHES_AFTER_GAP,
     ]
 }
 
@@ -68,8 +50,20 @@ fn new_log(seed: u64, fsync: bool) -> SimulatedLog {
     SimulatedLog::new(seed, fsync).expect("an in-memory disk does not fail")
 }
 
+const INTACT_LOG: Scenario = Scenario {
+    name: "lab5_01_intact_log",
+    part: "lab5",
+    points: 10,
+    sentence: "A log spans several segments, and the oldest ones have been deleted. Recovery \
+               returns everything that is left, at a cost proportional to its length.",
+    source: "Lab 5",
+    rules: &[],
+    seeded: true,
+    run: intact_log,
+};
+
 fn intact_log(seed: u64) -> Run {
-    run_disk_scenario("lab5_01_intact_log", seed, async move |disk| {
+    run_disk_scenario(INTACT_LOG.name, seed, async move |disk| {
         let mut log = new_log(seed, true);
         let mut rng = disk.sim.stream("log");
         for _ in 0..5 {
@@ -82,8 +76,20 @@ fn intact_log(seed: u64) -> Run {
     })
 }
 
+const TORN_WRITE: Scenario = Scenario {
+    name: "lab5_02_torn_write",
+    part: "lab5",
+    points: 20,
+    sentence: "The power fails at an arbitrary point, possibly in the middle of a write. Recovery \
+               returns every acknowledged batch and no partial batches.",
+    source: "Lab 5",
+    rules: &[],
+    seeded: true,
+    run: torn_write,
+};
+
 fn torn_write(seed: u64) -> Run {
-    run_disk_scenario("lab5_02_torn_write", seed, async move |disk| {
+    run_disk_scenario(TORN_WRITE.name, seed, async move |disk| {
         let mut log = new_log(seed, true);
         let mut rng = disk.sim.stream("log");
         write_batches(&mut log, &mut rng, 30);
@@ -101,8 +107,20 @@ fn torn_write(seed: u64) -> Run {
     })
 }
 
+const REORDERED_SECTORS: Scenario = Scenario {
+    name: "lab5_03_reordered_sectors",
+    part: "lab5",
+    points: 15,
+    sentence: "The power fails, and only some sectors of the last writes have reached the disk. An \
+               intact batch after a torn one does not always mean damage.",
+    source: "Lab 5",
+    rules: &[],
+    seeded: true,
+    run: sectors,
+};
+
 fn sectors(seed: u64) -> Run {
-    run_disk_scenario("lab5_03_reordered_sectors", seed, async move |disk| {
+    run_disk_scenario(REORDERED_SECTORS.name, seed, async move |disk| {
         let mut rng = disk.sim.stream("log");
         // Without a sync after each batch, an intact batch can follow a torn one.
         for fsync in [true, false] {
@@ -151,8 +169,20 @@ fn random_sectors(rng: &mut Stream) -> impl FnMut(usize) -> bool + '_ {
     }
 }
 
+const REUSED_SEGMENTS: Scenario = Scenario {
+    name: "lab5_04_reused_segments",
+    part: "lab5",
+    points: 10,
+    sentence: "Segment files are reused, so stale batches remain past the end of the log. Recovery \
+               must ignore them.",
+    source: "Lab 5",
+    rules: &[],
+    seeded: true,
+    run: reused_segments,
+};
+
 fn reused_segments(seed: u64) -> Run {
-    run_disk_scenario("lab5_04_reused_segments", seed, async move |disk| {
+    run_disk_scenario(REUSED_SEGMENTS.name, seed, async move |disk| {
         let mut log = new_log(seed, true);
         let mut rng = disk.sim.stream("log");
         for _ in 0..20 {
@@ -169,8 +199,20 @@ fn reused_segments(seed: u64) -> Run {
     })
 }
 
+const MISSING_SEGMENT: Scenario = Scenario {
+    name: "lab5_05_missing_segment",
+    part: "lab5",
+    points: 10,
+    sentence: "A segment in the middle of the log is missing. Recovery must report corruption \
+               instead of truncating the log there.",
+    source: "Lab 5",
+    rules: &[],
+    seeded: true,
+    run: missing_segment,
+};
+
 fn missing_segment(seed: u64) -> Run {
-    run_disk_scenario("lab5_05_missing_segment", seed, async move |disk| {
+    run_disk_scenario(MISSING_SEGMENT.name, seed, async move |disk| {
         let mut log = new_log(seed, true);
         let mut rng = disk.sim.stream("log");
         write_batches(&mut log, &mut rng, 60);
@@ -186,8 +228,21 @@ fn missing_segment(seed: u64) -> Run {
     })
 }
 
+const BIT_FLIP: Scenario = Scenario {
+    name: "lab5_06_bit_flip",
+    part: "lab5",
+    points: 20,
+    sentence: "A single bit on the disk has flipped. Either no data is affected, or recovery \
+               reports the damaged batch. It also reports an intact batch whose records are \
+               invalid.",
+    source: "Lab 5",
+    rules: &[],
+    seeded: true,
+    run: bit_flip,
+};
+
 fn bit_flip(seed: u64) -> Run {
-    run_disk_scenario("lab5_06_bit_flip", seed, async move |disk| {
+    run_disk_scenario(BIT_FLIP.name, seed, async move |disk| {
         let mut rng = disk.sim.stream("log");
         // If a server does not sync its writes, the evidence that a batch was durable is not in the
         // next batch but in a later one.
@@ -237,8 +292,20 @@ async fn flip_bits_past_end(disk: &Disk, log: &SimulatedLog, rng: &mut Stream) -
     Ok(())
 }
 
+const BATCHES_AFTER_GAP: Scenario = Scenario {
+    name: "lab5_07_batches_after_gap",
+    part: "lab5",
+    points: 15,
+    sentence: "A server that does not sync its writes loses a batch in the middle of the log. The \
+               batches after it must never reappear.",
+    source: "Lab 5",
+    rules: &[],
+    seeded: true,
+    run: batches_after_gap,
+};
+
 fn batches_after_gap(seed: u64) -> Run {
-    run_disk_scenario("lab5_07_batches_after_gap", seed, async move |disk| {
+    run_disk_scenario(BATCHES_AFTER_GAP.name, seed, async move |disk| {
         let mut rng = disk.sim.stream("log");
         for round in 0..40 {
             let mut log = new_log(seed + 1_000 * round, false);

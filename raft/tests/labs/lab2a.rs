@@ -3,7 +3,7 @@
 use crate::adversary::{self, Part};
 use crate::check::record_measurement;
 use crate::cluster::SERVICE;
-use crate::explore::explored;
+use crate::explore;
 use crate::harness::simulate;
 use crate::raw::RawPeer;
 use crate::script::script;
@@ -15,138 +15,266 @@ use std::collections::BTreeSet;
 
 /// The time in virtual milliseconds within which a connected quorum must elect a leader.
 const MAX_ELECTION_MS: u64 = 5_000;
+
 /// The scenarios, ordered from easy to hard.
 pub(crate) fn scenarios() -> Vec<Scenario> {
-    let mut scenarios = scripts();
-    scenarios.extend(simulations());
-    scenarios.sort_by_key(|scenario| scenario.name);
-    scenarios
-}
-
-#[rustfmt::skip]
-fn scripts() -> Vec<Scenario> {
     vec![
-        script!("lab2a", "lab2a_02_votes_once", "votes_once", 1, "§5.2", &["E2", "E3", "E10", "T3"],
-            "A server votes for only one candidate per term, but may grant that candidate's \
-             request again."),
-        script!("lab2a", "lab2a_03_up_to_date", "up_to_date", 1, "§5.4.1", &["E2", "E7", "E10"],
-            "A server votes only for candidates whose log is at least as up to date as its own."),
-        script!("lab2a", "lab2a_04_new_term_new_vote", "new_term_new_vote", 1, "Figure 2", &["E3", "E8"],
-            "A server that receives a higher term adopts it first, and can then vote in the new \
-             term."),
-        script!("lab2a", "lab2a_05_old_messages", "old_messages", 1, "Figure 2", &["E9", "E10"],
-            "Messages from an old term are rejected and change nothing."),
-        script!("lab2a", "lab2a_06_duplicate_vote", "duplicate_vote", 1, "§5.2", &["E4", "E5", "E6"],
-            "A vote that arrives three times counts once."),
-        script!("lab2a", "lab2a_07_late_votes", "old_vote", 1, "§5.2", &["E1", "E9"],
-            "Votes that arrive after their term has ended do not count."),
-        script!("lab2a", "lab2a_08_split_vote", "split_vote", 1, "§5.2", &["S3", "E4", "E10"],
-            "Two candidates split the vote in one term; after the next timeout, one of them is \
-             elected."),
-        script!("lab2a", "lab2a_09_higher_term", "higher_term", 1, "Figure 2", &["E4", "E8"],
-            "A leader or candidate that receives a reply with a higher term becomes a follower."),
-        script!("lab2a", "lab2a_10_step_down", "step_down", 1, "thesis §6.2", &["E4", "E6"],
-            "Two of four votes are not enough to win an election, and a leader that does not hear \
-             from a quorum steps down and restarts its election timer."),
-        script!("lab2a", "lab2a_24_stale_replies", "old_answers", 1, "thesis §6.2", &["E4", "E9"],
-            "Replies from a leader's earlier term do not count towards its current quorum check."),
-        script!("lab2a", "lab2a_11_pre_votes", "pre_votes", 1, "thesis §9.6", &["S3", "E3"],
-            "Pre-votes count only towards the attempt that requested them, change no state, and \
-             are refused while the leader is alive."),
-        explored!("lab2a", "lab2a_23_all_message_orders", "elections", 0, "Figure 3",
-            "With three servers and two elections, no term has two leaders, regardless of message \
-             order, loss or duplication."),
+        FIRST_LEADER,
+        VOTES_ONCE,
+        UP_TO_DATE,
+        NEW_TERM_NEW_VOTE,
+        OLD_MESSAGES,
+        DUPLICATE_VOTE,
+        LATE_VOTES,
+        SPLIT_VOTE,
+        HIGHER_TERM,
+        STEP_DOWN,
+        PRE_VOTES,
+        LEADER_DISCONNECTED,
+        MANY_DISCONNECTIONS,
+        EQUAL_TIMERS,
+        TIMERS,
+        RPC_BOUND,
+        DEAF_LEADER,
+        MINORITY_LEADER,
+        DEAF_DISRUPTOR,
+        ONE_LINK_DOWN,
+        OUTDATED_CANDIDATE,
+        LOSSY_NETWORK,
+        ALL_MESSAGE_ORDERS,
+        STALE_REPLIES,
+        FOLLOWERS_REJOIN,
+        EVEN_SPLIT,
+        SINGLE_SERVER,
+        SLOW_NETWORK,
+        ADVERSARY,
     ]
 }
 
-#[rustfmt::skip]
-fn simulations() -> Vec<Scenario> {
-    let scenario = |name, points, source, rules, sentence, run| {
-        Scenario { name, part: "lab2a", sentence, source, points, rules, seeded: true, run }
-    };
-    vec![
-        scenario("lab2a_01_first_leader", 1, "§5.2", &["T1", "T2", "S1", "S2", "S3", "E1", "E2", "E3", "E4", "E5", "E6", "E7", "E8"],
-            "Three servers elect a leader within 5 s, and the leader and term stay the same for another 2 s.", first_leader),
-        scenario("lab2a_12_leader_disconnected", 1, "§5.2", &["E4", "E6", "E8"],
-            "A disconnected leader is replaced and later rejoins without disrupting the cluster; \
-             there is a leader if and only if a quorum is connected.", leader_disconnected),
-        scenario("lab2a_13_many_disconnections", 0, "§5.2", &["E4", "E6", "E8"],
-            "A seven-server cluster has a leader in each of ten rounds, with three servers \
-             disconnected in each round.", many_disconnections),
-        scenario("lab2a_14_equal_timers", 1, "§5.2", &["E4", "E10"],
-            "Five servers whose election timers all fire at the same time split the vote, but \
-             elect a leader within 5 s.", equal_timers),
-        scenario("lab2a_16_rpc_bound", 1, "§5.2", &["S3"],
-            "In a cluster of n servers, one election attempt takes at most 4 (n - 1) vote and pre-vote requests.", rpc_bound),
-        scenario("lab2a_17_deaf_leader", 1, "thesis §6.2", &["E4", "E6"],
-            "A leader that can send but not receive messages steps down within 2 s, and the others \
-             elect a new leader.", deaf_leader),
-        scenario("lab2a_18_minority_leader", 1, "thesis §6.2", &["E4", "E6"],
-            "In a five-server cluster, the leader can reach only one follower: it steps down \
-             within 2 s, and the other three elect a new leader.", minority_leader),
-        scenario("lab2a_15_timers", 1, "§5.2", &["S3"],
-            "Each election timeout is chosen at random from the configured range, and heartbeats \
-             are sent at the configured interval.", timers),
-        scenario("lab2a_19_deaf_disruptor", 1, "thesis §9.6", &["S3"],
-            "A server that can send but not receive messages keeps requesting votes for 10 s \
-             without deposing the leader.", deaf_disruptor),
-        scenario("lab2a_20_one_link_down", 1, "thesis §9.6", &["S3"],
-            "A follower that is disconnected only from the leader keeps requesting votes for 5 s \
-             and then rejoins, without deposing the leader.", one_link_down),
-        scenario("lab2a_21_outdated_candidate", 1, "thesis §4.2.3", &["E7", "E8", "E10"],
-            "The leader fails while a server with an outdated log keeps requesting votes in ever \
-             higher terms: a new leader is elected within 5 s.", raw_disruptor),
-        scenario("lab2a_25_followers_rejoin", 1, "thesis §9.6", &["S3"],
-            "In a three-server cluster, followers disconnect and rejoin twenty times without deposing the leader.", followers_rejoin),
-        scenario("lab2a_26_even_split", 0, "§5.2", &["E4", "E6"],
-            "When four servers are split into two halves, neither half has a leader; when the \
-             partition heals, they elect one.", even_split),
-        scenario("lab2a_27_single_server", 1, "§5.2", &["E4"],
-            "In a single-server cluster, the server is a quorum by itself: it becomes leader \
-             within 5 s and remains leader.", single_server),
-        scenario("lab2a_28_slow_network", 0, "§5.6", &["E4"],
-            "The leader does not change even if replies take longer than the heartbeat interval.", slow_network),
-        scenario("lab2a_22_lossy_network", 0, "§5.1", &["E3", "E4", "E6"],
-            "Five servers elect leaders despite disconnections on a network that loses, duplicates \
-             and reorders messages.", lossy_network),
-        scenario("lab2a_29_adversary", 2, "§5.2", &["E3", "E4", "E6"],
-            "An adversary injects faults right after events, and holds messages back. \
-             Whenever it stops, there is a leader again.",
-            |seed| adversary::run(seed, "lab2a_29_adversary", Part::Elections)),
-    ]
-}
+const VOTES_ONCE: Scenario = Scenario {
+    name: "lab2a_02_votes_once",
+    part: "lab2a",
+    points: 1,
+    sentence: "A server votes for only one candidate per term, but may grant that candidate's \
+               request again.",
+    source: "§5.2",
+    rules: &["E2", "E3", "E10", "T3"],
+    seeded: false,
+    run: script!(VOTES_ONCE, "votes_once"),
+};
+
+const UP_TO_DATE: Scenario = Scenario {
+    name: "lab2a_03_up_to_date",
+    part: "lab2a",
+    points: 1,
+    sentence: "A server votes only for candidates whose log is at least as up to date as its own.",
+    source: "§5.4.1",
+    rules: &["E2", "E7", "E10"],
+    seeded: false,
+    run: script!(UP_TO_DATE, "up_to_date"),
+};
+
+const NEW_TERM_NEW_VOTE: Scenario = Scenario {
+    name: "lab2a_04_new_term_new_vote",
+    part: "lab2a",
+    points: 1,
+    sentence: "A server that receives a higher term adopts it first, and can then vote in the new \
+               term.",
+    source: "Figure 2",
+    rules: &["E3", "E8"],
+    seeded: false,
+    run: script!(NEW_TERM_NEW_VOTE, "new_term_new_vote"),
+};
+
+const OLD_MESSAGES: Scenario = Scenario {
+    name: "lab2a_05_old_messages",
+    part: "lab2a",
+    points: 1,
+    sentence: "Messages from an old term are rejected and change nothing.",
+    source: "Figure 2",
+    rules: &["E9", "E10"],
+    seeded: false,
+    run: script!(OLD_MESSAGES, "old_messages"),
+};
+
+const DUPLICATE_VOTE: Scenario = Scenario {
+    name: "lab2a_06_duplicate_vote",
+    part: "lab2a",
+    points: 1,
+    sentence: "A vote that arrives three times counts once.",
+    source: "§5.2",
+    rules: &["E4", "E5", "E6"],
+    seeded: false,
+    run: script!(DUPLICATE_VOTE, "duplicate_vote"),
+};
+
+const LATE_VOTES: Scenario = Scenario {
+    name: "lab2a_07_late_votes",
+    part: "lab2a",
+    points: 1,
+    sentence: "Votes that arrive after their term has ended do not count.",
+    source: "§5.2",
+    rules: &["E1", "E9"],
+    seeded: false,
+    run: script!(LATE_VOTES, "old_vote"),
+};
+
+const SPLIT_VOTE: Scenario = Scenario {
+    name: "lab2a_08_split_vote",
+    part: "lab2a",
+    points: 1,
+    sentence: "Two candidates split the vote in one term; after the next timeout, one of them is \
+               elected.",
+    source: "§5.2",
+    rules: &["S3", "E4", "E10"],
+    seeded: false,
+    run: script!(SPLIT_VOTE, "split_vote"),
+};
+
+const HIGHER_TERM: Scenario = Scenario {
+    name: "lab2a_09_higher_term",
+    part: "lab2a",
+    points: 1,
+    sentence: "A leader or candidate that receives a reply with a higher term becomes a follower.",
+    source: "Figure 2",
+    rules: &["E4", "E8"],
+    seeded: false,
+    run: script!(HIGHER_TERM, "higher_term"),
+};
+
+const STEP_DOWN: Scenario = Scenario {
+    name: "lab2a_10_step_down",
+    part: "lab2a",
+    points: 1,
+    sentence: "Two of four votes are not enough to win an election, and a leader that does not \
+               hear from a quorum steps down and restarts its election timer.",
+    source: "thesis §6.2",
+    rules: &["E4", "E6"],
+    seeded: false,
+    run: script!(STEP_DOWN, "step_down"),
+};
+
+const PRE_VOTES: Scenario = Scenario {
+    name: "lab2a_11_pre_votes",
+    part: "lab2a",
+    points: 1,
+    sentence: "Pre-votes count only towards the attempt that requested them, change no state, and \
+               are refused while the leader is alive.",
+    source: "thesis §9.6",
+    rules: &["S3", "E3"],
+    seeded: false,
+    run: script!(PRE_VOTES, "pre_votes"),
+};
+
+const ALL_MESSAGE_ORDERS: Scenario = Scenario {
+    name: "lab2a_23_all_message_orders",
+    part: "lab2a",
+    points: 0,
+    sentence: "With three servers and two elections, no term has two leaders, regardless of \
+               message order, loss or duplication.",
+    source: "Figure 3",
+    rules: &[],
+    seeded: false,
+    run: |_| explore::scenario(ALL_MESSAGE_ORDERS.name, ALL_MESSAGE_ORDERS.source, "elections"),
+};
+
+const STALE_REPLIES: Scenario = Scenario {
+    name: "lab2a_24_stale_replies",
+    part: "lab2a",
+    points: 1,
+    sentence: "Replies from a leader's earlier term do not count towards its current quorum check.",
+    source: "thesis §6.2",
+    rules: &["E4", "E9"],
+    seeded: false,
+    run: script!(STALE_REPLIES, "old_answers"),
+};
+
+const ADVERSARY: Scenario = Scenario {
+    name: "lab2a_29_adversary",
+    part: "lab2a",
+    points: 2,
+    sentence: "An adversary injects faults right after events, and holds messages back. Whenever \
+               it stops, there is a leader again.",
+    source: "§5.2",
+    rules: &["E3", "E4", "E6"],
+    seeded: true,
+    run: |seed| adversary::run(seed, ADVERSARY.name, Part::Elections),
+};
+
+const FIRST_LEADER: Scenario = Scenario {
+    name: "lab2a_01_first_leader",
+    part: "lab2a",
+    points: 1,
+    sentence: "Three servers elect a leader within 5 s, and the leader and term stay the same for \
+               another 2 s.",
+    source: "§5.2",
+    rules: &["T1", "T2", "S1", "S2", "S3", "E1", "E2", "E3", "E4", "E5", "E6", "E7", "E8"],
+    seeded: true,
+    run: first_leader,
+};
 
 fn first_leader(seed: u64) -> Run {
-    simulate(seed, Setup::elections("lab2a_01_first_leader", 3), async |cluster| {
+    simulate(seed, Setup::elections(FIRST_LEADER.name, 3), async |cluster| {
         let servers = cluster.all();
         let elected = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
         cluster.expect_stable_leader(&servers, elected, 2_000).await
     })
 }
+
+const SLOW_NETWORK: Scenario = Scenario {
+    name: "lab2a_28_slow_network",
+    part: "lab2a",
+    points: 0,
+    sentence: "The leader does not change even if replies take longer than the heartbeat interval.",
+    source: "§5.6",
+    rules: &["E4"],
+    seeded: true,
+    run: slow_network,
+};
 
 fn slow_network(seed: u64) -> Run {
     let link = Link { delay_ns: 30_000_000..=40_000_000, ..Link::reliable() };
-    simulate(
-        seed,
-        Setup { link, ..Setup::elections("lab2a_28_slow_network", 3) },
-        async |cluster| {
-            let servers = cluster.all();
-            let elected = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
-            cluster.expect_stable_leader(&servers, elected, 5_000).await
-        },
-    )
+    simulate(seed, Setup { link, ..Setup::elections(SLOW_NETWORK.name, 3) }, async |cluster| {
+        let servers = cluster.all();
+        let elected = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
+        cluster.expect_stable_leader(&servers, elected, 5_000).await
+    })
 }
 
+const SINGLE_SERVER: Scenario = Scenario {
+    name: "lab2a_27_single_server",
+    part: "lab2a",
+    points: 1,
+    sentence: "In a single-server cluster, the server is a quorum by itself: it becomes leader \
+               within 5 s and remains leader.",
+    source: "§5.2",
+    rules: &["E4"],
+    seeded: true,
+    run: single_server,
+};
+
 fn single_server(seed: u64) -> Run {
-    simulate(seed, Setup::elections("lab2a_27_single_server", 1), async |cluster| {
+    simulate(seed, Setup::elections(SINGLE_SERVER.name, 1), async |cluster| {
         let servers = cluster.all();
         let elected = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
         cluster.expect_stable_leader(&servers, elected, 2_000).await
     })
 }
 
+const LEADER_DISCONNECTED: Scenario = Scenario {
+    name: "lab2a_12_leader_disconnected",
+    part: "lab2a",
+    points: 1,
+    sentence: "A disconnected leader is replaced and later rejoins without disrupting the cluster; \
+               there is a leader if and only if a quorum is connected.",
+    source: "§5.2",
+    rules: &["E4", "E6", "E8"],
+    seeded: true,
+    run: leader_disconnected,
+};
+
 fn leader_disconnected(seed: u64) -> Run {
-    simulate(seed, Setup::elections("lab2a_12_leader_disconnected", 3), async |cluster| {
+    simulate(seed, Setup::elections(LEADER_DISCONNECTED.name, 3), async |cluster| {
         let servers = cluster.all();
         let (first, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
         cluster.isolate(first);
@@ -172,8 +300,20 @@ fn leader_disconnected(seed: u64) -> Run {
     })
 }
 
+const MANY_DISCONNECTIONS: Scenario = Scenario {
+    name: "lab2a_13_many_disconnections",
+    part: "lab2a",
+    points: 0,
+    sentence: "A seven-server cluster has a leader in each of ten rounds, with three servers \
+               disconnected in each round.",
+    source: "§5.2",
+    rules: &["E4", "E6", "E8"],
+    seeded: true,
+    run: many_disconnections,
+};
+
 fn many_disconnections(seed: u64) -> Run {
-    simulate(seed, Setup::elections("lab2a_13_many_disconnections", 7), async |cluster| {
+    simulate(seed, Setup::elections(MANY_DISCONNECTIONS.name, 7), async |cluster| {
         let servers = cluster.all();
         let mut rng = cluster.sim.stream("cuts");
         cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
@@ -190,11 +330,23 @@ fn many_disconnections(seed: u64) -> Run {
     })
 }
 
+const EQUAL_TIMERS: Scenario = Scenario {
+    name: "lab2a_14_equal_timers",
+    part: "lab2a",
+    points: 1,
+    sentence: "Five servers whose election timers all fire at the same time split the vote, but \
+               elect a leader within 5 s.",
+    source: "§5.2",
+    rules: &["E4", "E10"],
+    seeded: true,
+    run: equal_timers,
+};
+
 fn equal_timers(seed: u64) -> Run {
     let setup = Setup {
         link: Link::reliable().with_fixed_delay(1),
         options: Options { equal_draws: 1, ..Options::default() },
-        ..Setup::elections("lab2a_14_equal_timers", 5)
+        ..Setup::elections(EQUAL_TIMERS.name, 5)
     };
     simulate(seed, setup, async |cluster| {
         cluster.await_leader(&cluster.all(), MAX_ELECTION_MS).await?;
@@ -202,8 +354,20 @@ fn equal_timers(seed: u64) -> Run {
     })
 }
 
+const RPC_BOUND: Scenario = Scenario {
+    name: "lab2a_16_rpc_bound",
+    part: "lab2a",
+    points: 1,
+    sentence: "In a cluster of n servers, one election attempt takes at most 4 (n - 1) vote and \
+               pre-vote requests.",
+    source: "§5.2",
+    rules: &["S3"],
+    seeded: true,
+    run: rpc_bound,
+};
+
 fn rpc_bound(seed: u64) -> Run {
-    simulate(seed, Setup::elections("lab2a_16_rpc_bound", 5), async |cluster| {
+    simulate(seed, Setup::elections(RPC_BOUND.name, 5), async |cluster| {
         let servers = cluster.all();
         let (first, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
         // A disconnected server keeps retrying, while the others elect a new leader.
@@ -232,8 +396,20 @@ fn rpc_bound(seed: u64) -> Run {
     })
 }
 
+const DEAF_LEADER: Scenario = Scenario {
+    name: "lab2a_17_deaf_leader",
+    part: "lab2a",
+    points: 1,
+    sentence: "A leader that can send but not receive messages steps down within 2 s, and the \
+               others elect a new leader.",
+    source: "thesis §6.2",
+    rules: &["E4", "E6"],
+    seeded: true,
+    run: deaf_leader,
+};
+
 fn deaf_leader(seed: u64) -> Run {
-    simulate(seed, Setup::elections("lab2a_17_deaf_leader", 3), async |cluster| {
+    simulate(seed, Setup::elections(DEAF_LEADER.name, 3), async |cluster| {
         let servers = cluster.all();
         let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
         cluster.block_incoming(leader);
@@ -245,8 +421,20 @@ fn deaf_leader(seed: u64) -> Run {
     })
 }
 
+const MINORITY_LEADER: Scenario = Scenario {
+    name: "lab2a_18_minority_leader",
+    part: "lab2a",
+    points: 1,
+    sentence: "In a five-server cluster, the leader can reach only one follower: it steps down \
+               within 2 s, and the other three elect a new leader.",
+    source: "thesis §6.2",
+    rules: &["E4", "E6"],
+    seeded: true,
+    run: minority_leader,
+};
+
 fn minority_leader(seed: u64) -> Run {
-    simulate(seed, Setup::elections("lab2a_18_minority_leader", 5), async |cluster| {
+    simulate(seed, Setup::elections(MINORITY_LEADER.name, 5), async |cluster| {
         let servers = cluster.all();
         let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
         let others = cluster.others(&[leader]);
@@ -259,8 +447,20 @@ fn minority_leader(seed: u64) -> Run {
     })
 }
 
+const TIMERS: Scenario = Scenario {
+    name: "lab2a_15_timers",
+    part: "lab2a",
+    points: 1,
+    sentence: "Each election timeout is chosen at random from the configured range, and heartbeats \
+               are sent at the configured interval.",
+    source: "§5.2",
+    rules: &["S3"],
+    seeded: true,
+    run: timers,
+};
+
 fn timers(seed: u64) -> Run {
-    simulate(seed, Setup::elections("lab2a_15_timers", 3), async |cluster| {
+    simulate(seed, Setup::elections(TIMERS.name, 3), async |cluster| {
         let servers = cluster.all();
         let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
         // An idle second: with a heartbeat every 50 ms, each follower receives 20.
@@ -316,8 +516,20 @@ fn timers(seed: u64) -> Run {
     })
 }
 
+const DEAF_DISRUPTOR: Scenario = Scenario {
+    name: "lab2a_19_deaf_disruptor",
+    part: "lab2a",
+    points: 1,
+    sentence: "A server that can send but not receive messages keeps requesting votes for 10 s \
+               without deposing the leader.",
+    source: "thesis §9.6",
+    rules: &["S3"],
+    seeded: true,
+    run: deaf_disruptor,
+};
+
 fn deaf_disruptor(seed: u64) -> Run {
-    simulate(seed, Setup::elections("lab2a_19_deaf_disruptor", 5), async |cluster| {
+    simulate(seed, Setup::elections(DEAF_DISRUPTOR.name, 5), async |cluster| {
         let elected = cluster.await_leader(&cluster.all(), MAX_ELECTION_MS).await?;
         let deaf_server = cluster.others(&[elected.0])[0];
         cluster.block_incoming(deaf_server);
@@ -325,8 +537,20 @@ fn deaf_disruptor(seed: u64) -> Run {
     })
 }
 
+const ONE_LINK_DOWN: Scenario = Scenario {
+    name: "lab2a_20_one_link_down",
+    part: "lab2a",
+    points: 1,
+    sentence: "A follower that is disconnected only from the leader keeps requesting votes for 5 s \
+               and then rejoins, without deposing the leader.",
+    source: "thesis §9.6",
+    rules: &["S3"],
+    seeded: true,
+    run: one_link_down,
+};
+
 fn one_link_down(seed: u64) -> Run {
-    simulate(seed, Setup::elections("lab2a_20_one_link_down", 5), async |cluster| {
+    simulate(seed, Setup::elections(ONE_LINK_DOWN.name, 5), async |cluster| {
         let servers = cluster.all();
         let elected = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
         let follower = cluster.others(&[elected.0])[0];
@@ -341,10 +565,22 @@ fn one_link_down(seed: u64) -> Run {
     })
 }
 
+const FOLLOWERS_REJOIN: Scenario = Scenario {
+    name: "lab2a_25_followers_rejoin",
+    part: "lab2a",
+    points: 1,
+    sentence: "In a three-server cluster, followers disconnect and rejoin twenty times without \
+               deposing the leader.",
+    source: "thesis §9.6",
+    rules: &["S3"],
+    seeded: true,
+    run: followers_rejoin,
+};
+
 /// With three servers, the leader and one other server form a quorum, so a leader that granted
 /// pre-votes to a challenger could be deposed.
 fn followers_rejoin(seed: u64) -> Run {
-    simulate(seed, Setup::elections("lab2a_25_followers_rejoin", 3), async |cluster| {
+    simulate(seed, Setup::elections(FOLLOWERS_REJOIN.name, 3), async |cluster| {
         let servers = cluster.all();
         let elected = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
         let mut rng = cluster.sim.stream("returns");
@@ -360,8 +596,20 @@ fn followers_rejoin(seed: u64) -> Run {
     })
 }
 
+const EVEN_SPLIT: Scenario = Scenario {
+    name: "lab2a_26_even_split",
+    part: "lab2a",
+    points: 0,
+    sentence: "When four servers are split into two halves, neither half has a leader; when the \
+               partition heals, they elect one.",
+    source: "§5.2",
+    rules: &["E4", "E6"],
+    seeded: true,
+    run: even_split,
+};
+
 fn even_split(seed: u64) -> Run {
-    simulate(seed, Setup::elections("lab2a_26_even_split", 4), async |cluster| {
+    simulate(seed, Setup::elections(EVEN_SPLIT.name, 4), async |cluster| {
         let servers = cluster.all();
         for _ in 0..5 {
             let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
@@ -375,6 +623,18 @@ fn even_split(seed: u64) -> Run {
     })
 }
 
+const OUTDATED_CANDIDATE: Scenario = Scenario {
+    name: "lab2a_21_outdated_candidate",
+    part: "lab2a",
+    points: 1,
+    sentence: "The leader fails while a server with an outdated log keeps requesting votes in ever \
+               higher terms: a new leader is elected within 5 s.",
+    source: "thesis §4.2.3",
+    rules: &["E7", "E8", "E10"],
+    seeded: true,
+    run: raw_disruptor,
+};
+
 fn raw_disruptor(seed: u64) -> Run {
     let raw_server = Server(5);
     let entry = Entry { term: 1, command: Some(Vec::new()) };
@@ -385,7 +645,7 @@ fn raw_disruptor(seed: u64) -> Run {
             snap: None,
             log: Log::of(vec![entry.clone(), entry]),
         },
-        ..Setup::elections("lab2a_21_outdated_candidate", 5)
+        ..Setup::elections(OUTDATED_CANDIDATE.name, 5)
     };
     simulate(seed, setup, async move |cluster| {
         let (first, term) = cluster.await_leader(&cluster.real_servers(), MAX_ELECTION_MS).await?;
@@ -422,10 +682,22 @@ fn raw_disruptor(seed: u64) -> Run {
     })
 }
 
+const LOSSY_NETWORK: Scenario = Scenario {
+    name: "lab2a_22_lossy_network",
+    part: "lab2a",
+    points: 0,
+    sentence: "Five servers elect leaders despite disconnections on a network that loses, \
+               duplicates and reorders messages.",
+    source: "§5.1",
+    rules: &["E3", "E4", "E6"],
+    seeded: true,
+    run: lossy_network,
+};
+
 fn lossy_network(seed: u64) -> Run {
     let link = Link { late_replies: Link::reordering().late_replies, ..Link::unreliable() }
         .duplicating(100);
-    let setup = Setup { link, ..Setup::elections("lab2a_22_lossy_network", 5) };
+    let setup = Setup { link, ..Setup::elections(LOSSY_NETWORK.name, 5) };
     simulate(seed, setup, async |cluster| {
         let servers = cluster.all();
         let mut rng = cluster.sim.stream("cuts");

@@ -5,11 +5,10 @@ mod backup;
 use crate::adversary::{self, Part};
 use crate::check::record_measurement;
 use crate::cluster::Cluster;
-use crate::explore::explored;
+use crate::explore;
 use crate::harness::simulate;
 use crate::script::script;
 use crate::setup::Setup;
-use backup::{backup, unknown_term};
 use labrpc_sim::Link;
 use raft::core::Server;
 use scenario::{Expectation, Run, Scenario, ScenarioResult, list, unmet};
@@ -18,85 +17,169 @@ use std::time::Duration;
 const MAX_ELECTION_MS: u64 = 5_000;
 
 /// The scenarios, ordered from easy to hard.
-#[rustfmt::skip]
 pub(crate) fn scenarios() -> Vec<Scenario> {
-    let scenario = |name, points, source, rules, sentence, run| {
-        Scenario { name, part: "lab2b", sentence, source, points, rules, seeded: true, run }
-    };
-    let mut scenarios = vec![
-        script!("lab2b", "lab2b_02_delayed_append", "delayed_append", 1, "Figure 2", &["L2", "L5", "L11"],
-            "A delayed or duplicate AppendEntries message deletes nothing; a conflicting entry is \
-             deleted along with all entries after it."),
-        script!("lab2b", "lab2b_03_last_new_entry", "last_new_entry", 1, "Figure 2", &["L2", "L4"],
-            "A follower commits only entries that are known to match its leader's."),
-        script!("lab2b", "lab2b_04_majority_commits", "own_append", 1, "§5.3", &["L3"],
-            "A command is committed once it is replicated on three of five servers; a client that \
-             proposes a command is told either its index or the current leader."),
-        script!("lab2b", "lab2b_05_figure8", "figure8", 1, "§5.4.2", &["L3", "L5"],
-            "An entry from an earlier term is committed only together with an entry from the \
-             leader's own term."),
-        script!("lab2b", "lab2b_20_old_acknowledgements", "old_acknowledgements", 1, "Figure 2", &["L2", "L11"],
-            "A re-elected leader starts again with matchIndex 0, and ignores late acknowledgements \
-             from its earlier term."),
-        script!("lab2b", "lab2b_21_late_acknowledgement", "late_acknowledgement", 1, "Figure 2", &["L3"],
-            "An entry that a follower has acknowledged stays acknowledged, even if an older reply \
-             arrives later."),
-        script!("lab2b", "lab2b_16_figure8_three", "figure8_three", 1, "§5.4.2", &["L3", "L11"],
-            "Figure 8 with three servers: an entry from an earlier term reaches a majority but is \
-             not committed, so it can be overwritten."),
-        scenario("lab2b_01_agree", 1, "§5.3", &["L2", "L3", "L4", "L5", "L7", "L8"],
-            "Ten commands are delivered to all three servers in order.", agree),
-        scenario("lab2b_06_network_traffic", 1, "§5.3", &["L3", "L5"],
-            "Ten sequential 5,000-byte commands use at most 200,000 bytes of network traffic.", network_traffic),
-        scenario("lab2b_07_followers_fail", 1, "§5.3", &["L3", "L4"],
-            "Followers are disconnected one after another: two of three servers can deliver \
-             commands, but one alone cannot.", followers_fail),
-        scenario("lab2b_08_leaders_fail", 1, "§5.3", &["L1", "L6"],
-            "Leaders are disconnected one after another: two of three servers can deliver \
-             commands, but one alone cannot.", leaders_fail),
-        scenario("lab2b_09_catch_up", 1, "§5.3", &["L2", "L4"],
-            "A follower that missed four commands catches up after it reconnects.", catch_up),
-        scenario("lab2b_10_no_quorum", 1, "§5.3", &["L3", "L5"],
-            "With three of five servers disconnected, no command is committed; after they \
-             reconnect, the next command is delivered.", no_quorum),
-        scenario("lab2b_11_concurrent", 1, "§5.3", &["L3", "L8"],
-            "Five commands proposed concurrently in one term are all delivered.", concurrent_proposals),
-        scenario("lab2b_12_uncommitted_entries_discarded", 1, "§5.3", &["L5", "L11"],
-            "A disconnected leader accepts three commands, which are discarded after it rejoins.", uncommitted_entries_discarded),
-        scenario("lab2b_13_fast_backtracking", 2, "§5.3", &["L5", "L6", "L11"],
-            "Five servers with long conflicting logs converge quickly.", backup),
-        scenario("lab2b_19_unknown_term", 1, "§5.3", &["L5", "L11"],
-            "A follower catches up quickly even though it has fifty entries from a term that is \
-             not in the leader's log.", unknown_term),
-        scenario("lab2b_14_rpc_counts", 2, "§5.3", &["L3"],
-            "No unnecessary messages are sent for ten concurrent commands, while the cluster is \
-             idle, or after an outage or an election.", rpc_counts),
-        scenario("lab2b_15_latency", 1, "§5.3", &["L3"],
-            "A hundred commands, proposed one after another, take at most 40 ms each on average. \
-             Commands are also committed while new ones keep arriving.", latency),
-        scenario("lab2b_22_last_command", 1, "§5.3", &["L3", "L4"],
-            "On a network that reorders messages, every command is delivered to all servers, even \
-             if no other command follows.", last_command),
-        scenario("lab2b_23_even_split", 1, "§5.3", &["L3", "L5"],
-            "When four servers are split into two halves, neither half commits a command; when the \
-             partition heals, commits resume.", even_split),
-        scenario("lab2b_24_adversary", 2, "§5.3", &["L2", "L3", "L5"],
-            "An adversary injects faults right after events, and holds messages back. \
-             Whenever it stops, all logs converge.",
-            |seed| adversary::run(seed, "lab2b_24_adversary", Part::Replication)),
-        explored!("lab2b", "lab2b_17_all_message_orders", "log", 0, "Figure 3",
-            "With two servers and one command, logs match and committed entries are preserved, \
-             regardless of message order, loss, delay or duplication."),
-        explored!("lab2b", "lab2b_18_election_restriction", "old-entries", 0, "§5.4.2",
-            "With three elections and one entry per message, a server that is missing a committed \
-             entry cannot be elected, regardless of message order."),
-    ];
-    scenarios.sort_by_key(|scenario| scenario.name);
-    scenarios
+    vec![
+        AGREE,
+        DELAYED_APPEND,
+        LAST_NEW_ENTRY,
+        MAJORITY_COMMITS,
+        FIGURE8,
+        NETWORK_TRAFFIC,
+        FOLLOWERS_FAIL,
+        LEADERS_FAIL,
+        CATCH_UP,
+        NO_QUORUM,
+        CONCURRENT,
+        UNCOMMITTED_ENTRIES_DISCARDED,
+        backup::FAST_BACKTRACKING,
+        RPC_COUNTS,
+        LATENCY,
+        FIGURE8_THREE,
+        ALL_MESSAGE_ORDERS,
+        ELECTION_RESTRICTION,
+        backup::UNKNOWN_TERM,
+        OLD_ACKNOWLEDGEMENTS,
+        LATE_ACKNOWLEDGEMENT,
+        LAST_COMMAND,
+        EVEN_SPLIT,
+        ADVERSARY,
+    ]
 }
 
+const DELAYED_APPEND: Scenario = Scenario {
+    name: "lab2b_02_delayed_append",
+    part: "lab2b",
+    points: 1,
+    sentence: "A delayed or duplicate AppendEntries message deletes nothing; a conflicting entry \
+               is deleted along with all entries after it.",
+    source: "Figure 2",
+    rules: &["L2", "L5", "L11"],
+    seeded: false,
+    run: script!(DELAYED_APPEND, "delayed_append"),
+};
+
+const LAST_NEW_ENTRY: Scenario = Scenario {
+    name: "lab2b_03_last_new_entry",
+    part: "lab2b",
+    points: 1,
+    sentence: "A follower commits only entries that are known to match its leader's.",
+    source: "Figure 2",
+    rules: &["L2", "L4"],
+    seeded: false,
+    run: script!(LAST_NEW_ENTRY, "last_new_entry"),
+};
+
+const MAJORITY_COMMITS: Scenario = Scenario {
+    name: "lab2b_04_majority_commits",
+    part: "lab2b",
+    points: 1,
+    sentence: "A command is committed once it is replicated on three of five servers; a client \
+               that proposes a command is told either its index or the current leader.",
+    source: "§5.3",
+    rules: &["L3"],
+    seeded: false,
+    run: script!(MAJORITY_COMMITS, "own_append"),
+};
+
+const FIGURE8: Scenario = Scenario {
+    name: "lab2b_05_figure8",
+    part: "lab2b",
+    points: 1,
+    sentence: "An entry from an earlier term is committed only together with an entry from the \
+               leader's own term.",
+    source: "§5.4.2",
+    rules: &["L3", "L5"],
+    seeded: false,
+    run: script!(FIGURE8, "figure8"),
+};
+
+const FIGURE8_THREE: Scenario = Scenario {
+    name: "lab2b_16_figure8_three",
+    part: "lab2b",
+    points: 1,
+    sentence: "Figure 8 with three servers: an entry from an earlier term reaches a majority but \
+               is not committed, so it can be overwritten.",
+    source: "§5.4.2",
+    rules: &["L3", "L11"],
+    seeded: false,
+    run: script!(FIGURE8_THREE, "figure8_three"),
+};
+
+const ALL_MESSAGE_ORDERS: Scenario = Scenario {
+    name: "lab2b_17_all_message_orders",
+    part: "lab2b",
+    points: 0,
+    sentence: "With two servers and one command, logs match and committed entries are preserved, \
+               regardless of message order, loss, delay or duplication.",
+    source: "Figure 3",
+    rules: &[],
+    seeded: false,
+    run: |_| explore::scenario(ALL_MESSAGE_ORDERS.name, ALL_MESSAGE_ORDERS.source, "log"),
+};
+
+const ELECTION_RESTRICTION: Scenario = Scenario {
+    name: "lab2b_18_election_restriction",
+    part: "lab2b",
+    points: 0,
+    sentence: "With three elections and one entry per message, a server that is missing a \
+               committed entry cannot be elected, regardless of message order.",
+    source: "§5.4.2",
+    rules: &[],
+    seeded: false,
+    run: |_| {
+        explore::scenario(ELECTION_RESTRICTION.name, ELECTION_RESTRICTION.source, "old-entries")
+    },
+};
+
+const OLD_ACKNOWLEDGEMENTS: Scenario = Scenario {
+    name: "lab2b_20_old_acknowledgements",
+    part: "lab2b",
+    points: 1,
+    sentence: "A re-elected leader starts again with matchIndex 0, and ignores late \
+               acknowledgements from its earlier term.",
+    source: "Figure 2",
+    rules: &["L2", "L11"],
+    seeded: false,
+    run: script!(OLD_ACKNOWLEDGEMENTS, "old_acknowledgements"),
+};
+
+const LATE_ACKNOWLEDGEMENT: Scenario = Scenario {
+    name: "lab2b_21_late_acknowledgement",
+    part: "lab2b",
+    points: 1,
+    sentence: "An entry that a follower has acknowledged stays acknowledged, even if an older \
+               reply arrives later.",
+    source: "Figure 2",
+    rules: &["L3"],
+    seeded: false,
+    run: script!(LATE_ACKNOWLEDGEMENT, "late_acknowledgement"),
+};
+
+const ADVERSARY: Scenario = Scenario {
+    name: "lab2b_24_adversary",
+    part: "lab2b",
+    points: 2,
+    sentence: "An adversary injects faults right after events, and holds messages back. Whenever \
+               it stops, all logs converge.",
+    source: "§5.3",
+    rules: &["L2", "L3", "L5"],
+    seeded: true,
+    run: |seed| adversary::run(seed, ADVERSARY.name, Part::Replication),
+};
+
+const AGREE: Scenario = Scenario {
+    name: "lab2b_01_agree",
+    part: "lab2b",
+    points: 1,
+    sentence: "Ten commands are delivered to all three servers in order.",
+    source: "§5.3",
+    rules: &["L2", "L3", "L4", "L5", "L7", "L8"],
+    seeded: true,
+    run: agree,
+};
+
 fn agree(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab2b_01_agree", 3), async |cluster| {
+    simulate(seed, Setup::new(AGREE.name, 3), async |cluster| {
         let servers = cluster.all();
         cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
         cluster.check_never_delivered("", "no command had been proposed yet")?;
@@ -104,8 +187,19 @@ fn agree(seed: u64) -> Run {
     })
 }
 
+const NETWORK_TRAFFIC: Scenario = Scenario {
+    name: "lab2b_06_network_traffic",
+    part: "lab2b",
+    points: 1,
+    sentence: "Ten sequential 5,000-byte commands use at most 200,000 bytes of network traffic.",
+    source: "§5.3",
+    rules: &["L3", "L5"],
+    seeded: true,
+    run: network_traffic,
+};
+
 fn network_traffic(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab2b_06_network_traffic", 3), async |cluster| {
+    simulate(seed, Setup::new(NETWORK_TRAFFIC.name, 3), async |cluster| {
         let servers = cluster.all();
         cluster.agree(b"first", &servers).await?;
         // If a command reaches the followers only with the next one, `agree` proposes it twice,
@@ -136,8 +230,20 @@ fn network_traffic(seed: u64) -> Run {
     })
 }
 
+const FOLLOWERS_FAIL: Scenario = Scenario {
+    name: "lab2b_07_followers_fail",
+    part: "lab2b",
+    points: 1,
+    sentence: "Followers are disconnected one after another: two of three servers can deliver \
+               commands, but one alone cannot.",
+    source: "§5.3",
+    rules: &["L3", "L4"],
+    seeded: true,
+    run: followers_fail,
+};
+
 fn followers_fail(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab2b_07_followers_fail", 3), async |cluster| {
+    simulate(seed, Setup::new(FOLLOWERS_FAIL.name, 3), async |cluster| {
         let servers = cluster.all();
         cluster.agree(b"1", &servers).await?;
         let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
@@ -152,8 +258,20 @@ fn followers_fail(seed: u64) -> Run {
     })
 }
 
+const LEADERS_FAIL: Scenario = Scenario {
+    name: "lab2b_08_leaders_fail",
+    part: "lab2b",
+    points: 1,
+    sentence: "Leaders are disconnected one after another: two of three servers can deliver \
+               commands, but one alone cannot.",
+    source: "§5.3",
+    rules: &["L1", "L6"],
+    seeded: true,
+    run: leaders_fail,
+};
+
 fn leaders_fail(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab2b_08_leaders_fail", 3), async |cluster| {
+    simulate(seed, Setup::new(LEADERS_FAIL.name, 3), async |cluster| {
         let servers = cluster.all();
         cluster.agree(b"1", &servers).await?;
         let (first, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
@@ -171,8 +289,19 @@ fn leaders_fail(seed: u64) -> Run {
     })
 }
 
+const CATCH_UP: Scenario = Scenario {
+    name: "lab2b_09_catch_up",
+    part: "lab2b",
+    points: 1,
+    sentence: "A follower that missed four commands catches up after it reconnects.",
+    source: "§5.3",
+    rules: &["L2", "L4"],
+    seeded: true,
+    run: catch_up,
+};
+
 fn catch_up(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab2b_09_catch_up", 3), async |cluster| {
+    simulate(seed, Setup::new(CATCH_UP.name, 3), async |cluster| {
         let servers = cluster.all();
         cluster.agree(b"1", &servers).await?;
         let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
@@ -215,8 +344,20 @@ fn catch_up(seed: u64) -> Run {
     })
 }
 
+const NO_QUORUM: Scenario = Scenario {
+    name: "lab2b_10_no_quorum",
+    part: "lab2b",
+    points: 1,
+    sentence: "With three of five servers disconnected, no command is committed; after they \
+               reconnect, the next command is delivered.",
+    source: "§5.3",
+    rules: &["L3", "L5"],
+    seeded: true,
+    run: no_quorum,
+};
+
 fn no_quorum(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab2b_10_no_quorum", 5), async |cluster| {
+    simulate(seed, Setup::new(NO_QUORUM.name, 5), async |cluster| {
         let servers = cluster.all();
         cluster.agree(b"first", &servers).await?;
         let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
@@ -230,8 +371,20 @@ fn no_quorum(seed: u64) -> Run {
     })
 }
 
+const EVEN_SPLIT: Scenario = Scenario {
+    name: "lab2b_23_even_split",
+    part: "lab2b",
+    points: 1,
+    sentence: "When four servers are split into two halves, neither half commits a command; when \
+               the partition heals, commits resume.",
+    source: "§5.3",
+    rules: &["L3", "L5"],
+    seeded: true,
+    run: even_split,
+};
+
 fn even_split(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab2b_23_even_split", 4), async |cluster| {
+    simulate(seed, Setup::new(EVEN_SPLIT.name, 4), async |cluster| {
         let servers = cluster.all();
         for round in 0..5 {
             cluster.agree(format!("all {round}").as_bytes(), &servers).await?;
@@ -255,8 +408,19 @@ fn even_split(seed: u64) -> Run {
     })
 }
 
+const CONCURRENT: Scenario = Scenario {
+    name: "lab2b_11_concurrent",
+    part: "lab2b",
+    points: 1,
+    sentence: "Five commands proposed concurrently in one term are all delivered.",
+    source: "§5.3",
+    rules: &["L3", "L8"],
+    seeded: true,
+    run: concurrent_proposals,
+};
+
 fn concurrent_proposals(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab2b_11_concurrent", 3), async |cluster| {
+    simulate(seed, Setup::new(CONCURRENT.name, 3), async |cluster| {
         let servers = cluster.all();
         for attempt in 0..5 {
             let (leader, term) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
@@ -299,8 +463,19 @@ fn concurrent_proposals(seed: u64) -> Run {
     })
 }
 
+const UNCOMMITTED_ENTRIES_DISCARDED: Scenario = Scenario {
+    name: "lab2b_12_uncommitted_entries_discarded",
+    part: "lab2b",
+    points: 1,
+    sentence: "A disconnected leader accepts three commands, which are discarded after it rejoins.",
+    source: "§5.3",
+    rules: &["L5", "L11"],
+    seeded: true,
+    run: uncommitted_entries_discarded,
+};
+
 fn uncommitted_entries_discarded(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab2b_12_uncommitted_entries_discarded", 3), async |cluster| {
+    simulate(seed, Setup::new(UNCOMMITTED_ENTRIES_DISCARDED.name, 3), async |cluster| {
         let servers = cluster.all();
         cluster.agree(b"1", &servers).await?;
         let (first, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
@@ -320,8 +495,20 @@ fn uncommitted_entries_discarded(seed: u64) -> Run {
     })
 }
 
+const RPC_COUNTS: Scenario = Scenario {
+    name: "lab2b_14_rpc_counts",
+    part: "lab2b",
+    points: 2,
+    sentence: "No unnecessary messages are sent for ten concurrent commands, while the cluster is \
+               idle, or after an outage or an election.",
+    source: "§5.3",
+    rules: &["L3"],
+    seeded: true,
+    run: rpc_counts,
+};
+
 fn rpc_counts(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab2b_14_rpc_counts", 3), async |cluster| {
+    simulate(seed, Setup::new(RPC_COUNTS.name, 3), async |cluster| {
         let servers = cluster.all();
         cluster.agree(b"first", &servers).await?;
         let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
@@ -383,8 +570,20 @@ fn check_message_count(
     ))
 }
 
+const LATENCY: Scenario = Scenario {
+    name: "lab2b_15_latency",
+    part: "lab2b",
+    points: 1,
+    sentence: "A hundred commands, proposed one after another, take at most 40 ms each on average. \
+               Commands are also committed while new ones keep arriving.",
+    source: "§5.3",
+    rules: &["L3"],
+    seeded: true,
+    run: latency,
+};
+
 fn latency(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab2b_15_latency", 3), async |cluster| {
+    simulate(seed, Setup::new(LATENCY.name, 3), async |cluster| {
         let servers = cluster.all();
         cluster.agree(b"first", &servers).await?;
         let start = cluster.sim.now();
@@ -403,9 +602,21 @@ fn latency(seed: u64) -> Run {
     })
 }
 
+const LAST_COMMAND: Scenario = Scenario {
+    name: "lab2b_22_last_command",
+    part: "lab2b",
+    points: 1,
+    sentence: "On a network that reorders messages, every command is delivered to all servers, \
+               even if no other command follows.",
+    source: "§5.3",
+    rules: &["L3", "L4"],
+    seeded: true,
+    run: last_command,
+};
+
 fn last_command(seed: u64) -> Run {
     let link = Link { lose_requests: 0, lose_replies: 0, ..Link::unreliable() };
-    simulate(seed, Setup { link, ..Setup::new("lab2b_22_last_command", 3) }, async |cluster| {
+    simulate(seed, Setup { link, ..Setup::new(LAST_COMMAND.name, 3) }, async |cluster| {
         let servers = cluster.all();
         let mut pauses = cluster.sim.stream("pauses");
         for round in 1..=30 {

@@ -3,7 +3,7 @@
 use crate::adversary::{self, Part};
 use crate::clients::Clients;
 use crate::cluster::Cluster;
-use crate::explore::explored;
+use crate::explore;
 use crate::harness::simulate;
 use crate::log::AGREE_TIMEOUT_MS;
 use crate::script::script;
@@ -15,61 +15,120 @@ use scenario::{Ending, Run, Scenario, ScenarioResult};
 const MAX_ELECTION_MS: u64 = 5_000;
 
 /// The scenarios, ordered from easy to hard.
-#[rustfmt::skip]
 pub(crate) fn scenarios() -> Vec<Scenario> {
-    let scenario = |name, points, source, rules, sentence, seeded, run| {
-        Scenario { name, part: "lab2c", sentence, source, points, rules, seeded, run }
-    };
     vec![
-        script!("lab2c", "lab2c_01_durable_vote", "durable_vote", 2, "Figure 2", &["D1", "E3"],
-            "A vote is on disk before the reply is sent, and survives a crash."),
-        script!("lab2c", "lab2c_02_durable_append", "durable_append", 2, "Figure 2", &["D1", "L2", "L9"],
-            "Entries are on disk before they are acknowledged, and survive a crash."),
-        script!("lab2c", "lab2c_03_leaders_disk", "leaders_disk", 2, "thesis §10.2.1", &["D1", "L3"],
-            "A leader counts its own entries only once they are on its disk."),
-        scenario("lab2c_04_crash_all", 2, "§5.6", &["D1", "L9", "E1"],
-            "All servers crash and restart together, and then leaders and followers crash and \
-             restart one at a time: no delivered command is lost.", true, crash_all),
-        scenario("lab2c_05_rolling_restarts", 2, "§5.6", &["D1", "L6", "L9"],
-            "Only three of five servers run at a time, and the set keeps changing: no delivered command is lost.", true, rolling_restarts),
-        scenario("lab2c_06_lagging_follower", 2, "§5.6", &["D1", "L9"],
-            "The leader and a follower crash while the third server lags behind: that server and \
-             the restarted leader keep the cluster running.", true, lagging_follower),
-        scenario("lab2c_07_figure8", 2, "Figure 8", &["L3", "L6", "L9"],
-            "Again and again, the leader crashes right after accepting a command: delivered commands never change.", true, figure8),
-        scenario("lab2c_08_figure8_unreliable", 2, "Figure 8", &["L3", "L5"],
-            "Leaders are repeatedly disconnected soon after they accept a command, on a network \
-             that loses and reorders messages: delivered commands never \
-             change.", true, figure8_unreliable),
-        scenario("lab2c_09_churn", 1, "§5.6", &["D1", "L9"],
-            "Clients propose commands while servers crash, restart and are disconnected: every \
-             command that a client saw delivered is in all logs.", true, churn),
-        scenario("lab2c_10_churn_unreliable", 1, "§5.6", &["D1", "L9"],
-            "Clients propose commands while servers crash, restart and are disconnected, on a \
-             network that loses and reorders messages: every command that a client saw delivered \
-             is in all logs.", true, churn_unreliable),
-        scenario("lab2c_11_crash_points", 3, "Figure 2", &["L9", "D1"],
-            "A short run is repeated with a crash after each write and each sync: the server \
-             always recovers, and nothing is lost.", false, crash_points),
-        explored!("lab2c", "lab2c_12_all_crashes_in_elections", "votes", 1, "Figure 2",
-            "With two elections and a crash after any write, no message depends on data that its \
-             sender could lose, regardless of event order."),
-        explored!("lab2c", "lab2c_13_all_crashes_in_replication", "disks", 1, "Figure 2",
-            "With one command and a crash after any write, committed entries are durable on a \
-             majority, regardless of the order of messages and syncs."),
-        scenario("lab2c_14_adversary", 2, "§5.6", &["D1", "L9"],
-            "An adversary injects faults right after events, and holds messages back. \
-             It also crashes servers.", true,
-            |seed| adversary::run(seed, "lab2c_14_adversary", Part::Persistence)),
+        DURABLE_VOTE,
+        DURABLE_APPEND,
+        LEADERS_DISK,
+        CRASH_ALL,
+        ROLLING_RESTARTS,
+        LAGGING_FOLLOWER,
+        FIGURE8,
+        FIGURE8_UNRELIABLE,
+        CHURN,
+        CHURN_UNRELIABLE,
+        CRASH_POINTS,
+        ALL_CRASHES_IN_ELECTIONS,
+        ALL_CRASHES_IN_REPLICATION,
+        ADVERSARY,
     ]
 }
+
+const DURABLE_VOTE: Scenario = Scenario {
+    name: "lab2c_01_durable_vote",
+    part: "lab2c",
+    points: 2,
+    sentence: "A vote is on disk before the reply is sent, and survives a crash.",
+    source: "Figure 2",
+    rules: &["D1", "E3"],
+    seeded: false,
+    run: script!(DURABLE_VOTE, "durable_vote"),
+};
+
+const DURABLE_APPEND: Scenario = Scenario {
+    name: "lab2c_02_durable_append",
+    part: "lab2c",
+    points: 2,
+    sentence: "Entries are on disk before they are acknowledged, and survive a crash.",
+    source: "Figure 2",
+    rules: &["D1", "L2", "L9"],
+    seeded: false,
+    run: script!(DURABLE_APPEND, "durable_append"),
+};
+
+const LEADERS_DISK: Scenario = Scenario {
+    name: "lab2c_03_leaders_disk",
+    part: "lab2c",
+    points: 2,
+    sentence: "A leader counts its own entries only once they are on its disk.",
+    source: "thesis §10.2.1",
+    rules: &["D1", "L3"],
+    seeded: false,
+    run: script!(LEADERS_DISK, "leaders_disk"),
+};
+
+const ALL_CRASHES_IN_ELECTIONS: Scenario = Scenario {
+    name: "lab2c_12_all_crashes_in_elections",
+    part: "lab2c",
+    points: 1,
+    sentence: "With two elections and a crash after any write, no message depends on data that its \
+               sender could lose, regardless of event order.",
+    source: "Figure 2",
+    rules: &[],
+    seeded: false,
+    run: |_| {
+        explore::scenario(ALL_CRASHES_IN_ELECTIONS.name, ALL_CRASHES_IN_ELECTIONS.source, "votes")
+    },
+};
+
+const ALL_CRASHES_IN_REPLICATION: Scenario = Scenario {
+    name: "lab2c_13_all_crashes_in_replication",
+    part: "lab2c",
+    points: 1,
+    sentence: "With one command and a crash after any write, committed entries are durable on a \
+               majority, regardless of the order of messages and syncs.",
+    source: "Figure 2",
+    rules: &[],
+    seeded: false,
+    run: |_| {
+        explore::scenario(
+            ALL_CRASHES_IN_REPLICATION.name,
+            ALL_CRASHES_IN_REPLICATION.source,
+            "disks",
+        )
+    },
+};
+
+const ADVERSARY: Scenario = Scenario {
+    name: "lab2c_14_adversary",
+    part: "lab2c",
+    points: 2,
+    sentence: "An adversary injects faults right after events, and holds messages back. It also \
+               crashes servers.",
+    source: "§5.6",
+    rules: &["D1", "L9"],
+    seeded: true,
+    run: |seed| adversary::run(seed, ADVERSARY.name, Part::Persistence),
+};
 
 fn durable_setup(name: &'static str, servers: u8) -> Setup {
     Setup { durability: Durability::Real, ..Setup::new(name, servers) }
 }
 
+const CRASH_ALL: Scenario = Scenario {
+    name: "lab2c_04_crash_all",
+    part: "lab2c",
+    points: 2,
+    sentence: "All servers crash and restart together, and then leaders and followers crash and \
+               restart one at a time: no delivered command is lost.",
+    source: "§5.6",
+    rules: &["D1", "L9", "E1"],
+    seeded: true,
+    run: crash_all,
+};
+
 fn crash_all(seed: u64) -> Run {
-    simulate(seed, durable_setup("lab2c_04_crash_all", 3), async |cluster| {
+    simulate(seed, durable_setup(CRASH_ALL.name, 3), async |cluster| {
         let servers = cluster.all();
         cluster.agree_many("a", 2, &servers).await?;
         servers.iter().for_each(|server| cluster.crash(*server));
@@ -90,8 +149,20 @@ fn crash_all(seed: u64) -> Run {
     })
 }
 
+const ROLLING_RESTARTS: Scenario = Scenario {
+    name: "lab2c_05_rolling_restarts",
+    part: "lab2c",
+    points: 2,
+    sentence: "Only three of five servers run at a time, and the set keeps changing: no delivered \
+               command is lost.",
+    source: "§5.6",
+    rules: &["D1", "L6", "L9"],
+    seeded: true,
+    run: rolling_restarts,
+};
+
 fn rolling_restarts(seed: u64) -> Run {
-    simulate(seed, durable_setup("lab2c_05_rolling_restarts", 5), async |cluster| {
+    simulate(seed, durable_setup(ROLLING_RESTARTS.name, 5), async |cluster| {
         let servers = cluster.all();
         for round in 0..5usize {
             cluster.agree(format!("all {round}").as_bytes(), &servers).await?;
@@ -127,8 +198,20 @@ fn rolling_restarts(seed: u64) -> Run {
     })
 }
 
+const LAGGING_FOLLOWER: Scenario = Scenario {
+    name: "lab2c_06_lagging_follower",
+    part: "lab2c",
+    points: 2,
+    sentence: "The leader and a follower crash while the third server lags behind: that server and \
+               the restarted leader keep the cluster running.",
+    source: "§5.6",
+    rules: &["D1", "L9"],
+    seeded: true,
+    run: lagging_follower,
+};
+
 fn lagging_follower(seed: u64) -> Run {
-    simulate(seed, durable_setup("lab2c_06_lagging_follower", 3), async |cluster| {
+    simulate(seed, durable_setup(LAGGING_FOLLOWER.name, 3), async |cluster| {
         let servers = cluster.all();
         cluster.agree(b"1", &servers).await?;
         let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
@@ -146,10 +229,22 @@ fn lagging_follower(seed: u64) -> Run {
     })
 }
 
+const FIGURE8: Scenario = Scenario {
+    name: "lab2c_07_figure8",
+    part: "lab2c",
+    points: 2,
+    sentence: "Again and again, the leader crashes right after accepting a command: delivered \
+               commands never change.",
+    source: "Figure 8",
+    rules: &["L3", "L6", "L9"],
+    seeded: true,
+    run: figure8,
+};
+
 /// Proposes a command to the leader and crashes it soon after, again and again. Three of the five
 /// servers are always running.
 fn figure8(seed: u64) -> Run {
-    simulate(seed, durable_setup("lab2c_07_figure8", 5), async |cluster| {
+    simulate(seed, durable_setup(FIGURE8.name, 5), async |cluster| {
         let servers = cluster.all();
         let mut rng = cluster.sim.stream("figure 8");
         cluster.agree(b"first", &servers).await?;
@@ -190,10 +285,22 @@ async fn heal_and_agree(cluster: &Cluster, servers: &[Server]) -> ScenarioResult
     cluster.await_convergence(servers, AGREE_TIMEOUT_MS).await
 }
 
+const FIGURE8_UNRELIABLE: Scenario = Scenario {
+    name: "lab2c_08_figure8_unreliable",
+    part: "lab2c",
+    points: 2,
+    sentence: "Leaders are repeatedly disconnected soon after they accept a command, on a network \
+               that loses and reorders messages: delivered commands never change.",
+    source: "Figure 8",
+    rules: &["L3", "L5"],
+    seeded: true,
+    run: figure8_unreliable,
+};
+
 fn figure8_unreliable(seed: u64) -> Run {
     let link =
         Link { late_replies: Link::reordering().late_replies, ..Link::unreliable().long_delays() };
-    let setup = Setup { link, ..durable_setup("lab2c_08_figure8_unreliable", 5) };
+    let setup = Setup { link, ..durable_setup(FIGURE8_UNRELIABLE.name, 5) };
     simulate(seed, setup, async |cluster| {
         let servers = cluster.all();
         let mut rng = cluster.sim.stream("figure 8");
@@ -223,14 +330,39 @@ fn figure8_unreliable(seed: u64) -> Run {
     })
 }
 
+const CHURN: Scenario = Scenario {
+    name: "lab2c_09_churn",
+    part: "lab2c",
+    points: 1,
+    sentence: "Clients propose commands while servers crash, restart and are disconnected: every \
+               command that a client saw delivered is in all logs.",
+    source: "§5.6",
+    rules: &["D1", "L9"],
+    seeded: true,
+    run: churn,
+};
+
 fn churn(seed: u64) -> Run {
-    simulate(seed, durable_setup("lab2c_09_churn", 5), run_churn)
+    simulate(seed, durable_setup(CHURN.name, 5), run_churn)
 }
+
+const CHURN_UNRELIABLE: Scenario = Scenario {
+    name: "lab2c_10_churn_unreliable",
+    part: "lab2c",
+    points: 1,
+    sentence: "Clients propose commands while servers crash, restart and are disconnected, on a \
+               network that loses and reorders messages: every command that a client saw delivered \
+               is in all logs.",
+    source: "§5.6",
+    rules: &["D1", "L9"],
+    seeded: true,
+    run: churn_unreliable,
+};
 
 fn churn_unreliable(seed: u64) -> Run {
     let link =
         Link { late_replies: Link::reordering().late_replies, ..Link::unreliable().long_delays() };
-    simulate(seed, Setup { link, ..durable_setup("lab2c_10_churn_unreliable", 5) }, run_churn)
+    simulate(seed, Setup { link, ..durable_setup(CHURN_UNRELIABLE.name, 5) }, run_churn)
 }
 
 /// Three clients propose commands while servers crash, restart and are disconnected.
@@ -268,6 +400,18 @@ fn pick(rng: &mut Stream, servers: &[Server]) -> Server {
     servers[rng.draw(0..=servers.len() as u64 - 1) as usize]
 }
 
+const CRASH_POINTS: Scenario = Scenario {
+    name: "lab2c_11_crash_points",
+    part: "lab2c",
+    points: 3,
+    sentence: "A short run is repeated with a crash after each write and each sync: the server \
+               always recovers, and nothing is lost.",
+    source: "Figure 2",
+    rules: &["L9", "D1"],
+    seeded: false,
+    run: crash_points,
+};
+
 /// Repeats the same short run, each time crashing a different server or using a later crash point.
 fn crash_points(_: u64) -> Run {
     let mut point = 1;
@@ -293,25 +437,24 @@ fn crash_points(_: u64) -> Run {
 fn run_with_crash(victim: Server, point: u64) -> (Run, bool) {
     let reached = std::rc::Rc::new(std::cell::Cell::new(false));
     let was_reached = reached.clone();
-    let run =
-        simulate(1, durable_setup("lab2c_11_crash_points", 3), async move |cluster: Cluster| {
-            let servers = cluster.all();
-            cluster.sim.crash_at_point(victim.into(), point);
-            for n in 1..=4u8 {
-                cluster.agree_via(&[b'a' + n], &servers, &cluster.others(&[victim])).await?;
+    let run = simulate(1, durable_setup(CRASH_POINTS.name, 3), async move |cluster: Cluster| {
+        let servers = cluster.all();
+        cluster.sim.crash_at_point(victim.into(), point);
+        for n in 1..=4u8 {
+            cluster.agree_via(&[b'a' + n], &servers, &cluster.others(&[victim])).await?;
+        }
+        cluster.sleep_ms(100).await;
+        // If the server has not reached the point by now, it must not crash later.
+        cluster.sim.crash_at_point(victim.into(), 0);
+        for server in &servers {
+            if cluster.state(*server).is_none() {
+                was_reached.set(true);
+                cluster.crash(*server);
+                cluster.start_server(*server);
             }
-            cluster.sleep_ms(100).await;
-            // If the server has not reached the point by now, it must not crash later.
-            cluster.sim.crash_at_point(victim.into(), 0);
-            for server in &servers {
-                if cluster.state(*server).is_none() {
-                    was_reached.set(true);
-                    cluster.crash(*server);
-                    cluster.start_server(*server);
-                }
-            }
-            cluster.agree(b"last", &servers).await?;
-            cluster.await_convergence(&servers, 2_000).await
-        });
+        }
+        cluster.agree(b"last", &servers).await?;
+        cluster.await_convergence(&servers, 2_000).await
+    });
     (run, reached.get())
 }

@@ -3,7 +3,7 @@
 use crate::adversary::{self, Part};
 use crate::check::record_measurement;
 use crate::cluster::Cluster;
-use crate::explore::explored;
+use crate::explore;
 use crate::harness::simulate;
 use crate::script::script;
 use crate::setup::Setup;
@@ -20,67 +20,139 @@ const MAX_LIVE_BYTES: u64 = 2_000;
 const MAX_INSTALLS: u64 = 120;
 
 /// The scenarios, ordered from easy to hard.
-#[rustfmt::skip]
 pub(crate) fn scenarios() -> Vec<Scenario> {
-    let scenario = |name, points, source, rules, sentence, run| {
-        Scenario { name, part: "lab2d", sentence, source, points, rules, seeded: true, run }
-    };
     vec![
-        script!("lab2d", "lab2d_01_snapshot_suffix", "snapshot_suffix", 2, "Figure 13", &["L10", "D1"],
-            "Installing a snapshot preserves the log entries after it; a duplicate or late \
-             snapshot changes nothing."),
-        script!("lab2d", "lab2d_02_snapshot_chunks", "snapshot_chunks", 2, "Figure 13", &["L10"],
-            "A snapshot is received in chunks, some duplicated and some out of order."),
-        scenario("lab2d_03_log_is_compacted", 2, "§7", &["L10", "L12"],
-            "With a snapshot every ten commands, the log, term and vote take up less than 2,000 bytes on disk.", log_is_compacted),
-        scenario("lab2d_04_install", 2, "§7", &["L10", "L12"],
-            "A disconnected follower that needs compacted log entries receives the snapshot, and \
-             no snapshot is sent unnecessarily.", install),
-        scenario("lab2d_05_install_unreliable", 2, "§7", &["L10", "L12"],
-            "On a network that loses and duplicates messages, a disconnected follower that needs \
-             compacted log entries receives the snapshot.", install_unreliable),
-        scenario("lab2d_06_install_crash", 3, "§7", &["L10", "L12", "L9"],
-            "A crashed follower that needs compacted log entries receives the snapshot after it restarts.", install_crash),
-        scenario("lab2d_07_install_crash_unreliable", 2, "§7", &["L10", "L12", "L9"],
-            "On a network that loses and duplicates messages, a crashed follower that needs \
-             compacted log entries receives the snapshot after it \
-             restarts.", install_crash_unreliable),
-        scenario("lab2d_08_crash_all", 3, "§7", &["L9", "L10", "L12"],
-            "All servers crash and restart five times: the state delivered to a service never regresses.", crash_all),
-        explored!("lab2d", "lab2d_09_all_message_orders", "snapshots", 0, "Figure 13",
-            "A follower has entries beyond the leader's snapshot: installing the snapshot removes \
-             none of them, regardless of message order."),
-        script!("lab2d", "lab2d_10_leaders_snapshot", "leaders_snapshot", 1, "Figure 13", &["L10", "E8"],
-            "A leader with a compacted log sends its snapshot only once, and only while it is the \
-             leader."),
-        script!("lab2d", "lab2d_11_compacted_log_compared", "cut_log", 1, "§7", &["E7", "L5"],
-            "The entries that a snapshot covers still count when logs are compared, both for votes \
-             and for new entries."),
-        scenario("lab2d_12_conflicts", 2, "§7", &["L5", "L10"],
-            "Leaders with uncommitted commands are disconnected ten times while snapshots compact \
-             the logs: all logs eventually converge.", conflicts),
-        script!("lab2d", "lab2d_13_restarted_leader", "restarted_leader", 1, "§7", &["L10", "D1"],
-            "A restarted leader sends its on-disk snapshot to followers."),
-        script!("lab2d", "lab2d_14_crash_before_compaction", "cut_short", 0, "§7", &["L10", "L9"],
-            "A server that crashes after writing a snapshot and before compacting its log recovers \
-             from the snapshot."),
-        scenario("lab2d_15_large_snapshot_unreliable", 0, "§7", &["L10"],
-            "A snapshot is sent in sixty chunks on a network that loses messages: chunks that have \
-             arrived are not sent again. A late chunk of an older snapshot does not stall a \
-             transfer.", large_snapshot_unreliable),
-        scenario("lab2d_16_adversary", 2, "§7", &["L10", "L12"],
-            "An adversary injects faults right after events, and holds messages back. \
-             Servers take and send snapshots meanwhile.",
-            |seed| adversary::run(seed, "lab2d_16_adversary", Part::Snapshots)),
+        SNAPSHOT_SUFFIX,
+        SNAPSHOT_CHUNKS,
+        LOG_IS_COMPACTED,
+        INSTALL,
+        INSTALL_UNRELIABLE,
+        INSTALL_CRASH,
+        INSTALL_CRASH_UNRELIABLE,
+        CRASH_ALL,
+        ALL_MESSAGE_ORDERS,
+        LEADERS_SNAPSHOT,
+        COMPACTED_LOG_COMPARED,
+        CONFLICTS,
+        RESTARTED_LEADER,
+        CRASH_BEFORE_COMPACTION,
+        LARGE_SNAPSHOT_UNRELIABLE,
+        ADVERSARY,
     ]
 }
+
+const SNAPSHOT_SUFFIX: Scenario = Scenario {
+    name: "lab2d_01_snapshot_suffix",
+    part: "lab2d",
+    points: 2,
+    sentence: "Installing a snapshot preserves the log entries after it; a duplicate or late \
+               snapshot changes nothing.",
+    source: "Figure 13",
+    rules: &["L10", "D1"],
+    seeded: false,
+    run: script!(SNAPSHOT_SUFFIX, "snapshot_suffix"),
+};
+
+const SNAPSHOT_CHUNKS: Scenario = Scenario {
+    name: "lab2d_02_snapshot_chunks",
+    part: "lab2d",
+    points: 2,
+    sentence: "A snapshot is received in chunks, some duplicated and some out of order.",
+    source: "Figure 13",
+    rules: &["L10"],
+    seeded: false,
+    run: script!(SNAPSHOT_CHUNKS, "snapshot_chunks"),
+};
+
+const ALL_MESSAGE_ORDERS: Scenario = Scenario {
+    name: "lab2d_09_all_message_orders",
+    part: "lab2d",
+    points: 0,
+    sentence: "A follower has entries beyond the leader's snapshot: installing the snapshot \
+               removes none of them, regardless of message order.",
+    source: "Figure 13",
+    rules: &[],
+    seeded: false,
+    run: |_| explore::scenario(ALL_MESSAGE_ORDERS.name, ALL_MESSAGE_ORDERS.source, "snapshots"),
+};
+
+const LEADERS_SNAPSHOT: Scenario = Scenario {
+    name: "lab2d_10_leaders_snapshot",
+    part: "lab2d",
+    points: 1,
+    sentence: "A leader with a compacted log sends its snapshot only once, and only while it is \
+               the leader.",
+    source: "Figure 13",
+    rules: &["L10", "E8"],
+    seeded: false,
+    run: script!(LEADERS_SNAPSHOT, "leaders_snapshot"),
+};
+
+const COMPACTED_LOG_COMPARED: Scenario = Scenario {
+    name: "lab2d_11_compacted_log_compared",
+    part: "lab2d",
+    points: 1,
+    sentence: "The entries that a snapshot covers still count when logs are compared, both for \
+               votes and for new entries.",
+    source: "§7",
+    rules: &["E7", "L5"],
+    seeded: false,
+    run: script!(COMPACTED_LOG_COMPARED, "cut_log"),
+};
+
+const RESTARTED_LEADER: Scenario = Scenario {
+    name: "lab2d_13_restarted_leader",
+    part: "lab2d",
+    points: 1,
+    sentence: "A restarted leader sends its on-disk snapshot to followers.",
+    source: "§7",
+    rules: &["L10", "D1"],
+    seeded: false,
+    run: script!(RESTARTED_LEADER, "restarted_leader"),
+};
+
+const CRASH_BEFORE_COMPACTION: Scenario = Scenario {
+    name: "lab2d_14_crash_before_compaction",
+    part: "lab2d",
+    points: 0,
+    sentence: "A server that crashes after writing a snapshot and before compacting its log \
+               recovers from the snapshot.",
+    source: "§7",
+    rules: &["L10", "L9"],
+    seeded: false,
+    run: script!(CRASH_BEFORE_COMPACTION, "cut_short"),
+};
+
+const ADVERSARY: Scenario = Scenario {
+    name: "lab2d_16_adversary",
+    part: "lab2d",
+    points: 2,
+    sentence: "An adversary injects faults right after events, and holds messages back. Servers \
+               take and send snapshots meanwhile.",
+    source: "§7",
+    rules: &["L10", "L12"],
+    seeded: true,
+    run: |seed| adversary::run(seed, ADVERSARY.name, Part::Snapshots),
+};
 
 fn snapshot_setup(name: &'static str) -> Setup {
     Setup { durability: Durability::Real, snapshot_every: 10, ..Setup::new(name, 3) }
 }
 
+const LOG_IS_COMPACTED: Scenario = Scenario {
+    name: "lab2d_03_log_is_compacted",
+    part: "lab2d",
+    points: 2,
+    sentence: "With a snapshot every ten commands, the log, term and vote take up less than 2,000 \
+               bytes on disk.",
+    source: "§7",
+    rules: &["L10", "L12"],
+    seeded: true,
+    run: log_is_compacted,
+};
+
 fn log_is_compacted(seed: u64) -> Run {
-    simulate(seed, snapshot_setup("lab2d_03_log_is_compacted"), async |cluster| {
+    simulate(seed, snapshot_setup(LOG_IS_COMPACTED.name), async |cluster| {
         let servers = cluster.all();
         for round in 0..10 {
             burst(&cluster, &format!("r{round} "), 15, &servers).await?;
@@ -133,8 +205,20 @@ fn check_log_size(cluster: &Cluster, servers: &[Server]) -> ScenarioResult {
     Ok(())
 }
 
+const INSTALL: Scenario = Scenario {
+    name: "lab2d_04_install",
+    part: "lab2d",
+    points: 2,
+    sentence: "A disconnected follower that needs compacted log entries receives the snapshot, and \
+               no snapshot is sent unnecessarily.",
+    source: "§7",
+    rules: &["L10", "L12"],
+    seeded: true,
+    run: install,
+};
+
 fn install(seed: u64) -> Run {
-    simulate(seed, snapshot_setup("lab2d_04_install"), async |cluster| {
+    simulate(seed, snapshot_setup(INSTALL.name), async |cluster| {
         run_outages(cluster.clone(), false).await?;
         let installs = cluster.install_count();
         record_measurement(
@@ -160,8 +244,20 @@ fn install(seed: u64) -> Run {
     })
 }
 
+const INSTALL_UNRELIABLE: Scenario = Scenario {
+    name: "lab2d_05_install_unreliable",
+    part: "lab2d",
+    points: 2,
+    sentence: "On a network that loses and duplicates messages, a disconnected follower that needs \
+               compacted log entries receives the snapshot.",
+    source: "§7",
+    rules: &["L10", "L12"],
+    seeded: true,
+    run: install_unreliable,
+};
+
 fn install_unreliable(seed: u64) -> Run {
-    let setup = Setup { link: lossy_link(), ..snapshot_setup("lab2d_05_install_unreliable") };
+    let setup = Setup { link: lossy_link(), ..snapshot_setup(INSTALL_UNRELIABLE.name) };
     simulate(seed, setup, async |cluster| run_outages(cluster, false).await)
 }
 
@@ -169,9 +265,22 @@ fn install_unreliable(seed: u64) -> Run {
 /// network that loses many of them.
 const MAX_SNAPSHOT_TRANSFER_S: u64 = 60;
 
+const LARGE_SNAPSHOT_UNRELIABLE: Scenario = Scenario {
+    name: "lab2d_15_large_snapshot_unreliable",
+    part: "lab2d",
+    points: 0,
+    sentence: "A snapshot is sent in sixty chunks on a network that loses messages: chunks that \
+               have arrived are not sent again. A late chunk of an older snapshot does not stall a \
+               transfer.",
+    source: "§7",
+    rules: &["L10"],
+    seeded: true,
+    run: large_snapshot_unreliable,
+};
+
 fn large_snapshot_unreliable(seed: u64) -> Run {
     let setup =
-        Setup { link: Link::unreliable(), ..snapshot_setup("lab2d_15_large_snapshot_unreliable") };
+        Setup { link: Link::unreliable(), ..snapshot_setup(LARGE_SNAPSHOT_UNRELIABLE.name) };
     simulate(seed, setup, async |cluster| {
         let servers = cluster.all();
         let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
@@ -261,14 +370,38 @@ async fn check_late_chunks(cluster: &Cluster) -> ScenarioResult {
     ))
 }
 
+const INSTALL_CRASH: Scenario = Scenario {
+    name: "lab2d_06_install_crash",
+    part: "lab2d",
+    points: 3,
+    sentence: "A crashed follower that needs compacted log entries receives the snapshot after it \
+               restarts.",
+    source: "§7",
+    rules: &["L10", "L12", "L9"],
+    seeded: true,
+    run: install_crash,
+};
+
 fn install_crash(seed: u64) -> Run {
-    simulate(seed, snapshot_setup("lab2d_06_install_crash"), async |cluster| {
+    simulate(seed, snapshot_setup(INSTALL_CRASH.name), async |cluster| {
         run_outages(cluster, true).await
     })
 }
 
+const INSTALL_CRASH_UNRELIABLE: Scenario = Scenario {
+    name: "lab2d_07_install_crash_unreliable",
+    part: "lab2d",
+    points: 2,
+    sentence: "On a network that loses and duplicates messages, a crashed follower that needs \
+               compacted log entries receives the snapshot after it restarts.",
+    source: "§7",
+    rules: &["L10", "L12", "L9"],
+    seeded: true,
+    run: install_crash_unreliable,
+};
+
 fn install_crash_unreliable(seed: u64) -> Run {
-    let setup = Setup { link: lossy_link(), ..snapshot_setup("lab2d_07_install_crash_unreliable") };
+    let setup = Setup { link: lossy_link(), ..snapshot_setup(INSTALL_CRASH_UNRELIABLE.name) };
     simulate(seed, setup, async |cluster| run_outages(cluster, true).await)
 }
 
@@ -314,8 +447,20 @@ async fn run_outages(cluster: Cluster, crash: bool) -> ScenarioResult {
     cluster.await_convergence(&servers, 2 * MAX_ELECTION_MS).await
 }
 
+const CRASH_ALL: Scenario = Scenario {
+    name: "lab2d_08_crash_all",
+    part: "lab2d",
+    points: 3,
+    sentence: "All servers crash and restart five times: the state delivered to a service never \
+               regresses.",
+    source: "§7",
+    rules: &["L9", "L10", "L12"],
+    seeded: true,
+    run: crash_all,
+};
+
 fn crash_all(seed: u64) -> Run {
-    simulate(seed, snapshot_setup("lab2d_08_crash_all"), async |cluster| {
+    simulate(seed, snapshot_setup(CRASH_ALL.name), async |cluster| {
         let servers = cluster.all();
         cluster.agree(b"first", &servers).await?;
         for round in 0..5 {
@@ -336,14 +481,23 @@ fn crash_all(seed: u64) -> Run {
     })
 }
 
+const CONFLICTS: Scenario = Scenario {
+    name: "lab2d_12_conflicts",
+    part: "lab2d",
+    points: 2,
+    sentence: "Leaders with uncommitted commands are disconnected ten times while snapshots \
+               compact the logs: all logs eventually converge.",
+    source: "§7",
+    rules: &["L5", "L10"],
+    seeded: true,
+    run: conflicts,
+};
+
 /// Disconnects a leader and one follower with uncommitted commands, ten times, while the other
 /// three continue.
 fn conflicts(seed: u64) -> Run {
-    let setup = Setup {
-        durability: Durability::Real,
-        snapshot_every: 20,
-        ..Setup::new("lab2d_12_conflicts", 5)
-    };
+    let setup =
+        Setup { durability: Durability::Real, snapshot_every: 20, ..Setup::new(CONFLICTS.name, 5) };
     simulate(seed, setup, async |cluster| {
         let servers = cluster.all();
         let mut rng = cluster.sim.stream("conflicts");

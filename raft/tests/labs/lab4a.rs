@@ -22,106 +22,92 @@ const MAX_ELECTION_MS: u64 = 5_000;
 const MAX_TRANSFER_MS: u64 = 350;
 
 /// The scenarios, ordered from easy to hard.
-#[rustfmt::skip]
 pub(crate) fn scenarios() -> Vec<Scenario> {
-    let scenario = |name, points, source, rules, sentence, run| {
-        Scenario { name, part: "lab4a", sentence, source, points, rules, seeded: true, run }
-    };
     vec![
-        scenario("lab4a_01_join", 4, "§6, thesis §4.2.1", &["M1", "M2", "M3", "M4"],
-            "A fourth server joins: first as a learner, then as a voter.", join),
-        scenario("lab4a_02_remove", 3, "§6", &["M1", "M2", "M3"],
-            "A removed follower keeps running for 10 s without disrupting the cluster.", remove),
-        scenario("lab4a_03_replace", 3, "§6", &["M1", "M2", "M3", "M4"],
-            "Two of three servers are replaced in one change while clients propose commands.", replace),
-        scenario("lab4a_04_leader_leaves", 3, "§6, thesis §4.2.2", &["M1", "M3"],
-            "The leader removes itself: it leads until the change is committed, and another server \
-             becomes leader soon after.", leader_leaves),
-        scenario("lab4a_05_never_catches_up", 4, "thesis §4.2.1", &[],
-            "The leader gives up on a new server that is down: the membership is unchanged, and \
-             the cluster stays available throughout.", never_catches_up),
-        scenario("lab4a_06_two_administrators", 3, "thesis §4.1", &["M1", "M2"],
-            "Two membership changes are requested at the same time: either they are applied one \
-             after the other, or one is refused.", two_administrators),
-        scenario("lab4a_07_transfer", 4, "thesis §3.10", &["E4"],
-            "The leader transfers leadership to each server in turn, without waiting for an \
-             election timeout and without losing a command.", transfers::transfer),
-        scenario("lab4a_08_transfer_to_unreachable", 3, "thesis §3.10", &["E4"],
-            "A leadership transfer to an unreachable server fails: the old leader remains the leader and \
-             delivers the commands proposed in the meantime. A TimeoutNow that arrives too late loses none of them.", transfers::transfer_to_unreachable),
-        scenario("lab4a_09_leader_disconnected", 4, "§6", &["M1", "M2", "M3"],
-            "The leader is disconnected at each step of a membership change: the next leader \
-             completes or reverts the change.", leader_disconnected),
-        scenario("lab4a_10_crash", 4, "§6", &["M1", "M3", "L9"],
-            "All servers crash during a membership change, after snapshots have replaced log \
-             entries: they recover the membership from disk.", crash),
-        scenario("lab4a_11_even_cluster_sizes", 3, "§6", &["M1", "M2"],
-            "A cluster shrinks from four servers to two and grows to four again: half of the \
-             servers are never a majority.", even_cluster_sizes),
-        scenario("lab4a_12_under_load", 3, "§6", &["M1", "M2", "M3", "M4"],
-            "A cluster grows from three to five servers and shrinks again, ten times, on a lossy \
-             network while clients propose commands: nothing is lost.", under_load),
-        scenario("lab4a_13_invalid_requests", 3, "§6, thesis §3.10", &["M1"],
-            "A follower immediately refuses a membership change, and a leader immediately refuses \
-             to transfer leadership to a server that is not a voter.", requests::invalid_requests),
-        scenario("lab4a_14_transfer_to_any", 3, "thesis §3.10", &["E4"],
-            "A leader picks its own successor for a leadership transfer while one follower is \
-             down: it chooses the follower that is running. Commands that waited for a failed \
-             transfer survive a crash.",
-            requests::transfer_to_any),
-        scenario("lab4a_15_duplicate_messages", 3, "thesis §3.10", &["E4"],
-            "Every message is followed by a delayed duplicate: after each leadership transfer there is a single, \
-             stable leader.", requests::duplicate_messages),
-        scenario("lab4a_16_one_new_server_down", 2, "thesis §4.2.1", &["M1"],
-            "Two servers are added while clients propose commands, but one of them is down: the leader gives up on \
-             it, even though the other is running.", requests::one_new_server_down),
-        scenario("lab4a_17_slow_new_servers", 3, "thesis §4.2.1", &["M1", "M3", "M4"],
-            "Two of three servers are replaced by two servers on slow links, while clients propose commands.", requests::slow_new_servers),
-        scenario("lab4a_18_learner", 2, "§6", &["M1", "M3"],
-            "A learner receives the log but neither votes nor leads, even while other servers join and leave.", requests::learner),
-        scenario("lab4a_19_reads", 0, "thesis §6.4", &["M1"],
-            "After a membership change, only the new voters can confirm leadership for reads. \
-             During one, the old voters are needed too.", requests::reads),
-        scenario("lab4a_20_shrink_to_one", 1, "§6", &["M1", "M3"],
-            "A cluster shrinks from three servers to one, which restarts alone and becomes leader; \
-             then the others rejoin.", requests::shrink_to_one),
-        scenario("lab4a_21_new_leaders", 1, "thesis §3.10", &["M1", "E4"],
-            "The members of a three-server cluster are replaced, and leadership is transferred to \
-             each of the new ones. In a joint configuration, one of the two majorities alone \
-             decides nothing.", joining::new_leaders),
-        scenario("lab4a_22_long_snapshot", 2, "thesis §4.2.1", &["M1", "L10"],
-            "A new server needs a 180-chunk snapshot: the leader gives up on the server if it goes \
-             down during the transfer, but not merely because the transfer is \
-             slow.", joining::large_snapshot),
-        scenario("lab4a_23_reelected_during_change", 1, "§6", &["M1"],
-            "A leader with unreplicated entries is disconnected during a membership change and is later re-elected.", joining::reelected_during_change),
-        scenario("lab4a_24_leader_leaves_lossy", 1, "§6, thesis §4.2.2", &["M1", "M3"],
-            "Leaders remove themselves on a network that loses messages: none of them remains leader.", joining::leader_leaves_lossy),
-        scenario("lab4a_25_very_slow_new_server", 1, "thesis §4.2.1", &["M1"],
-            "A new server's replies take longer than an election timeout: either it joins or the leader gives up on \
-             it, and the leader reports the outcome.", joining::very_slow_new_server),
-        script!("lab4a", "lab4a_26_stale_timeout_now", "old_handover", 1, "thesis §3.10", &["E1"],
-            "A stale or duplicate TimeoutNow message does not start another election."),
-        scenario("lab4a_27_join_during_transfer", 0, "§6, thesis §3.10", &["M1"],
-            "A server joins while the leader is asked to transfer leadership to a server that is down: the \
-             cluster remains available.", joining::join_during_transfer),
-        scenario("lab4a_28_learner_stays", 0, "§6", &["M1"],
-            "The leader is disconnected while a server joins: an existing learner remains a learner.", joining::learner_stays),
-        script!("lab4a", "lab4a_29_timeout_now_to_learner", "no_vote", 0, "§6", &[],
-            "A non-voter receives TimeoutNow: it remains a follower."),
-        scenario("lab4a_30_adversary", 5, "§6", &["M1", "M2", "M3"],
-            "An adversary injects faults right after events, and holds messages back. \
-             Administrators ask for any change, and act on the answers.",
-            |seed| adversary::run(seed, "lab4a_30_adversary", Part::Membership)),
+        JOIN,
+        REMOVE,
+        REPLACE,
+        LEADER_LEAVES,
+        NEVER_CATCHES_UP,
+        TWO_ADMINISTRATORS,
+        transfers::TRANSFER,
+        transfers::TRANSFER_TO_UNREACHABLE,
+        LEADER_DISCONNECTED,
+        CRASH,
+        EVEN_CLUSTER_SIZES,
+        UNDER_LOAD,
+        requests::INVALID_REQUESTS,
+        requests::TRANSFER_TO_ANY,
+        requests::DUPLICATE_MESSAGES,
+        requests::ONE_NEW_SERVER_DOWN,
+        requests::SLOW_NEW_SERVERS,
+        requests::LEARNER,
+        requests::READS,
+        requests::SHRINK_TO_ONE,
+        joining::NEW_LEADERS,
+        joining::LONG_SNAPSHOT,
+        joining::REELECTED_DURING_CHANGE,
+        joining::LEADER_LEAVES_LOSSY,
+        joining::VERY_SLOW_NEW_SERVER,
+        STALE_TIMEOUT_NOW,
+        joining::JOIN_DURING_TRANSFER,
+        joining::LEARNER_STAYS,
+        TIMEOUT_NOW_TO_LEARNER,
+        ADVERSARY,
     ]
 }
+
+const STALE_TIMEOUT_NOW: Scenario = Scenario {
+    name: "lab4a_26_stale_timeout_now",
+    part: "lab4a",
+    points: 1,
+    sentence: "A stale or duplicate TimeoutNow message does not start another election.",
+    source: "thesis §3.10",
+    rules: &["E1"],
+    seeded: false,
+    run: script!(STALE_TIMEOUT_NOW, "old_handover"),
+};
+
+const TIMEOUT_NOW_TO_LEARNER: Scenario = Scenario {
+    name: "lab4a_29_timeout_now_to_learner",
+    part: "lab4a",
+    points: 0,
+    sentence: "A non-voter receives TimeoutNow: it remains a follower.",
+    source: "§6",
+    rules: &[],
+    seeded: false,
+    run: script!(TIMEOUT_NOW_TO_LEARNER, "no_vote"),
+};
+
+const ADVERSARY: Scenario = Scenario {
+    name: "lab4a_30_adversary",
+    part: "lab4a",
+    points: 5,
+    sentence: "An adversary injects faults right after events, and holds messages back. \
+               Administrators ask for any change, and act on the answers.",
+    source: "§6",
+    rules: &["M1", "M2", "M3"],
+    seeded: true,
+    run: |seed| adversary::run(seed, ADVERSARY.name, Part::Membership),
+};
 
 fn membership_setup(name: &'static str, voters: u8, servers: u8) -> Setup {
     Setup { voters, membership_can_change: true, ..Setup::new(name, servers) }
 }
 
+const JOIN: Scenario = Scenario {
+    name: "lab4a_01_join",
+    part: "lab4a",
+    points: 4,
+    sentence: "A fourth server joins: first as a learner, then as a voter.",
+    source: "§6, thesis §4.2.1",
+    rules: &["M1", "M2", "M3", "M4"],
+    seeded: true,
+    run: join,
+};
+
 fn join(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_01_join", 3, 4), async |cluster| {
+    simulate(seed, membership_setup(JOIN.name, 3, 4), async |cluster| {
         let initial_voters = voters(1..=3);
         cluster.agree_many("before ", 20, &initial_voters).await?;
         cluster.change(&initial_voters, voters_only(1..=4)).await?;
@@ -133,8 +119,19 @@ fn join(seed: u64) -> Run {
     })
 }
 
+const REMOVE: Scenario = Scenario {
+    name: "lab4a_02_remove",
+    part: "lab4a",
+    points: 3,
+    sentence: "A removed follower keeps running for 10 s without disrupting the cluster.",
+    source: "§6",
+    rules: &["M1", "M2", "M3"],
+    seeded: true,
+    run: remove,
+};
+
 fn remove(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_02_remove", 4, 4), async |cluster| {
+    simulate(seed, membership_setup(REMOVE.name, 4, 4), async |cluster| {
         let servers = cluster.all();
         let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
         let victim = cluster.others(&[leader])[0];
@@ -146,8 +143,19 @@ fn remove(seed: u64) -> Run {
     })
 }
 
+const REPLACE: Scenario = Scenario {
+    name: "lab4a_03_replace",
+    part: "lab4a",
+    points: 3,
+    sentence: "Two of three servers are replaced in one change while clients propose commands.",
+    source: "§6",
+    rules: &["M1", "M2", "M3", "M4"],
+    seeded: true,
+    run: replace,
+};
+
 fn replace(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_03_replace", 3, 5), async |cluster| {
+    simulate(seed, membership_setup(REPLACE.name, 3, 5), async |cluster| {
         let clients = Clients::start(&cluster, 3);
         cluster.agree(b"before", &voters(1..=3)).await?;
         cluster.change(&voters(1..=3), voters_only(3..=5)).await?;
@@ -160,8 +168,20 @@ fn replace(seed: u64) -> Run {
     })
 }
 
+const LEADER_LEAVES: Scenario = Scenario {
+    name: "lab4a_04_leader_leaves",
+    part: "lab4a",
+    points: 3,
+    sentence: "The leader removes itself: it leads until the change is committed, and another \
+               server becomes leader soon after.",
+    source: "§6, thesis §4.2.2",
+    rules: &["M1", "M3"],
+    seeded: true,
+    run: leader_leaves,
+};
+
 fn leader_leaves(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_04_leader_leaves", 3, 3), async |cluster| {
+    simulate(seed, membership_setup(LEADER_LEAVES.name, 3, 3), async |cluster| {
         let servers = cluster.all();
         cluster.agree(b"before", &servers).await?;
         let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
@@ -172,8 +192,20 @@ fn leader_leaves(seed: u64) -> Run {
     })
 }
 
+const NEVER_CATCHES_UP: Scenario = Scenario {
+    name: "lab4a_05_never_catches_up",
+    part: "lab4a",
+    points: 4,
+    sentence: "The leader gives up on a new server that is down: the membership is unchanged, and \
+               the cluster stays available throughout.",
+    source: "thesis §4.2.1",
+    rules: &[],
+    seeded: true,
+    run: never_catches_up,
+};
+
 fn never_catches_up(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_05_never_catches_up", 3, 4), async |cluster| {
+    simulate(seed, membership_setup(NEVER_CATCHES_UP.name, 3, 4), async |cluster| {
         let initial_voters = voters(1..=3);
         cluster.agree_many("before ", 5, &initial_voters).await?;
         let (leader, _) = cluster.await_leader(&initial_voters, MAX_ELECTION_MS).await?;
@@ -198,8 +230,20 @@ fn never_catches_up(seed: u64) -> Run {
     })
 }
 
+const TWO_ADMINISTRATORS: Scenario = Scenario {
+    name: "lab4a_06_two_administrators",
+    part: "lab4a",
+    points: 3,
+    sentence: "Two membership changes are requested at the same time: either they are applied one \
+               after the other, or one is refused.",
+    source: "thesis §4.1",
+    rules: &["M1", "M2"],
+    seeded: true,
+    run: two_administrators,
+};
+
 fn two_administrators(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_06_two_administrators", 3, 5), async |cluster| {
+    simulate(seed, membership_setup(TWO_ADMINISTRATORS.name, 3, 5), async |cluster| {
         let initial_voters = voters(1..=3);
         cluster.agree(b"before", &initial_voters).await?;
         let (leader, _) = cluster.await_leader(&initial_voters, MAX_ELECTION_MS).await?;
@@ -244,8 +288,20 @@ fn two_administrators(seed: u64) -> Run {
     })
 }
 
+const LEADER_DISCONNECTED: Scenario = Scenario {
+    name: "lab4a_09_leader_disconnected",
+    part: "lab4a",
+    points: 4,
+    sentence: "The leader is disconnected at each step of a membership change: the next leader \
+               completes or reverts the change.",
+    source: "§6",
+    rules: &["M1", "M2", "M3"],
+    seeded: true,
+    run: leader_disconnected,
+};
+
 fn leader_disconnected(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_09_leader_disconnected", 3, 5), async |cluster| {
+    simulate(seed, membership_setup(LEADER_DISCONNECTED.name, 3, 5), async |cluster| {
         let mut now: Vec<Server> = voters(1..=3);
         // Each step of a change takes a few milliseconds.
         for after_ms in [1, 3, 5, 7, 9, 12, 16, 20] {
@@ -269,11 +325,23 @@ fn leader_disconnected(seed: u64) -> Run {
     })
 }
 
+const CRASH: Scenario = Scenario {
+    name: "lab4a_10_crash",
+    part: "lab4a",
+    points: 4,
+    sentence: "All servers crash during a membership change, after snapshots have replaced log \
+               entries: they recover the membership from disk.",
+    source: "§6",
+    rules: &["M1", "M3", "L9"],
+    seeded: true,
+    run: crash,
+};
+
 fn crash(seed: u64) -> Run {
     let setup = Setup {
         durability: Durability::Real,
         snapshot_every: 10,
-        ..membership_setup("lab4a_10_crash", 3, 5)
+        ..membership_setup(CRASH.name, 3, 5)
     };
     simulate(seed, setup, async |cluster| {
         let servers = cluster.all();
@@ -306,8 +374,20 @@ fn crash(seed: u64) -> Run {
     })
 }
 
+const EVEN_CLUSTER_SIZES: Scenario = Scenario {
+    name: "lab4a_11_even_cluster_sizes",
+    part: "lab4a",
+    points: 3,
+    sentence: "A cluster shrinks from four servers to two and grows to four again: half of the \
+               servers are never a majority.",
+    source: "§6",
+    rules: &["M1", "M2"],
+    seeded: true,
+    run: even_cluster_sizes,
+};
+
 fn even_cluster_sizes(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_11_even_cluster_sizes", 4, 4), async |cluster| {
+    simulate(seed, membership_setup(EVEN_CLUSTER_SIZES.name, 4, 4), async |cluster| {
         let servers = cluster.all();
         let initial_voters = voters(1..=2);
         cluster.agree(b"before", &servers).await?;
@@ -325,11 +405,23 @@ fn even_cluster_sizes(seed: u64) -> Run {
     })
 }
 
+const UNDER_LOAD: Scenario = Scenario {
+    name: "lab4a_12_under_load",
+    part: "lab4a",
+    points: 3,
+    sentence: "A cluster grows from three to five servers and shrinks again, ten times, on a lossy \
+               network while clients propose commands: nothing is lost.",
+    source: "§6",
+    rules: &["M1", "M2", "M3", "M4"],
+    seeded: true,
+    run: under_load,
+};
+
 fn under_load(seed: u64) -> Run {
     let setup = Setup {
         link: Link::unreliable(),
         snapshot_every: 50,
-        ..membership_setup("lab4a_12_under_load", 3, 5)
+        ..membership_setup(UNDER_LOAD.name, 3, 5)
     };
     let setup = Setup { durability: Durability::Real, ..setup };
     simulate(seed, setup, async |cluster| {

@@ -36,26 +36,45 @@ const ALLOWED_STEPS: [&str; 14] = [
 ];
 
 /// The scenarios, ordered from easy to hard.
-#[rustfmt::skip]
 pub(crate) fn scenarios() -> Vec<Scenario> {
-    let scenario = |name, points, source, sentence, run| {
-        Scenario { name, part: "lab4b", sentence, source, points, rules: &[], seeded: false, run }
-    };
-    vec![
-        scenario("lab4b_01_no_joint", 10, "§6",
-            "Your script violates a safety property when membership changes skip the joint \
-             configuration, but not when they use it.",
-            |_| attack("lab4b_01_no_joint", UnsafeMode::NoJoint)),
-        scenario("lab4b_02_no_noop_barrier", 10, "thesis §4.1, erratum of 2015",
-            "Your script violates a safety property if leaders change the membership before they \
-             have committed an entry in their own term, but not if they wait.",
-            |_| attack("lab4b_02_no_noop_barrier", UnsafeMode::NoNoopBarrier)),
-        scenario("lab4b_03_early_vote", 10, "thesis §4.2.1",
-            "Your script violates a safety property if new servers vote before they have caught \
-             up, but not if they wait.",
-            |_| attack("lab4b_03_early_vote", UnsafeMode::EarlyVote)),
-    ]
+    vec![NO_JOINT, NO_NOOP_BARRIER, EARLY_VOTE]
 }
+
+const NO_JOINT: Scenario = Scenario {
+    name: "lab4b_01_no_joint",
+    part: "lab4b",
+    points: 10,
+    sentence: "Your script violates a safety property when membership changes skip the joint \
+               configuration, but not when they use it.",
+    source: "§6",
+    rules: &[],
+    seeded: false,
+    run: |_| attack(NO_JOINT.name, UnsafeMode::NoJoint),
+};
+
+const NO_NOOP_BARRIER: Scenario = Scenario {
+    name: "lab4b_02_no_noop_barrier",
+    part: "lab4b",
+    points: 10,
+    sentence: "Your script violates a safety property if leaders change the membership before they \
+               have committed an entry in their own term, but not if they wait.",
+    source: "thesis §4.1, erratum of 2015",
+    rules: &[],
+    seeded: false,
+    run: |_| attack(NO_NOOP_BARRIER.name, UnsafeMode::NoNoopBarrier),
+};
+
+const EARLY_VOTE: Scenario = Scenario {
+    name: "lab4b_03_early_vote",
+    part: "lab4b",
+    points: 10,
+    sentence: "Your script violates a safety property if new servers vote before they have caught \
+               up, but not if they wait.",
+    source: "thesis §4.2.1",
+    rules: &[],
+    seeded: false,
+    run: |_| attack(EARLY_VOTE.name, UnsafeMode::EarlyVote),
+};
 
 /// Plays the student's script for that mode.
 fn attack(name: &'static str, mode: UnsafeMode) -> Run {

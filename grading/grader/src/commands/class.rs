@@ -87,7 +87,7 @@ pub fn main(arguments: &RunArguments) -> Result<ExitCode, CliError> {
         None => Ok(store.read_json(gradebook::RUBRIC_FILE)?.unwrap_or_default()),
     };
     // Reports errors in the rubric and the lists before the kit is built, which takes minutes.
-    let mut tests = KitArtifacts::tests_in_handouts(&kit);
+    let mut tests = KitArtifacts::stored_tests(&kit);
     OriginalTests::from_results(&graded_students).restore(&mut tests);
     let planned_rubric = read_rubric(&tests)?;
     let (roster, matches) = match_submissions(&mut contents, &files, &planned_rubric, &kit)?;

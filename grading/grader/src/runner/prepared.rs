@@ -91,33 +91,15 @@ impl KitArtifacts {
         Ok(KitArtifacts { record_path: passed, judge, listed_tests })
     }
 
-    /// Reads the tests from the tables in the handouts, in course order. This works before anything
-    /// is built.
-    pub fn tests_in_handouts(kit: &Kit) -> Vec<Listed> {
-        let parse_row = |line: &str| {
-            let mut cells = line.strip_prefix("| `lab")?.split(" | ");
-            let name = format!("lab{}", cells.next()?.strip_suffix('`')?);
-            let points = cells.next()?.parse().ok()?;
-            let part = name.split('_').next()?.to_owned();
-            kit.student_files.position(&part).ok()?;
-            let message = cells.next()?.trim_end_matches(" |").to_owned();
-            Some(Listed {
-                name,
-                part,
-                sentence: message,
-                source: String::new(),
-                points,
-                rules: vec![],
-                seeded: true,
-            })
-        };
-        let handouts = kit.starter.iter().filter(|(path, _)| path.ends_with(".md"));
-        let mut tests: Vec<Listed> = handouts
-            .flat_map(|(_, text)| {
-                String::from_utf8_lossy(text).lines().filter_map(parse_row).collect::<Vec<_>>()
-            })
-            .collect();
-        tests.sort_by_key(|test| kit.student_files.position(&test.part).unwrap_or(usize::MAX));
+    /// Returns the tests in course order, from the copy of the test programs' list that
+    /// `cargo kit book --tables` stores. This works before anything is built.
+    pub fn stored_tests(kit: &Kit) -> Vec<Listed> {
+        let position = |test: &Listed| kit.student_files.position(&test.part).ok();
+        let lines = include_str!("scenarios.jsonl").lines();
+        let mut tests: Vec<Listed> =
+            lines.filter_map(|line| serde_json::from_str(line).ok()).collect();
+        tests.retain(|test| position(test).is_some());
+        tests.sort_by_key(position);
         tests
     }
 

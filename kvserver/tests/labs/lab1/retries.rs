@@ -7,11 +7,23 @@ use crate::setup::Setup;
 use futures::future::join;
 use kvclient::protocol::{KvCall, SERVICE};
 use kvclient::{KvError, Patience};
-use scenario::Run;
+use scenario::{Run, Scenario};
 use std::time::Duration;
 
-pub(super) fn retry_after_other_write(seed: u64) -> Run {
-    simulate_single_server(seed, Setup::new("lab1_09_retry_after_other_write", 1), async |world| {
+pub(super) const RETRY_AFTER_OTHER_WRITE: Scenario = Scenario {
+    name: "lab1_09_retry_after_other_write",
+    part: "lab1",
+    points: 5,
+    sentence: "A failed compare-and-swap, a delete and a put are retried after another client has \
+               written. None of them may be executed twice.",
+    source: "Lab 1",
+    rules: &["K5", "K6", "K7"],
+    seeded: true,
+    run: retry_after_other_write,
+};
+
+fn retry_after_other_write(seed: u64) -> Run {
+    simulate_single_server(seed, Setup::new(RETRY_AFTER_OTHER_WRITE.name, 1), async |world| {
         let mut client = world.client(Patience::default());
         let mut other = world.client(Patience::default());
         ok("put a 1", client.put("a", "1").await)?;
@@ -53,8 +65,20 @@ const MAX_REQUESTS: u64 = 1_000;
 /// rare, and practically impossible for this many puts in a row.
 const PUTS: usize = 10;
 
-pub(super) fn refused(seed: u64) -> Run {
-    simulate_single_server(seed, Setup::new("lab1_10_server_refuses", 1), async |world| {
+pub(super) const SERVER_REFUSES: Scenario = Scenario {
+    name: "lab1_10_server_refuses",
+    part: "lab1",
+    points: 5,
+    sentence: "The server refuses every request immediately. The client pauses between retries, \
+               and eventually reports that the operation did not take effect.",
+    source: "Lab 1",
+    rules: &["K1", "K2"],
+    seeded: true,
+    run: refused,
+};
+
+fn refused(seed: u64) -> Run {
+    simulate_single_server(seed, Setup::new(SERVER_REFUSES.name, 1), async |world| {
         let patience = Patience { operation: Duration::from_secs(5), ..Patience::default() };
         let mut client = world.client(patience);
         ok("get a", client.get("a").await)?;

@@ -11,7 +11,7 @@ use kvserver::Limits;
 use labrpc::schema::Node;
 use labrpc_sim::Link;
 use raft::core::Server;
-use scenario::{Run, ScenarioResult, unmet};
+use scenario::{Run, Scenario, ScenarioResult, unmet};
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
@@ -22,8 +22,20 @@ const MAX_ANNOUNCEMENTS: u64 = 20;
 /// every 10 ms.
 const MAX_CALLS: u64 = 3_000;
 
-pub(super) fn no_flood(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_23_no_flood", 3), async |cluster| {
+pub(super) const NO_FLOOD: Scenario = Scenario {
+    name: "lab3a_23_no_flood",
+    part: "lab3a",
+    points: 2,
+    sentence: "Idle servers exchange no key/value messages. During 10 s without a quorum, a client \
+               keeps retrying, pausing between attempts, until it succeeds.",
+    source: "the course's design",
+    rules: &["K4"],
+    seeded: true,
+    run: no_flood,
+};
+
+fn no_flood(seed: u64) -> Run {
+    simulate(seed, Setup::new(NO_FLOOD.name, 3), async |cluster| {
         cluster.await_ready().await?;
         let servers = cluster.all();
         cluster.await_coordinator(&servers).await?;
@@ -115,8 +127,20 @@ async fn check_idle_traffic(cluster: &Cluster) -> ScenarioResult {
 /// it after 3 s.
 const MAX_GET_MS: u128 = 2_500;
 
-pub(super) fn unavailable_server_skipped(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_24_unavailable_server_skipped", 5), async |cluster| {
+pub(super) const UNAVAILABLE_SERVER_SKIPPED: Scenario = Scenario {
+    name: "lab3a_24_unavailable_server_skipped",
+    part: "lab3a",
+    points: 2,
+    sentence: "A client skips a server that it knows is cut off, and sticks with one that \
+               responds.",
+    source: "the course's design",
+    rules: &["K4"],
+    seeded: true,
+    run: unavailable_server_skipped,
+};
+
+fn unavailable_server_skipped(seed: u64) -> Run {
+    simulate(seed, Setup::new(UNAVAILABLE_SERVER_SKIPPED.name, 5), async |cluster| {
         cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
         let isolated_server = cluster.others(&[coordinator])[0];
@@ -155,8 +179,20 @@ pub(super) fn unavailable_server_skipped(seed: u64) -> Run {
     })
 }
 
-pub(super) fn busy(seed: u64) -> Run {
-    let setup = Setup::new("lab3a_27_busy", 3);
+pub(super) const BUSY: Scenario = Scenario {
+    name: "lab3a_27_busy",
+    part: "lab3a",
+    points: 1,
+    sentence: "A server receives more requests than it can queue. Its clients retry, and do not \
+               treat it as cut off.",
+    source: "the course's design",
+    rules: &["K4"],
+    seeded: true,
+    run: busy,
+};
+
+fn busy(seed: u64) -> Run {
+    let setup = Setup::new(BUSY.name, 3);
     let setup = Setup { limits: Limits { waiting: 1, ..setup.limits }, ..setup };
     simulate(seed, setup, async |cluster| {
         cluster.await_ready().await?;
@@ -188,8 +224,21 @@ pub(super) fn busy(seed: u64) -> Run {
 /// A read waits for one or two rounds of heartbeats, which take a few milliseconds here.
 const MAX_READ_MS: u128 = 500;
 
-pub(super) fn two_reads(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_28_two_reads", 3), async |cluster| {
+pub(super) const TWO_READS: Scenario = Scenario {
+    name: "lab3a_28_two_reads",
+    part: "lab3a",
+    points: 1,
+    sentence: "Two clients read concurrently, and no other request follows. Both reads complete \
+               quickly, and so do a read whose heartbeats are lost and a read while writes keep \
+               arriving.",
+    source: "thesis §6.4",
+    rules: &["K4"],
+    seeded: true,
+    run: two_reads,
+};
+
+fn two_reads(seed: u64) -> Run {
+    simulate(seed, Setup::new(TWO_READS.name, 3), async |cluster| {
         cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
         let mut first = cluster.client(coordinator);

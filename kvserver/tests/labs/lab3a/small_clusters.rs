@@ -12,7 +12,7 @@ use labrpc::schema::Node;
 use labrpc_sim::Link;
 use raft::ProposeError;
 use raft::core::NotLeader;
-use scenario::{Run, ScenarioResult, unmet};
+use scenario::{Run, Scenario, ScenarioResult, unmet};
 use std::pin::pin;
 
 /// The time limit for an operation that involves no other server. It should take a few
@@ -27,8 +27,19 @@ const MAX_ANNOUNCEMENTS_WITH_COORDINATOR: u64 = 20;
 /// The time limit for a response that involves no other server.
 const MAX_RESPONSE_MS: u64 = 100;
 
-pub(super) fn single_server(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_29_single_server", 1), async |cluster| {
+pub(super) const SINGLE_SERVER: Scenario = Scenario {
+    name: "lab3a_29_single_server",
+    part: "lab3a",
+    points: 1,
+    sentence: "A single-server cluster responds to clients immediately.",
+    source: "§5.3",
+    rules: &["K4", "K5"],
+    seeded: true,
+    run: single_server,
+};
+
+fn single_server(seed: u64) -> Run {
+    simulate(seed, Setup::new(SINGLE_SERVER.name, 1), async |cluster| {
         cluster.await_ready().await?;
         let servers = cluster.all();
         let mut client = cluster.client(servers[0]);
@@ -78,8 +89,20 @@ pub(super) async fn check_read_latency(cluster: &Cluster, client: &mut Client) -
     ))
 }
 
-pub(super) fn server_starts_first(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_30_server_starts_first", 3), async |cluster| {
+pub(super) const SERVER_STARTS_FIRST: Scenario = Scenario {
+    name: "lab3a_30_server_starts_first",
+    part: "lab3a",
+    points: 1,
+    sentence: "A server that starts before the others waits for them without flooding them with \
+               calls.",
+    source: "the course's design",
+    rules: &["K4"],
+    seeded: true,
+    run: server_starts_first,
+};
+
+fn server_starts_first(seed: u64) -> Run {
+    simulate(seed, Setup::new(SERVER_STARTS_FIRST.name, 3), async |cluster| {
         cluster.await_ready().await?;
         let servers = cluster.all();
         let first = servers[0];
@@ -131,8 +154,20 @@ pub(super) fn server_starts_first(seed: u64) -> Run {
     })
 }
 
-pub(super) fn read_at_follower(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_31_read_at_follower", 3), async |cluster: Cluster| {
+pub(super) const READ_AT_FOLLOWER: Scenario = Scenario {
+    name: "lab3a_31_read_at_follower",
+    part: "lab3a",
+    points: 1,
+    sentence: "A server that is not the leader receives a read request. It immediately returns the \
+               leader's ID.",
+    source: "thesis §6.4",
+    rules: &["K4"],
+    seeded: true,
+    run: read_at_follower,
+};
+
+fn read_at_follower(seed: u64) -> Run {
+    simulate(seed, Setup::new(READ_AT_FOLLOWER.name, 3), async |cluster: Cluster| {
         cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
         for other in cluster.others(&[coordinator]) {
@@ -166,8 +201,19 @@ pub(super) fn read_at_follower(seed: u64) -> Run {
     })
 }
 
-pub(super) fn two_servers(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_32_two_servers", 2), async |cluster| {
+pub(super) const TWO_SERVERS: Scenario = Scenario {
+    name: "lab3a_32_two_servers",
+    part: "lab3a",
+    points: 0,
+    sentence: "A client can reach only one of two servers, and uses that one.",
+    source: "the course's design",
+    rules: &["K4"],
+    seeded: true,
+    run: two_servers,
+};
+
+fn two_servers(seed: u64) -> Run {
+    simulate(seed, Setup::new(TWO_SERVERS.name, 2), async |cluster| {
         cluster.await_ready().await?;
         let servers = cluster.all();
         for unreachable_server in &servers {
@@ -185,9 +231,20 @@ pub(super) fn two_servers(seed: u64) -> Run {
 /// A write or a get through a follower takes four messages.
 const MAX_FORWARD_MS: u128 = 500;
 
-pub(super) fn slow_network(seed: u64) -> Run {
+pub(super) const SLOW_NETWORK: Scenario = Scenario {
+    name: "lab3a_33_slow_network",
+    part: "lab3a",
+    points: 0,
+    sentence: "Messages take up to 15 ms. A forwarded request completes without being retried.",
+    source: "the course's design",
+    rules: &["K4"],
+    seeded: true,
+    run: slow_network,
+};
+
+fn slow_network(seed: u64) -> Run {
     let link = Link { delay_ns: 12_000_000..=15_000_000, ..Link::reliable() };
-    simulate(seed, Setup { link, ..Setup::new("lab3a_33_slow_network", 3) }, async |cluster| {
+    simulate(seed, Setup { link, ..Setup::new(SLOW_NETWORK.name, 3) }, async |cluster| {
         cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;
         let follower = cluster.others(&[coordinator])[0];

@@ -13,7 +13,7 @@ use kvclient::protocol::KvCall;
 use kvserver::Limits;
 use labrpc_sim::Link;
 use raft::core::Server;
-use scenario::Run;
+use scenario::{Run, Scenario};
 use std::time::Duration;
 
 /// How long a server lets a request wait, in virtual milliseconds. This is about as long as an
@@ -23,8 +23,20 @@ const TIMEOUT_MS: u64 = 500;
 const REQUESTS: u64 = 120;
 const INTERVAL_MS: u64 = 10;
 
-pub(super) fn timeout_is_not_failure(seed: u64) -> Run {
-    let setup = Setup::new("lab3a_25_timeout_is_not_failure", 4);
+pub(super) const TIMEOUT_IS_NOT_FAILURE: Scenario = Scenario {
+    name: "lab3a_25_timeout_is_not_failure",
+    part: "lab3a",
+    points: 2,
+    sentence: "Requests time out while a coordinator is losing its quorum. Any that might still \
+               take effect must not be reported as failed.",
+    source: "the course's design",
+    rules: &["K4", "K6"],
+    seeded: true,
+    run: timeout_is_not_failure,
+};
+
+fn timeout_is_not_failure(seed: u64) -> Run {
+    let setup = Setup::new(TIMEOUT_IS_NOT_FAILURE.name, 4);
     let limits = Limits { no_quorum: Duration::from_millis(TIMEOUT_MS), ..setup.limits };
     let setup = Setup { limits, link: Link::reliable().with_fixed_delay(10), ..setup };
     simulate(seed, setup, async |cluster| {
@@ -82,8 +94,21 @@ async fn stall_coordinator(cluster: &Cluster, old_leader: Server, prefix: &str, 
     join(join_all(requests), pause).await;
 }
 
-pub(super) fn overwritten_entries(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_26_overwritten_entries", 3), async |cluster| {
+pub(super) const OVERWRITTEN_ENTRIES: Scenario = Scenario {
+    name: "lab3a_26_overwritten_entries",
+    part: "lab3a",
+    points: 2,
+    sentence: "A paused coordinator's log entries are overwritten by its successor. The old \
+               coordinator must not respond to its pending requests with the results of the new \
+               entries.",
+    source: "§5.3",
+    rules: &["K4", "K5"],
+    seeded: true,
+    run: overwritten_entries,
+};
+
+fn overwritten_entries(seed: u64) -> Run {
+    simulate(seed, Setup::new(OVERWRITTEN_ENTRIES.name, 3), async |cluster| {
         cluster.await_ready().await?;
         let servers = cluster.all();
         let old_leader = cluster.await_coordinator(&servers).await?;

@@ -10,11 +10,24 @@ use kvclient::Patience;
 use kvclient::protocol::{KvCall, Refusal, Response};
 use kvserver::Limits;
 use raft::core::Server;
-use scenario::{Run, ScenarioResult, unmet};
+use scenario::{Run, Scenario, ScenarioResult, unmet};
 use std::time::Duration;
 
-pub(super) fn unavailable(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_05_client_switches_server", 3), async |cluster| {
+pub(super) const CLIENT_SWITCHES_SERVER: Scenario = Scenario {
+    name: "lab3a_05_client_switches_server",
+    part: "lab3a",
+    points: 3,
+    sentence: "A client's server is cut off from the other servers, and reports that within 4 s. \
+               The client switches to another server, and notices when the first one is back, even \
+               after a long or repeated outage.",
+    source: "the course's design",
+    rules: &["K2", "K4", "K6"],
+    seeded: true,
+    run: unavailable,
+};
+
+fn unavailable(seed: u64) -> Run {
+    simulate(seed, Setup::new(CLIENT_SWITCHES_SERVER.name, 3), async |cluster| {
         cluster.await_ready().await?;
         let servers = cluster.all();
         let coordinator = cluster.await_coordinator(&servers).await?;
@@ -97,8 +110,20 @@ fn get(key: &str) -> KvCall {
     KvCall::Get { key: key.to_owned() }
 }
 
-pub(super) fn minority(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_06_minority", 5), async |cluster| {
+pub(super) const MINORITY: Scenario = Scenario {
+    name: "lab3a_06_minority",
+    part: "lab3a",
+    points: 2,
+    sentence: "Servers in a minority partition never report success. They serve requests again \
+               within 3 s of reconnecting.",
+    source: "the course's design",
+    rules: &["K4", "K6"],
+    seeded: true,
+    run: minority,
+};
+
+fn minority(seed: u64) -> Run {
+    simulate(seed, Setup::new(MINORITY.name, 5), async |cluster| {
         cluster.await_ready().await?;
         let servers = cluster.all();
         let old_leader = cluster.await_coordinator(&servers).await?;
@@ -153,8 +178,20 @@ async fn expect_success(
     ))
 }
 
-pub(super) fn request_waits_for_election(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_07_request_waits_for_election", 5), async |cluster| {
+pub(super) const REQUEST_WAITS_FOR_ELECTION: Scenario = Scenario {
+    name: "lab3a_07_request_waits_for_election",
+    part: "lab3a",
+    points: 2,
+    sentence: "A request arrives while there is no coordinator. It waits, and completes after the \
+               election.",
+    source: "the course's design",
+    rules: &["K4"],
+    seeded: true,
+    run: request_waits_for_election,
+};
+
+fn request_waits_for_election(seed: u64) -> Run {
+    simulate(seed, Setup::new(REQUEST_WAITS_FOR_ELECTION.name, 5), async |cluster| {
         cluster.await_ready().await?;
         let expected = "Four of five servers are running. They should elect a coordinator, and the \
                         request should wait for it.";
@@ -173,8 +210,19 @@ pub(super) fn request_waits_for_election(seed: u64) -> Run {
     })
 }
 
-pub(super) fn no_quorum(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_08_no_quorum", 3), async |cluster| {
+pub(super) const NO_QUORUM: Scenario = Scenario {
+    name: "lab3a_08_no_quorum",
+    part: "lab3a",
+    points: 2,
+    sentence: "Without a quorum, a server refuses reads and writes within 4 s.",
+    source: "the course's design",
+    rules: &["K4"],
+    seeded: true,
+    run: no_quorum,
+};
+
+fn no_quorum(seed: u64) -> Run {
+    simulate(seed, Setup::new(NO_QUORUM.name, 3), async |cluster| {
         cluster.await_ready().await?;
         let servers = cluster.all();
         let coordinator = cluster.await_coordinator(&servers).await?;
@@ -220,8 +268,20 @@ pub(super) fn no_quorum(seed: u64) -> Run {
     })
 }
 
-pub(super) fn bounded_queue(seed: u64) -> Run {
-    let setup = Setup::new("lab3a_14_bounded_queue", 3);
+pub(super) const BOUNDED_QUEUE: Scenario = Scenario {
+    name: "lab3a_14_bounded_queue",
+    part: "lab3a",
+    points: 2,
+    sentence: "Without a coordinator, a server queues requests up to its limit and immediately \
+               refuses the rest.",
+    source: "the course's design",
+    rules: &["K3"],
+    seeded: true,
+    run: bounded_queue,
+};
+
+fn bounded_queue(seed: u64) -> Run {
+    let setup = Setup::new(BOUNDED_QUEUE.name, 3);
     let setup = Setup { limits: Limits { waiting: 10, ..setup.limits }, ..setup };
     simulate(seed, setup, async |cluster| {
         cluster.await_ready().await?;
@@ -274,8 +334,20 @@ async fn heal_after_election(cluster: &Cluster, servers: &[Server]) -> ScenarioR
     election.map(drop)
 }
 
-pub(super) fn coordinator_changes(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_11_coordinator_changes", 5), async |cluster| {
+pub(super) const COORDINATOR_CHANGES: Scenario = Scenario {
+    name: "lab3a_11_coordinator_changes",
+    part: "lab3a",
+    points: 2,
+    sentence: "The coordinator is cut off while requests are pending. Its successor completes \
+               them, and each takes effect exactly once.",
+    source: "the course's design",
+    rules: &["K3", "K4", "K5"],
+    seeded: true,
+    run: coordinator_changes,
+};
+
+fn coordinator_changes(seed: u64) -> Run {
+    simulate(seed, Setup::new(COORDINATOR_CHANGES.name, 5), async |cluster| {
         cluster.await_ready().await?;
         let servers = cluster.all();
         let mut expected = String::new();
@@ -309,8 +381,20 @@ pub(super) fn coordinator_changes(seed: u64) -> Run {
     })
 }
 
-pub(super) fn pending_requests_taken_over(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_21_pending_requests_taken_over", 5), async |cluster| {
+pub(super) const PENDING_REQUESTS_TAKEN_OVER: Scenario = Scenario {
+    name: "lab3a_21_pending_requests_taken_over",
+    part: "lab3a",
+    points: 2,
+    sentence: "Requests are pending at a deposed coordinator, and at a server that forwarded them \
+               to a paused coordinator. The next coordinator completes them.",
+    source: "the course's design",
+    rules: &["K3", "K4", "K5"],
+    seeded: true,
+    run: pending_requests_taken_over,
+};
+
+fn pending_requests_taken_over(seed: u64) -> Run {
+    simulate(seed, Setup::new(PENDING_REQUESTS_TAKEN_OVER.name, 5), async |cluster| {
         cluster.await_ready().await?;
         let servers = cluster.all();
         let old_leader = cluster.await_coordinator(&servers).await?;
@@ -346,8 +430,20 @@ pub(super) fn pending_requests_taken_over(seed: u64) -> Run {
     })
 }
 
-pub(super) fn lost_forward_reply(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab3a_22_lost_forward_reply", 3), async |cluster| {
+pub(super) const LOST_FORWARD_REPLY: Scenario = Scenario {
+    name: "lab3a_22_lost_forward_reply",
+    part: "lab3a",
+    points: 2,
+    sentence: "A forwarded write is executed, but the reply to the forwarding server is lost. That \
+               server must not report that the write failed.",
+    source: "the course's design",
+    rules: &["K6"],
+    seeded: true,
+    run: lost_forward_reply,
+};
+
+fn lost_forward_reply(seed: u64) -> Run {
+    simulate(seed, Setup::new(LOST_FORWARD_REPLY.name, 3), async |cluster| {
         cluster.await_ready().await?;
         let servers = cluster.all();
         let coordinator = cluster.await_coordinator(&servers).await?;
@@ -364,12 +460,22 @@ pub(super) fn lost_forward_reply(seed: u64) -> Run {
     })
 }
 
-pub(super) fn no_forwarding_loops(seed: u64) -> Run {
+pub(super) const NO_FORWARDING_LOOPS: Scenario = Scenario {
+    name: "lab3a_12_no_forwarding_loops",
+    part: "lab3a",
+    points: 2,
+    sentence: "A forwarded request reaches a server that is not the coordinator. The server \
+               refuses it instead of forwarding it again.",
+    source: "the course's design",
+    rules: &["K3"],
+    seeded: true,
+    run: no_forwarding_loops,
+};
+
+fn no_forwarding_loops(seed: u64) -> Run {
     let scripted_server = Server(4);
-    let setup = Setup {
-        scripted_server: Some(scripted_server),
-        ..Setup::new("lab3a_12_no_forwarding_loops", 3)
-    };
+    let setup =
+        Setup { scripted_server: Some(scripted_server), ..Setup::new(NO_FORWARDING_LOOPS.name, 3) };
     simulate(seed, setup, async move |cluster| {
         cluster.await_ready().await?;
         let coordinator = cluster.await_coordinator(&cluster.all()).await?;

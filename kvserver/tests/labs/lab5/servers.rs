@@ -43,36 +43,9 @@ pub(super) struct Binaries {
 impl Binaries {
     /// Builds the binaries next to this test binary, with the same profile.
     pub(super) fn build() -> TestResult<Binaries> {
-        let test = std::env::current_exe().map_err(error_context("find this test program"))?;
-        let profile_dir = test.parent().and_then(Path::parent).unwrap_or(Path::new("."));
-        let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-        // Cargo reuses what `cargo test` has built only if the whole workspace is selected, which
-        // decides the features, and if the variables that describe this package are unset, which
-        // ring's build script watches.
-        cargo.args(["build", "--quiet", "--bin", "kvserver", "--bin", "tracecheck"]);
-        for (name, _) in std::env::vars_os() {
-            if ["CARGO_PKG_", "CARGO_MANIFEST_"]
-                .iter()
-                .any(|prefix| name.to_string_lossy().starts_with(prefix))
-            {
-                cargo.env_remove(name);
-            }
-        }
-        cargo.arg("--target-dir").arg(profile_dir.parent().unwrap_or(profile_dir));
-        if profile_dir.ends_with("release") {
-            cargo.arg("--release");
-        }
-        let build = cargo
-            .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../.."))
-            .stdin(Stdio::null())
-            .output();
-        let build = build.map_err(error_context("start cargo"))?;
-        let output = String::from_utf8_lossy(&build.stderr).into_owned();
-        if build.status.success() {
-            Ok(Binaries { dir: profile_dir.to_owned() })
-        } else {
-            Err(error_context("build the servers")(output))
-        }
+        let root = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../.."));
+        let dir = labrpc::process::build_programs(root, &["kvserver", "tracecheck"]);
+        Ok(Binaries { dir: dir.map_err(error_context("build the servers"))? })
     }
 
     fn path(&self, name: &str) -> PathBuf {

@@ -9,13 +9,14 @@
 //! At each point, the controller is cut off and replaced, which is the same as a crash. Later it
 //! returns, and sends the messages that it was about to send.
 
+use super::DESIGN;
 use super::clients::append;
 use super::controllers::Task;
 use super::gate::{Lane, Quota};
 use super::world::{G1, G2, G3, Setup, World, simulate};
 use crate::check::design_violation;
 use kvclient::shards::{Change, SHARDS};
-use scenario::{Ending, Run, ScenarioResult};
+use scenario::{Ending, Run, Scenario, ScenarioResult};
 use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -24,18 +25,28 @@ use tracecheck::Overall;
 /// Enough for nine steps per shard.
 const MAX_POINTS: usize = 1_100;
 
+pub(super) const EVERY_CRASH_POINT: Scenario = Scenario {
+    name: "lab6c_06_every_crash_point",
+    part: "lab6c",
+    points: 5,
+    sentence: "A controller is cut off at every possible point of a change, is replaced, and later \
+               returns.",
+    source: DESIGN,
+    rules: &["G1", "G2", "G3", "G4"],
+    seeded: false,
+    run: explore,
+};
+
 /// Returns the first run that fails, or else the last one.
-pub(super) fn explore(seed: u64) -> Run {
+fn explore(seed: u64) -> Run {
     let mut queue = VecDeque::from([Quota::new()]);
     let mut seen = BTreeSet::new();
     loop {
         let point = queue.pop_front().unwrap_or_default();
         let blocked: Rc<RefCell<Vec<Lane>>> = Rc::default();
         // Single servers keep the runs short. The other scenarios test replication.
-        let setup = Setup {
-            servers_per_group: 1,
-            ..Setup::new("lab6c_06_every_crash_point", 3, &[G1, G2])
-        };
+        let setup =
+            Setup { servers_per_group: 1, ..Setup::new(EVERY_CRASH_POINT.name, 3, &[G1, G2]) };
         let quota = point.clone();
         let blocked_lanes = blocked.clone();
         let run =

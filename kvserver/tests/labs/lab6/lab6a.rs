@@ -11,46 +11,33 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The scenarios, from easy to hard.
-#[rustfmt::skip]
 pub(super) fn scenarios() -> Vec<Scenario> {
-    let scenario = |name, points, rules, sentence, run| {
-        Scenario { name, part: "lab6a", sentence, source: DESIGN, points, rules, seeded: true, run }
-    };
     vec![
-        scenario("lab6a_01_balanced", 2, &[],
-            "After groups join and leave, every shard has an owner, and their numbers of shards \
-             differ by at most one.",
-            balanced),
-        scenario("lab6a_02_few_moves", 3, &[],
-            "A new configuration moves no more shards than balance requires.", few_moves),
-        scenario("lab6a_03_deterministic", 1, &[],
-            "Controllers that compute the same change get the same configuration.", deterministic),
-        scenario("lab6a_04_own_shards", 3, &["G1", "G2", "G6"],
-            "Three groups each execute operations on their own shards, and refuse all others.", own_shards),
-        scenario("lab6a_05_one_group", 2, &["G2", "K6"],
-            "A client uses a store with a single group, whose leader crashes twice.", one_group),
-        scenario("lab6a_06_outdated_layout", 3, &["G2", "K6", "K7"],
-            "A client with an outdated layout is refused, reads the layout again and finds the \
-             right group.",
-            outdated_layout),
-        scenario("lab6a_07_group_is_gone", 2, &["G2", "K6"],
-            "A client's outdated layout names a group that has left and shut down.", group_is_gone),
-        scenario("lab6a_08_during_a_change", 3, &["G2", "K6"],
-            "During a change, a client reaches the shards that have already moved, and those that \
-             have not.",
-            during_a_change),
-        scenario("lab6a_09_client_times_out", 3, &["K6"],
-            "A client pauses between attempts, gives up after its timeout, and reports that the \
-             outcome is unknown.",
-            client_times_out),
-        scenario("lab6a_10_lossy", 1, &["G2", "K4", "K6"],
-            "Five clients use three groups on a lossy network.", lossy),
-        scenario("lab6a_11_adversary", 2, &["G1", "K6"],
-            "An adversary injects faults right after events, and holds messages back. \
-             Clients begin with outdated layouts.",
-            |seed| adversary::run(seed, "lab6a_11_adversary", Controllers::None)),
+        BALANCED,
+        FEW_MOVES,
+        DETERMINISTIC,
+        OWN_SHARDS,
+        ONE_GROUP,
+        OUTDATED_LAYOUT,
+        GROUP_IS_GONE,
+        DURING_A_CHANGE,
+        CLIENT_TIMES_OUT,
+        LOSSY,
+        ADVERSARY,
     ]
 }
+
+const ADVERSARY: Scenario = Scenario {
+    name: "lab6a_11_adversary",
+    part: "lab6a",
+    points: 2,
+    sentence: "An adversary injects faults right after events, and holds messages back. Clients \
+               begin with outdated layouts.",
+    source: DESIGN,
+    rules: &["G1", "K6"],
+    seeded: true,
+    run: |seed| adversary::run(seed, ADVERSARY.name, Controllers::None),
+};
 
 /// A configuration, the one computed from it, and what is wrong with that: what happened and what
 /// should have.
@@ -140,12 +127,35 @@ fn check_balance(
     })
 }
 
+const BALANCED: Scenario = Scenario {
+    name: "lab6a_01_balanced",
+    part: "lab6a",
+    points: 2,
+    sentence: "After groups join and leave, every shard has an owner, and their numbers of shards \
+               differ by at most one.",
+    source: DESIGN,
+    rules: &[],
+    seeded: true,
+    run: balanced,
+};
+
 fn balanced(seed: u64) -> Run {
-    check_assignments(seed, "lab6a_01_balanced", check_balance)
+    check_assignments(seed, BALANCED.name, check_balance)
 }
 
+const FEW_MOVES: Scenario = Scenario {
+    name: "lab6a_02_few_moves",
+    part: "lab6a",
+    points: 3,
+    sentence: "A new configuration moves no more shards than balance requires.",
+    source: DESIGN,
+    rules: &[],
+    seeded: true,
+    run: few_moves,
+};
+
 fn few_moves(seed: u64) -> Run {
-    check_assignments(seed, "lab6a_02_few_moves", check_moves)
+    check_assignments(seed, FEW_MOVES.name, check_moves)
 }
 
 pub(super) fn check_moves(
@@ -169,8 +179,19 @@ pub(super) fn check_moves(
     })
 }
 
+const DETERMINISTIC: Scenario = Scenario {
+    name: "lab6a_03_deterministic",
+    part: "lab6a",
+    points: 1,
+    sentence: "Controllers that compute the same change get the same configuration.",
+    source: DESIGN,
+    rules: &[],
+    seeded: true,
+    run: deterministic,
+};
+
 fn deterministic(seed: u64) -> Run {
-    check_assignments(seed, "lab6a_03_deterministic", |old, groups, new| {
+    check_assignments(seed, DETERMINISTIC.name, |old, groups, new| {
         let second = rebalance(old, groups);
         let expected =
             "The result should depend only on the arguments, and not on the order of a HashMap.";
@@ -180,8 +201,19 @@ fn deterministic(seed: u64) -> Run {
     })
 }
 
+const OWN_SHARDS: Scenario = Scenario {
+    name: "lab6a_04_own_shards",
+    part: "lab6a",
+    points: 3,
+    sentence: "Three groups each execute operations on their own shards, and refuse all others.",
+    source: DESIGN,
+    rules: &["G1", "G2", "G6"],
+    seeded: true,
+    run: own_shards,
+};
+
 fn own_shards(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab6a_04_own_shards", 3, &[G1, G2, G3]), async |world| {
+    simulate(seed, Setup::new(OWN_SHARDS.name, 3, &[G1, G2, G3]), async |world| {
         let mut client = world.raw_client();
         for (shard, owner) in world.layout().current.owners.into_iter().enumerate() {
             client.send(owner, append(shard, "a ")).await?;
@@ -195,8 +227,19 @@ fn own_shards(seed: u64) -> Run {
     })
 }
 
+const ONE_GROUP: Scenario = Scenario {
+    name: "lab6a_05_one_group",
+    part: "lab6a",
+    points: 2,
+    sentence: "A client uses a store with a single group, whose leader crashes twice.",
+    source: DESIGN,
+    rules: &["G2", "K6"],
+    seeded: true,
+    run: one_group,
+};
+
 fn one_group(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab6a_05_one_group", 1, &[G1]), async |world| {
+    simulate(seed, Setup::new(ONE_GROUP.name, 1, &[G1]), async |world| {
         let pause = Duration::from_secs(3);
         let mut client = world.client_with_pause(world.layout(), 10 * pause, pause);
         let start = world.sim.now();
@@ -233,8 +276,20 @@ fn setup_after_change(name: &'static str, old: &[GroupId]) -> (Setup, Layout) {
     )
 }
 
+const OUTDATED_LAYOUT: Scenario = Scenario {
+    name: "lab6a_06_outdated_layout",
+    part: "lab6a",
+    points: 3,
+    sentence: "A client with an outdated layout is refused, reads the layout again and finds the \
+               right group.",
+    source: DESIGN,
+    rules: &["G2", "K6", "K7"],
+    seeded: true,
+    run: outdated_layout,
+};
+
 fn outdated_layout(seed: u64) -> Run {
-    let (setup, old) = setup_after_change("lab6a_06_outdated_layout", &[G3, G1]);
+    let (setup, old) = setup_after_change(OUTDATED_LAYOUT.name, &[G3, G1]);
     simulate(seed, setup, async move |world| {
         for call in [append(0, "a "), get(0), append(9, "b "), get(9)] {
             let mut client = world.client_with(old.clone(), Duration::from_secs(5));
@@ -245,8 +300,19 @@ fn outdated_layout(seed: u64) -> Run {
     })
 }
 
+const GROUP_IS_GONE: Scenario = Scenario {
+    name: "lab6a_07_group_is_gone",
+    part: "lab6a",
+    points: 2,
+    sentence: "A client's outdated layout names a group that has left and shut down.",
+    source: DESIGN,
+    rules: &["G2", "K6"],
+    seeded: true,
+    run: group_is_gone,
+};
+
 fn group_is_gone(seed: u64) -> Run {
-    let (setup, old) = setup_after_change("lab6a_07_group_is_gone", &[G3]);
+    let (setup, old) = setup_after_change(GROUP_IS_GONE.name, &[G3]);
     simulate(seed, setup, async move |world| {
         world.crash_group(G3);
         let mut client = world.client_with(old, Duration::from_secs(10));
@@ -265,8 +331,20 @@ fn setup_mid_change(name: &'static str) -> Setup {
     Setup { layout: Layout::changing(&old, &new), initial_config, ..Setup::new(name, 2, &[G1]) }
 }
 
+const DURING_A_CHANGE: Scenario = Scenario {
+    name: "lab6a_08_during_a_change",
+    part: "lab6a",
+    points: 3,
+    sentence: "During a change, a client reaches the shards that have already moved, and those \
+               that have not.",
+    source: DESIGN,
+    rules: &["G2", "K6"],
+    seeded: true,
+    run: during_a_change,
+};
+
 fn during_a_change(seed: u64) -> Run {
-    simulate(seed, setup_mid_change("lab6a_08_during_a_change"), async |world| {
+    simulate(seed, setup_mid_change(DURING_A_CHANGE.name), async |world| {
         for layout in [Layout::stable(&world.layout().current), world.layout()] {
             let mut client = world.client_with(layout, Duration::from_secs(5));
             for shard in [6, 8, 0, 7, 9] {
@@ -279,10 +357,22 @@ fn during_a_change(seed: u64) -> Run {
     })
 }
 
+const CLIENT_TIMES_OUT: Scenario = Scenario {
+    name: "lab6a_09_client_times_out",
+    part: "lab6a",
+    points: 3,
+    sentence: "A client pauses between attempts, gives up after its timeout, and reports that the \
+               outcome is unknown.",
+    source: DESIGN,
+    rules: &["K6"],
+    seeded: true,
+    run: client_times_out,
+};
+
 fn client_times_out(seed: u64) -> Run {
     const TIMEOUT: Duration = Duration::from_secs(2);
     const MAX_REFUSALS: u32 = 120;
-    simulate(seed, setup_mid_change("lab6a_09_client_times_out"), async |world| {
+    simulate(seed, setup_mid_change(CLIENT_TIMES_OUT.name), async |world| {
         // No group serves shard 5. Shard 0 is served, but the responses are lost.
         for shard in [5, 0] {
             let mut client = world.client_with(world.layout(), TIMEOUT);
@@ -326,8 +416,19 @@ fn client_times_out(seed: u64) -> Run {
     })
 }
 
+const LOSSY: Scenario = Scenario {
+    name: "lab6a_10_lossy",
+    part: "lab6a",
+    points: 1,
+    sentence: "Five clients use three groups on a lossy network.",
+    source: DESIGN,
+    rules: &["G2", "K4", "K6"],
+    seeded: true,
+    run: lossy,
+};
+
 fn lossy(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab6a_10_lossy", 3, &[G1, G2, G3]).lossy(true), async |world| {
+    simulate(seed, Setup::new(LOSSY.name, 3, &[G1, G2, G3]).lossy(true), async |world| {
         let workload = Workload::random(&world, 5);
         world.sleep_ms(2_000).await;
         workload.finish().await

@@ -12,61 +12,38 @@ use scenario::{Expectation, Run, Scenario, ScenarioResult};
 use std::time::Duration;
 
 /// The scenarios, from easy to hard.
-#[rustfmt::skip]
 pub(super) fn scenarios() -> Vec<Scenario> {
-    let scenario = |name, points, rules, sentence, run| {
-        Scenario { name, part: "lab6b", sentence, source: DESIGN, points, rules, seeded: true, run }
-    };
     vec![
-        scenario("lab6b_01_join", 4, &["G1", "G2", "G4"],
-            "A group joins and receives its shards with their data. The old owner then refuses their keys.", join),
-        scenario("lab6b_02_old_copy_deleted", 3, &["G3"],
-            "A group that has given away half of its data deletes it, and its snapshot shrinks.", old_copy_deleted),
-        scenario("lab6b_03_shards_return", 3, &["G1", "G2", "G3", "G4"],
-            "Groups join, leave, shut down and join again, so shards return to their earlier owners.", shards_return),
-        scenario("lab6b_04_executed_once", 4, &["G2", "K6"],
-            "Writes are executed but their responses are lost. Their shards move twice before the \
-             retries succeed.",
-            executed_once),
-        scenario("lab6b_05_late_commands", 4, &["G1", "G2", "G6"],
-            "Every command arrives again later: after new writes, after its shard has moved on, \
-             and during a later move.",
-            |seed| late_commands(seed, "lab6b_05_late_commands", false)),
-        scenario("lab6b_06_restart", 3, &["G5", "L12"],
-            "All servers restart from snapshots that contain served, frozen and deleted shards.", restart),
-        scenario("lab6b_07_late_after_restart", 3, &["G1", "G5", "G6"],
-            "Old commands arrive again after the servers have restarted from snapshots.",
-            |seed| late_commands(seed, "lab6b_07_late_after_restart", true)),
-        scenario("lab6b_08_group_down", 4, &["G4", "G6"],
-            "A group that is down delays only its own shards. The change is completed when it returns.", group_down),
-        scenario("lab6b_09_other_shards_stay_fast", 3, &["G6"],
-            "Operations on shards that are not moving are as fast during a change as before it.", stays_fast),
-        scenario("lab6b_10_eight_groups", 2, &["G2", "G3", "G4"],
-            "Seven groups join a first one, and then seven groups leave.",
-            |seed| eight_groups(seed, "lab6b_10_eight_groups", false)),
-        scenario("lab6b_11_eight_groups_lossy", 2, &["G2", "G3", "G4"],
-            "Seven groups join and seven leave, on a lossy network.",
-            |seed| eight_groups(seed, "lab6b_11_eight_groups_lossy", true)),
-        scenario("lab6b_12_one_client", 1, &["G2", "K6"],
-            "One client keeps working while groups join and leave.",
-            |seed| busy(seed, "lab6b_12_one_client", 1, false)),
-        scenario("lab6b_13_ten_clients", 1, &["G2", "K6"],
-            "Ten clients keep working while groups join and leave.",
-            |seed| busy(seed, "lab6b_13_ten_clients", 10, false)),
-        scenario("lab6b_14_one_client_lossy", 2, &["G2", "K6"],
-            "One client keeps working while groups join and leave, on a lossy network and with \
-             crashing leaders.",
-            |seed| busy(seed, "lab6b_14_one_client_lossy", 1, true)),
-        scenario("lab6b_15_ten_clients_lossy", 2, &["G2", "G5", "K4", "K6"],
-            "Ten clients keep working while groups join and leave, on a lossy network and with \
-             crashing leaders.",
-            |seed| busy(seed, "lab6b_15_ten_clients_lossy", 10, true)),
-        scenario("lab6b_16_adversary", 4, &["G1", "G2", "G3", "G4", "K6"],
-            "An adversary injects faults right after events, and holds messages back. \
-             Groups join, leave and shut down meanwhile.",
-            |seed| adversary::run(seed, "lab6b_16_adversary", Controllers::One)),
+        JOIN,
+        OLD_COPY_DELETED,
+        SHARDS_RETURN,
+        EXECUTED_ONCE,
+        LATE_COMMANDS,
+        RESTART,
+        LATE_AFTER_RESTART,
+        GROUP_DOWN,
+        OTHER_SHARDS_STAY_FAST,
+        EIGHT_GROUPS,
+        EIGHT_GROUPS_LOSSY,
+        ONE_CLIENT,
+        TEN_CLIENTS,
+        ONE_CLIENT_LOSSY,
+        TEN_CLIENTS_LOSSY,
+        ADVERSARY,
     ]
 }
+
+const ADVERSARY: Scenario = Scenario {
+    name: "lab6b_16_adversary",
+    part: "lab6b",
+    points: 4,
+    sentence: "An adversary injects faults right after events, and holds messages back. Groups \
+               join, leave and shut down meanwhile.",
+    source: DESIGN,
+    rules: &["G1", "G2", "G3", "G4", "K6"],
+    seeded: true,
+    run: |seed| adversary::run(seed, ADVERSARY.name, Controllers::One),
+};
 
 impl World {
     async fn join(&self, groups: &[GroupId]) -> ScenarioResult {
@@ -91,8 +68,20 @@ impl World {
     }
 }
 
+const JOIN: Scenario = Scenario {
+    name: "lab6b_01_join",
+    part: "lab6b",
+    points: 4,
+    sentence: "A group joins and receives its shards with their data. The old owner then refuses \
+               their keys.",
+    source: DESIGN,
+    rules: &["G1", "G2", "G4"],
+    seeded: true,
+    run: join,
+};
+
 fn join(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab6b_01_join", 2, &[G1]), async |world| {
+    simulate(seed, Setup::new(JOIN.name, 2, &[G1]), async |world| {
         let mut client = world.client();
         client.write_all("a ").await?;
         world.join(&[G2]).await?;
@@ -104,8 +93,19 @@ fn join(seed: u64) -> Run {
     })
 }
 
+const OLD_COPY_DELETED: Scenario = Scenario {
+    name: "lab6b_02_old_copy_deleted",
+    part: "lab6b",
+    points: 3,
+    sentence: "A group that has given away half of its data deletes it, and its snapshot shrinks.",
+    source: DESIGN,
+    rules: &["G3"],
+    seeded: true,
+    run: old_copy_deleted,
+};
+
 fn old_copy_deleted(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab6b_02_old_copy_deleted", 2, &[G1]), async |world| {
+    simulate(seed, Setup::new(OLD_COPY_DELETED.name, 2, &[G1]), async |world| {
         let mut client = world.client();
         client.write_all(&"x".repeat(1_000)).await?;
         let measure_size = || {
@@ -128,8 +128,20 @@ fn old_copy_deleted(seed: u64) -> Run {
     })
 }
 
+const SHARDS_RETURN: Scenario = Scenario {
+    name: "lab6b_03_shards_return",
+    part: "lab6b",
+    points: 3,
+    sentence: "Groups join, leave, shut down and join again, so shards return to their earlier \
+               owners.",
+    source: DESIGN,
+    rules: &["G1", "G2", "G3", "G4"],
+    seeded: true,
+    run: shards_return,
+};
+
 fn shards_return(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab6b_03_shards_return", 2, &[G1]), async |world| {
+    simulate(seed, Setup::new(SHARDS_RETURN.name, 2, &[G1]), async |world| {
         let mut client = world.client();
         client.write_all("a ").await?;
         world.join(&[G2]).await?;
@@ -146,8 +158,20 @@ fn shards_return(seed: u64) -> Run {
     })
 }
 
+const EXECUTED_ONCE: Scenario = Scenario {
+    name: "lab6b_04_executed_once",
+    part: "lab6b",
+    points: 4,
+    sentence: "Writes are executed but their responses are lost. Their shards move twice before \
+               the retries succeed.",
+    source: DESIGN,
+    rules: &["G2", "K6"],
+    seeded: true,
+    run: executed_once,
+};
+
 fn executed_once(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab6b_04_executed_once", 3, &[G1]), async |world| {
+    simulate(seed, Setup::new(EXECUTED_ONCE.name, 3, &[G1]), async |world| {
         let swap = KvCall::Cas { key: "k7".to_owned(), from: String::new(), to: "b ".to_owned() };
         let workload = Workload::random(&world, 0);
         let mut nodes = Vec::new();
@@ -170,6 +194,29 @@ fn executed_once(seed: u64) -> Run {
         world.client().finish().await
     })
 }
+
+const LATE_COMMANDS: Scenario = Scenario {
+    name: "lab6b_05_late_commands",
+    part: "lab6b",
+    points: 4,
+    sentence: "Every command arrives again later: after new writes, after its shard has moved on, \
+               and during a later move.",
+    source: DESIGN,
+    rules: &["G1", "G2", "G6"],
+    seeded: true,
+    run: |seed| late_commands(seed, LATE_COMMANDS.name, false),
+};
+
+const LATE_AFTER_RESTART: Scenario = Scenario {
+    name: "lab6b_07_late_after_restart",
+    part: "lab6b",
+    points: 3,
+    sentence: "Old commands arrive again after the servers have restarted from snapshots.",
+    source: DESIGN,
+    rules: &["G1", "G5", "G6"],
+    seeded: true,
+    run: |seed| late_commands(seed, LATE_AFTER_RESTART.name, true),
+};
 
 fn late_commands(seed: u64, name: &'static str, restarts: bool) -> Run {
     simulate(seed, Setup::new(name, 2, &[G1]), async move |world| {
@@ -195,8 +242,19 @@ fn late_commands(seed: u64, name: &'static str, restarts: bool) -> Run {
     })
 }
 
+const RESTART: Scenario = Scenario {
+    name: "lab6b_06_restart",
+    part: "lab6b",
+    points: 3,
+    sentence: "All servers restart from snapshots that contain served, frozen and deleted shards.",
+    source: DESIGN,
+    rules: &["G5", "L12"],
+    seeded: true,
+    run: restart,
+};
+
 fn restart(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab6b_06_restart", 3, &[G1]), async |world| {
+    simulate(seed, Setup::new(RESTART.name, 3, &[G1]), async |world| {
         let mut client = world.client();
         client.write_all("a ").await?;
         world.join(&[G2]).await?;
@@ -223,8 +281,20 @@ fn unaffected_shards(world: &World, down_group: GroupId) -> Vec<Shard> {
         .collect()
 }
 
+const GROUP_DOWN: Scenario = Scenario {
+    name: "lab6b_08_group_down",
+    part: "lab6b",
+    points: 4,
+    sentence: "A group that is down delays only its own shards. The change is completed when it \
+               returns.",
+    source: DESIGN,
+    rules: &["G4", "G6"],
+    seeded: true,
+    run: group_down,
+};
+
 fn group_down(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab6b_08_group_down", 3, &[G1]), async |world| {
+    simulate(seed, Setup::new(GROUP_DOWN.name, 3, &[G1]), async |world| {
         let join = Change::Join(vec![G2, G3]);
         let leave = Change::Leave(vec![G2, G3]);
         let mut client = world.client();
@@ -265,8 +335,19 @@ async fn measure(client: &mut Client, shard: Shard) -> Result<Duration, Expectat
     Ok(client.host.now() - start)
 }
 
+const OTHER_SHARDS_STAY_FAST: Scenario = Scenario {
+    name: "lab6b_09_other_shards_stay_fast",
+    part: "lab6b",
+    points: 3,
+    sentence: "Operations on shards that are not moving are as fast during a change as before it.",
+    source: DESIGN,
+    rules: &["G6"],
+    seeded: true,
+    run: stays_fast,
+};
+
 fn stays_fast(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab6b_09_other_shards_stay_fast", 3, &[G1, G2]), async |world| {
+    simulate(seed, Setup::new(OTHER_SHARDS_STAY_FAST.name, 3, &[G1, G2]), async |world| {
         let mut client = world.client();
         let mut max_latency = Duration::ZERO;
         client.write_all("a ").await?;
@@ -307,6 +388,28 @@ fn stays_fast(seed: u64) -> Run {
     })
 }
 
+const EIGHT_GROUPS: Scenario = Scenario {
+    name: "lab6b_10_eight_groups",
+    part: "lab6b",
+    points: 2,
+    sentence: "Seven groups join a first one, and then seven groups leave.",
+    source: DESIGN,
+    rules: &["G2", "G3", "G4"],
+    seeded: true,
+    run: |seed| eight_groups(seed, EIGHT_GROUPS.name, false),
+};
+
+const EIGHT_GROUPS_LOSSY: Scenario = Scenario {
+    name: "lab6b_11_eight_groups_lossy",
+    part: "lab6b",
+    points: 2,
+    sentence: "Seven groups join and seven leave, on a lossy network.",
+    source: DESIGN,
+    rules: &["G2", "G3", "G4"],
+    seeded: true,
+    run: |seed| eight_groups(seed, EIGHT_GROUPS_LOSSY.name, true),
+};
+
 fn eight_groups(seed: u64, name: &'static str, is_lossy: bool) -> Run {
     simulate(seed, Setup::new(name, 8, &[G1]).lossy(is_lossy), async move |world| {
         let mut client = world.client();
@@ -324,6 +427,52 @@ fn eight_groups(seed: u64, name: &'static str, is_lossy: bool) -> Run {
         client.finish().await
     })
 }
+
+const ONE_CLIENT: Scenario = Scenario {
+    name: "lab6b_12_one_client",
+    part: "lab6b",
+    points: 1,
+    sentence: "One client keeps working while groups join and leave.",
+    source: DESIGN,
+    rules: &["G2", "K6"],
+    seeded: true,
+    run: |seed| busy(seed, ONE_CLIENT.name, 1, false),
+};
+
+const TEN_CLIENTS: Scenario = Scenario {
+    name: "lab6b_13_ten_clients",
+    part: "lab6b",
+    points: 1,
+    sentence: "Ten clients keep working while groups join and leave.",
+    source: DESIGN,
+    rules: &["G2", "K6"],
+    seeded: true,
+    run: |seed| busy(seed, TEN_CLIENTS.name, 10, false),
+};
+
+const ONE_CLIENT_LOSSY: Scenario = Scenario {
+    name: "lab6b_14_one_client_lossy",
+    part: "lab6b",
+    points: 2,
+    sentence: "One client keeps working while groups join and leave, on a lossy network and with \
+               crashing leaders.",
+    source: DESIGN,
+    rules: &["G2", "K6"],
+    seeded: true,
+    run: |seed| busy(seed, ONE_CLIENT_LOSSY.name, 1, true),
+};
+
+const TEN_CLIENTS_LOSSY: Scenario = Scenario {
+    name: "lab6b_15_ten_clients_lossy",
+    part: "lab6b",
+    points: 2,
+    sentence: "Ten clients keep working while groups join and leave, on a lossy network and with \
+               crashing leaders.",
+    source: DESIGN,
+    rules: &["G2", "G5", "K4", "K6"],
+    seeded: true,
+    run: |seed| busy(seed, TEN_CLIENTS_LOSSY.name, 10, true),
+};
 
 fn busy(seed: u64, name: &'static str, clients: u32, is_lossy: bool) -> Run {
     simulate(seed, Setup::new(name, 3, &[G1]).lossy(is_lossy), async move |world| {

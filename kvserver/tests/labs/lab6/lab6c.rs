@@ -10,60 +10,52 @@ use kvclient::shards::Change;
 use scenario::{Run, Scenario};
 
 /// The scenarios, from easy to hard.
-#[rustfmt::skip]
 pub(super) fn scenarios() -> Vec<Scenario> {
-    let scenario = |name, points, rules, sentence, run| {
-        Scenario { name, part: "lab6c", sentence, source: DESIGN, points, rules, seeded: true, run }
-    };
     vec![
-        scenario("lab6c_01_take_over", 4, &["G2", "G3", "G4"],
-            "A controller crashes during a change, and a new one completes it, ten times.", take_over),
-        scenario("lab6c_02_unfinished_first", 3, &["G3", "G4"],
-            "A controller that is asked for a change first completes the one that a crashed \
-             controller began.",
-            unfinished_first),
-        scenario("lab6c_03_concurrent", 4, &["G3", "G4"],
-            "Three controllers make changes at the same time, and all of the changes take effect.",
-            |seed| concurrent(seed, "lab6c_03_concurrent", false)),
-        scenario("lab6c_04_concurrent_lossy", 3, &["G3", "G4"],
-            "Three controllers make changes at the same time, on a lossy network.",
-            |seed| concurrent(seed, "lab6c_04_concurrent_lossy", true)),
-        scenario("lab6c_05_superseded", 3, &["G4"],
-            "A controller returns from a partition after its change was completed and the old \
-             group shut down.",
-            superseded),
-        Scenario { seeded: false, ..scenario("lab6c_06_every_crash_point", 5, &["G1", "G2", "G3", "G4"],
-            "A controller is cut off at every possible point of a change, is replaced, and later \
-             returns.",
-            crash_points::explore) },
-        scenario("lab6c_07_partitions", 1, &["G3", "G4"],
-            "Again and again, a controller is cut off, is replaced, and returns during a later \
-             change.",
-            |seed| partitions(seed, "lab6c_07_partitions", 0, false)),
-        scenario("lab6c_08_partitions_lossy", 1, &["G3", "G4"],
-            "Controllers are cut off, are replaced and return, on a lossy network.",
-            |seed| partitions(seed, "lab6c_08_partitions_lossy", 0, true)),
-        scenario("lab6c_09_with_clients", 1, &["G2", "G4", "K6"],
-            "Five clients keep working while controllers are cut off, are replaced and return.",
-            |seed| partitions(seed, "lab6c_09_with_clients", 5, false)),
-        scenario("lab6c_10_everything", 1, &["G2", "G4", "G5", "K6"],
-            "Five clients keep working while controllers are cut off, are replaced and return, on \
-             a lossy network.",
-            |seed| partitions(seed, "lab6c_10_everything", 5, true)),
-        scenario("lab6c_11_adversary", 4, &["G1", "G2", "G3", "G4", "K6"],
-            "An adversary injects faults right after events, and holds messages back. \
-             Controllers crash or are cut off after any of their calls.",
-            |seed| adversary::run(seed, "lab6c_11_adversary", Controllers::Many)),
+        TAKE_OVER,
+        UNFINISHED_FIRST,
+        CONCURRENT,
+        CONCURRENT_LOSSY,
+        SUPERSEDED,
+        crash_points::EVERY_CRASH_POINT,
+        PARTITIONS,
+        PARTITIONS_LOSSY,
+        WITH_CLIENTS,
+        EVERYTHING,
+        ADVERSARY,
     ]
 }
+
+const ADVERSARY: Scenario = Scenario {
+    name: "lab6c_11_adversary",
+    part: "lab6c",
+    points: 4,
+    sentence: "An adversary injects faults right after events, and holds messages back. \
+               Controllers crash or are cut off after any of their calls.",
+    source: DESIGN,
+    rules: &["G1", "G2", "G3", "G4", "K6"],
+    seeded: true,
+    run: |seed| adversary::run(seed, ADVERSARY.name, Controllers::Many),
+};
 
 /// Lets a controller store its configuration, but nothing else.
 fn config_only_quota() -> Option<Quota> {
     Some(Quota::from([(Lane::Layout, 1)]))
 }
 
+const TAKE_OVER: Scenario = Scenario {
+    name: "lab6c_01_take_over",
+    part: "lab6c",
+    points: 4,
+    sentence: "A controller crashes during a change, and a new one completes it, ten times.",
+    source: DESIGN,
+    rules: &["G2", "G3", "G4"],
+    seeded: true,
+    run: take_over,
+};
+
 fn take_over(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab6c_01_take_over", 2, &[G1]), async |world| {
+    simulate(seed, Setup::new(TAKE_OVER.name, 2, &[G1]), async |world| {
         let mut client = world.client();
         let mut rng = world.sim.stream("crashes");
         client.write_all("a ").await?;
@@ -80,8 +72,20 @@ fn take_over(seed: u64) -> Run {
     })
 }
 
+const UNFINISHED_FIRST: Scenario = Scenario {
+    name: "lab6c_02_unfinished_first",
+    part: "lab6c",
+    points: 3,
+    sentence: "A controller that is asked for a change first completes the one that a crashed \
+               controller began.",
+    source: DESIGN,
+    rules: &["G3", "G4"],
+    seeded: true,
+    run: unfinished_first,
+};
+
 fn unfinished_first(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab6c_02_unfinished_first", 3, &[G1]), async |world| {
+    simulate(seed, Setup::new(UNFINISHED_FIRST.name, 3, &[G1]), async |world| {
         let mut client = world.client();
         client.write_all("a ").await?;
         let first =
@@ -93,6 +97,29 @@ fn unfinished_first(seed: u64) -> Run {
         client.finish().await
     })
 }
+
+const CONCURRENT: Scenario = Scenario {
+    name: "lab6c_03_concurrent",
+    part: "lab6c",
+    points: 4,
+    sentence: "Three controllers make changes at the same time, and all of the changes take \
+               effect.",
+    source: DESIGN,
+    rules: &["G3", "G4"],
+    seeded: true,
+    run: |seed| concurrent(seed, CONCURRENT.name, false),
+};
+
+const CONCURRENT_LOSSY: Scenario = Scenario {
+    name: "lab6c_04_concurrent_lossy",
+    part: "lab6c",
+    points: 3,
+    sentence: "Three controllers make changes at the same time, on a lossy network.",
+    source: DESIGN,
+    rules: &["G3", "G4"],
+    seeded: true,
+    run: |seed| concurrent(seed, CONCURRENT_LOSSY.name, true),
+};
 
 fn concurrent(seed: u64, name: &'static str, is_lossy: bool) -> Run {
     simulate(seed, Setup::new(name, 4, &[G1]).lossy(is_lossy), async move |world| {
@@ -110,8 +137,20 @@ fn concurrent(seed: u64, name: &'static str, is_lossy: bool) -> Run {
     })
 }
 
+const SUPERSEDED: Scenario = Scenario {
+    name: "lab6c_05_superseded",
+    part: "lab6c",
+    points: 3,
+    sentence: "A controller returns from a partition after its change was completed and the old \
+               group shut down.",
+    source: DESIGN,
+    rules: &["G4"],
+    seeded: true,
+    run: superseded,
+};
+
 fn superseded(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab6c_05_superseded", 3, &[G1, G2]), async |world| {
+    simulate(seed, Setup::new(SUPERSEDED.name, 3, &[G1, G2]), async |world| {
         let mut client = world.client();
         client.write_all("a ").await?;
         let first =
@@ -130,6 +169,52 @@ fn superseded(seed: u64) -> Run {
         client.finish().await
     })
 }
+
+const PARTITIONS: Scenario = Scenario {
+    name: "lab6c_07_partitions",
+    part: "lab6c",
+    points: 1,
+    sentence: "Again and again, a controller is cut off, is replaced, and returns during a later \
+               change.",
+    source: DESIGN,
+    rules: &["G3", "G4"],
+    seeded: true,
+    run: |seed| partitions(seed, PARTITIONS.name, 0, false),
+};
+
+const PARTITIONS_LOSSY: Scenario = Scenario {
+    name: "lab6c_08_partitions_lossy",
+    part: "lab6c",
+    points: 1,
+    sentence: "Controllers are cut off, are replaced and return, on a lossy network.",
+    source: DESIGN,
+    rules: &["G3", "G4"],
+    seeded: true,
+    run: |seed| partitions(seed, PARTITIONS_LOSSY.name, 0, true),
+};
+
+const WITH_CLIENTS: Scenario = Scenario {
+    name: "lab6c_09_with_clients",
+    part: "lab6c",
+    points: 1,
+    sentence: "Five clients keep working while controllers are cut off, are replaced and return.",
+    source: DESIGN,
+    rules: &["G2", "G4", "K6"],
+    seeded: true,
+    run: |seed| partitions(seed, WITH_CLIENTS.name, 5, false),
+};
+
+const EVERYTHING: Scenario = Scenario {
+    name: "lab6c_10_everything",
+    part: "lab6c",
+    points: 1,
+    sentence: "Five clients keep working while controllers are cut off, are replaced and return, \
+               on a lossy network.",
+    source: DESIGN,
+    rules: &["G2", "G4", "G5", "K6"],
+    seeded: true,
+    run: |seed| partitions(seed, EVERYTHING.name, 5, true),
+};
 
 fn partitions(seed: u64, name: &'static str, clients: u32, is_lossy: bool) -> Run {
     simulate(seed, Setup::new(name, 3, &[G1]).lossy(is_lossy), async move |world| {

@@ -207,20 +207,3 @@ fn counterexample(name: &'static str, text: &str, violation: &PropertyViolation)
 pub(crate) fn play(text: &str) -> anyhow::Result<Run> {
     Ok(script::run("script", "the script", None, Script::parse(text)?))
 }
-
-/// Defines an exploration scenario from its part, name, preset, points, source and description.
-macro_rules! explored {
-    ($part:literal, $name:literal, $preset:literal, $points:literal, $source:literal, $sentence:literal) => {
-        scenario::Scenario {
-            name: $name,
-            part: $part,
-            sentence: $sentence,
-            source: $source,
-            points: $points,
-            rules: &[],
-            seeded: false,
-            run: |_| $crate::explore::scenario($name, $source, $preset),
-        }
-    };
-}
-pub(crate) use explored;

@@ -7,13 +7,24 @@ use crate::harness::simulate;
 use crate::setup::Setup;
 use labrpc_sim::Link;
 use raft::core::Server;
-use scenario::{Expectation, Run, ScenarioResult, unmet};
+use scenario::{Expectation, Run, Scenario, ScenarioResult, unmet};
 use std::collections::BTreeMap;
 
 const MAX_ELECTION_MS: u64 = 5_000;
 
-pub(super) fn backup(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab2b_13_fast_backtracking", 5), async |cluster| {
+pub(super) const FAST_BACKTRACKING: Scenario = Scenario {
+    name: "lab2b_13_fast_backtracking",
+    part: "lab2b",
+    points: 2,
+    sentence: "Five servers with long conflicting logs converge quickly.",
+    source: "§5.3",
+    rules: &["L5", "L6", "L11"],
+    seeded: true,
+    run: backup,
+};
+
+fn backup(seed: u64) -> Run {
+    simulate(seed, Setup::new(FAST_BACKTRACKING.name, 5), async |cluster| {
         let servers = cluster.all();
         cluster.agree(b"first", &servers).await?;
         let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
@@ -182,8 +193,20 @@ pub(super) async fn check_log_is_not_resent(
     ))
 }
 
-pub(super) fn unknown_term(seed: u64) -> Run {
-    simulate(seed, Setup::new("lab2b_19_unknown_term", 5), async |cluster| {
+pub(super) const UNKNOWN_TERM: Scenario = Scenario {
+    name: "lab2b_19_unknown_term",
+    part: "lab2b",
+    points: 1,
+    sentence: "A follower catches up quickly even though it has fifty entries from a term that is \
+               not in the leader's log.",
+    source: "§5.3",
+    rules: &["L5", "L11"],
+    seeded: true,
+    run: unknown_term,
+};
+
+fn unknown_term(seed: u64) -> Run {
+    simulate(seed, Setup::new(UNKNOWN_TERM.name, 5), async |cluster| {
         let servers = cluster.all();
         cluster.agree(b"first", &servers).await?;
         let (first, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;

@@ -8,7 +8,7 @@ use crate::members::{Answer, voters, voters_only};
 use crate::setup::Setup;
 use labrpc_sim::Link;
 use raft::core::{ChangeError, Durability, Server};
-use scenario::{Run, ScenarioResult, unmet};
+use scenario::{Run, Scenario, ScenarioResult, unmet};
 
 /// Transfers leadership to a server, and checks that it becomes the leader.
 async fn transfer_leadership(cluster: &Cluster, servers: &[Server], to: Server) -> ScenarioResult {
@@ -32,9 +32,21 @@ async fn transfer_leadership(cluster: &Cluster, servers: &[Server], to: Server) 
     ))
 }
 
-pub(super) fn new_leaders(seed: u64) -> Run {
-    let setup =
-        Setup { durability: Durability::Real, ..membership_setup("lab4a_21_new_leaders", 3, 5) };
+pub(super) const NEW_LEADERS: Scenario = Scenario {
+    name: "lab4a_21_new_leaders",
+    part: "lab4a",
+    points: 1,
+    sentence: "The members of a three-server cluster are replaced, and leadership is transferred \
+               to each of the new ones. In a joint configuration, one of the two majorities alone \
+               decides nothing.",
+    source: "thesis §3.10",
+    rules: &["M1", "E4"],
+    seeded: true,
+    run: new_leaders,
+};
+
+fn new_leaders(seed: u64) -> Run {
+    let setup = Setup { durability: Durability::Real, ..membership_setup(NEW_LEADERS.name, 3, 5) };
     simulate(seed, setup, async |cluster| {
         let initial_voters = voters(1..=3);
         cluster.agree_many("before ", 5, &initial_voters).await?;
@@ -103,11 +115,23 @@ fn check_joined(cluster: &Cluster, leader: Server, answer: Answer) -> ScenarioRe
     }
 }
 
-pub(super) fn large_snapshot(seed: u64) -> Run {
+pub(super) const LONG_SNAPSHOT: Scenario = Scenario {
+    name: "lab4a_22_long_snapshot",
+    part: "lab4a",
+    points: 2,
+    sentence: "A new server needs a 180-chunk snapshot: the leader gives up on the server if it \
+               goes down during the transfer, but not merely because the transfer is slow.",
+    source: "thesis §4.2.1",
+    rules: &["M1", "L10"],
+    seeded: true,
+    run: large_snapshot,
+};
+
+fn large_snapshot(seed: u64) -> Run {
     let setup = Setup {
         durability: Durability::Real,
         snapshot_every: 10,
-        ..membership_setup("lab4a_22_long_snapshot", 3, 4)
+        ..membership_setup(LONG_SNAPSHOT.name, 3, 4)
     };
     simulate(seed, setup, async |cluster| {
         let initial_voters = voters(1..=3);
@@ -152,10 +176,22 @@ pub(super) fn large_snapshot(seed: u64) -> Run {
     })
 }
 
-pub(super) fn reelected_during_change(seed: u64) -> Run {
+pub(super) const REELECTED_DURING_CHANGE: Scenario = Scenario {
+    name: "lab4a_23_reelected_during_change",
+    part: "lab4a",
+    points: 1,
+    sentence: "A leader with unreplicated entries is disconnected during a membership change and \
+               is later re-elected.",
+    source: "§6",
+    rules: &["M1"],
+    seeded: true,
+    run: reelected_during_change,
+};
+
+fn reelected_during_change(seed: u64) -> Run {
     let setup = Setup {
         durability: Durability::Real,
-        ..membership_setup("lab4a_23_reelected_during_change", 2, 3)
+        ..membership_setup(REELECTED_DURING_CHANGE.name, 2, 3)
     };
     simulate(seed, setup, async |cluster| {
         let first_two = voters(1..=2);
@@ -189,8 +225,20 @@ pub(super) fn reelected_during_change(seed: u64) -> Run {
     })
 }
 
-pub(super) fn join_during_transfer(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_27_join_during_transfer", 3, 4), async |cluster| {
+pub(super) const JOIN_DURING_TRANSFER: Scenario = Scenario {
+    name: "lab4a_27_join_during_transfer",
+    part: "lab4a",
+    points: 0,
+    sentence: "A server joins while the leader is asked to transfer leadership to a server that is \
+               down: the cluster remains available.",
+    source: "§6, thesis §3.10",
+    rules: &["M1"],
+    seeded: true,
+    run: join_during_transfer,
+};
+
+fn join_during_transfer(seed: u64) -> Run {
+    simulate(seed, membership_setup(JOIN_DURING_TRANSFER.name, 3, 4), async |cluster| {
         let initial_voters = voters(1..=3);
         cluster.agree_many("before ", 3, &initial_voters).await?;
         let (leader, _) = cluster.await_leader(&initial_voters, MAX_ELECTION_MS).await?;
@@ -212,8 +260,20 @@ pub(super) fn join_during_transfer(seed: u64) -> Run {
     })
 }
 
-pub(super) fn learner_stays(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_28_learner_stays", 3, 5), async |cluster| {
+pub(super) const LEARNER_STAYS: Scenario = Scenario {
+    name: "lab4a_28_learner_stays",
+    part: "lab4a",
+    points: 0,
+    sentence: "The leader is disconnected while a server joins: an existing learner remains a \
+               learner.",
+    source: "§6",
+    rules: &["M1"],
+    seeded: true,
+    run: learner_stays,
+};
+
+fn learner_stays(seed: u64) -> Run {
+    simulate(seed, membership_setup(LEARNER_STAYS.name, 3, 5), async |cluster| {
         let initial_voters = voters(1..=3);
         cluster.change(&initial_voters, voters_only(1..=3).with_learners([Server(4)])).await?;
         cluster.agree(b"s4 learns", &voters(1..=4)).await?;
@@ -239,11 +299,21 @@ pub(super) fn learner_stays(seed: u64) -> Run {
     })
 }
 
-pub(super) fn leader_leaves_lossy(seed: u64) -> Run {
-    let setup = Setup {
-        link: Link::unreliable(),
-        ..membership_setup("lab4a_24_leader_leaves_lossy", 3, 3)
-    };
+pub(super) const LEADER_LEAVES_LOSSY: Scenario = Scenario {
+    name: "lab4a_24_leader_leaves_lossy",
+    part: "lab4a",
+    points: 1,
+    sentence: "Leaders remove themselves on a network that loses messages: none of them remains \
+               leader.",
+    source: "§6, thesis §4.2.2",
+    rules: &["M1", "M3"],
+    seeded: true,
+    run: leader_leaves_lossy,
+};
+
+fn leader_leaves_lossy(seed: u64) -> Run {
+    let setup =
+        Setup { link: Link::unreliable(), ..membership_setup(LEADER_LEAVES_LOSSY.name, 3, 3) };
     simulate(seed, setup, async |cluster| {
         let servers = cluster.all();
         for round in 0..4 {
@@ -261,8 +331,20 @@ pub(super) fn leader_leaves_lossy(seed: u64) -> Run {
     })
 }
 
-pub(super) fn very_slow_new_server(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_25_very_slow_new_server", 3, 4), async |cluster| {
+pub(super) const VERY_SLOW_NEW_SERVER: Scenario = Scenario {
+    name: "lab4a_25_very_slow_new_server",
+    part: "lab4a",
+    points: 1,
+    sentence: "A new server's replies take longer than an election timeout: either it joins or the \
+               leader gives up on it, and the leader reports the outcome.",
+    source: "thesis §4.2.1",
+    rules: &["M1"],
+    seeded: true,
+    run: very_slow_new_server,
+};
+
+fn very_slow_new_server(seed: u64) -> Run {
+    simulate(seed, membership_setup(VERY_SLOW_NEW_SERVER.name, 3, 4), async |cluster| {
         let initial_voters = voters(1..=3);
         for voter in &initial_voters {
             for (from, to) in [(*voter, Server(4)), (Server(4), *voter)] {

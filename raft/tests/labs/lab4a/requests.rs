@@ -12,7 +12,7 @@ use crate::setup::Setup;
 use labrpc::schema::Node;
 use labrpc_sim::Link;
 use raft::core::{ChangeError, Durability, Membership, Server};
-use scenario::{Run, ScenarioResult, list, unmet};
+use scenario::{Run, Scenario, ScenarioResult, list, unmet};
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
@@ -57,8 +57,20 @@ async fn expect_refusal(
     ))
 }
 
-pub(super) fn invalid_requests(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_13_invalid_requests", 3, 4), async |cluster| {
+pub(super) const INVALID_REQUESTS: Scenario = Scenario {
+    name: "lab4a_13_invalid_requests",
+    part: "lab4a",
+    points: 3,
+    sentence: "A follower immediately refuses a membership change, and a leader immediately \
+               refuses to transfer leadership to a server that is not a voter.",
+    source: "§6, thesis §3.10",
+    rules: &["M1"],
+    seeded: true,
+    run: invalid_requests,
+};
+
+fn invalid_requests(seed: u64) -> Run {
+    simulate(seed, membership_setup(INVALID_REQUESTS.name, 3, 4), async |cluster| {
         let initial_voters = voters(1..=3);
         cluster.agree(b"before", &initial_voters).await?;
         let (leader, term) = cluster.await_leader(&initial_voters, MAX_ELECTION_MS).await?;
@@ -134,11 +146,22 @@ pub(super) fn invalid_requests(seed: u64) -> Run {
     })
 }
 
-pub(super) fn transfer_to_any(seed: u64) -> Run {
-    let setup = Setup {
-        durability: Durability::Real,
-        ..membership_setup("lab4a_14_transfer_to_any", 3, 3)
-    };
+pub(super) const TRANSFER_TO_ANY: Scenario = Scenario {
+    name: "lab4a_14_transfer_to_any",
+    part: "lab4a",
+    points: 3,
+    sentence: "A leader picks its own successor for a leadership transfer while one follower is \
+               down: it chooses the follower that is running. Commands that waited for a failed \
+               transfer survive a crash.",
+    source: "thesis §3.10",
+    rules: &["E4"],
+    seeded: true,
+    run: transfer_to_any,
+};
+
+fn transfer_to_any(seed: u64) -> Run {
+    let setup =
+        Setup { durability: Durability::Real, ..membership_setup(TRANSFER_TO_ANY.name, 3, 3) };
     simulate(seed, setup, async |cluster| {
         let servers = cluster.all();
         cluster.agree(b"before", &servers).await?;
@@ -177,13 +200,25 @@ pub(super) fn transfer_to_any(seed: u64) -> Run {
     })
 }
 
-pub(super) fn duplicate_messages(seed: u64) -> Run {
+pub(super) const DUPLICATE_MESSAGES: Scenario = Scenario {
+    name: "lab4a_15_duplicate_messages",
+    part: "lab4a",
+    points: 3,
+    sentence: "Every message is followed by a delayed duplicate: after each leadership transfer \
+               there is a single, stable leader.",
+    source: "thesis §3.10",
+    rules: &["E4"],
+    seeded: true,
+    run: duplicate_messages,
+};
+
+fn duplicate_messages(seed: u64) -> Run {
     // The duplicates arrive after the election that they refer to.
     let link =
         Link { duplicate_requests: 1_000, delay_ns: 1_000_000..=30_000_000, ..Link::reliable() };
     simulate(
         seed,
-        Setup { link, ..membership_setup("lab4a_15_duplicate_messages", 3, 3) },
+        Setup { link, ..membership_setup(DUPLICATE_MESSAGES.name, 3, 3) },
         async |cluster| {
             let servers = cluster.all();
             cluster.agree(b"before", &servers).await?;
@@ -201,8 +236,20 @@ pub(super) fn duplicate_messages(seed: u64) -> Run {
     )
 }
 
-pub(super) fn one_new_server_down(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_16_one_new_server_down", 3, 5), async |cluster| {
+pub(super) const ONE_NEW_SERVER_DOWN: Scenario = Scenario {
+    name: "lab4a_16_one_new_server_down",
+    part: "lab4a",
+    points: 2,
+    sentence: "Two servers are added while clients propose commands, but one of them is down: the \
+               leader gives up on it, even though the other is running.",
+    source: "thesis §4.2.1",
+    rules: &["M1"],
+    seeded: true,
+    run: one_new_server_down,
+};
+
+fn one_new_server_down(seed: u64) -> Run {
+    simulate(seed, membership_setup(ONE_NEW_SERVER_DOWN.name, 3, 5), async |cluster| {
         let initial_voters = voters(1..=3);
         cluster.agree_many("before ", 5, &initial_voters).await?;
         let (leader, _) = cluster.await_leader(&initial_voters, MAX_ELECTION_MS).await?;
@@ -227,8 +274,20 @@ pub(super) fn one_new_server_down(seed: u64) -> Run {
     })
 }
 
-pub(super) fn slow_new_servers(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_17_slow_new_servers", 3, 5), async |cluster| {
+pub(super) const SLOW_NEW_SERVERS: Scenario = Scenario {
+    name: "lab4a_17_slow_new_servers",
+    part: "lab4a",
+    points: 3,
+    sentence: "Two of three servers are replaced by two servers on slow links, while clients \
+               propose commands.",
+    source: "thesis §4.2.1",
+    rules: &["M1", "M3", "M4"],
+    seeded: true,
+    run: slow_new_servers,
+};
+
+fn slow_new_servers(seed: u64) -> Run {
+    simulate(seed, membership_setup(SLOW_NEW_SERVERS.name, 3, 5), async |cluster| {
         let initial_voters = voters(1..=3);
         let slow_servers = voters(4..=5);
         for (local, slow_servers) in initial_voters
@@ -259,8 +318,20 @@ pub(super) fn slow_new_servers(seed: u64) -> Run {
     })
 }
 
-pub(super) fn learner(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_18_learner", 3, 5), async |cluster| {
+pub(super) const LEARNER: Scenario = Scenario {
+    name: "lab4a_18_learner",
+    part: "lab4a",
+    points: 2,
+    sentence: "A learner receives the log but neither votes nor leads, even while other servers \
+               join and leave.",
+    source: "§6",
+    rules: &["M1", "M3"],
+    seeded: true,
+    run: learner,
+};
+
+fn learner(seed: u64) -> Run {
+    simulate(seed, membership_setup(LEARNER.name, 3, 5), async |cluster| {
         let initial_voters = voters(1..=3);
         cluster.agree_many("before ", 5, &initial_voters).await?;
         let with_learner = |voters: Membership| voters.with_learners([Server(4)]);
@@ -308,8 +379,20 @@ async fn check_learners_do_not_lead(cluster: &Cluster) -> ScenarioResult {
 /// considered blocked after this long.
 const READ_TIMEOUT_MS: u64 = 400;
 
-pub(super) fn reads(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_19_reads", 3, 5), async |cluster| {
+pub(super) const READS: Scenario = Scenario {
+    name: "lab4a_19_reads",
+    part: "lab4a",
+    points: 0,
+    sentence: "After a membership change, only the new voters can confirm leadership for reads. \
+               During one, the old voters are needed too.",
+    source: "thesis §6.4",
+    rules: &["M1"],
+    seeded: true,
+    run: reads,
+};
+
+fn reads(seed: u64) -> Run {
+    simulate(seed, membership_setup(READS.name, 3, 5), async |cluster| {
         cluster.agree_many("before ", 5, &voters(1..=3)).await?;
         cluster.change(&voters(1..=3), voters_only(3..=5)).await?;
         let new_voters = voters(3..=5);
@@ -404,9 +487,21 @@ async fn check_reads_during_change(cluster: &Cluster, old: &[Server]) -> Scenari
     ))
 }
 
-pub(super) fn shrink_to_one(seed: u64) -> Run {
+pub(super) const SHRINK_TO_ONE: Scenario = Scenario {
+    name: "lab4a_20_shrink_to_one",
+    part: "lab4a",
+    points: 1,
+    sentence: "A cluster shrinks from three servers to one, which restarts alone and becomes \
+               leader; then the others rejoin.",
+    source: "§6",
+    rules: &["M1", "M3"],
+    seeded: true,
+    run: shrink_to_one,
+};
+
+fn shrink_to_one(seed: u64) -> Run {
     let setup =
-        Setup { durability: Durability::Real, ..membership_setup("lab4a_20_shrink_to_one", 3, 3) };
+        Setup { durability: Durability::Real, ..membership_setup(SHRINK_TO_ONE.name, 3, 3) };
     simulate(seed, setup, async |cluster| {
         let servers = cluster.all();
         cluster.agree_many("before ", 5, &servers).await?;

@@ -4,11 +4,23 @@ use super::{MAX_ELECTION_MS, MAX_TRANSFER_MS, bad_timing, membership_setup};
 use crate::check::record_measurement;
 use crate::harness::simulate;
 use raft::core::Server;
-use scenario::{Run, unmet};
+use scenario::{Run, Scenario, unmet};
 use std::time::Duration;
 
-pub(super) fn transfer(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_07_transfer", 3, 3), async |cluster| {
+pub(super) const TRANSFER: Scenario = Scenario {
+    name: "lab4a_07_transfer",
+    part: "lab4a",
+    points: 4,
+    sentence: "The leader transfers leadership to each server in turn, without waiting for an \
+               election timeout and without losing a command.",
+    source: "thesis §3.10",
+    rules: &["E4"],
+    seeded: true,
+    run: transfer,
+};
+
+fn transfer(seed: u64) -> Run {
+    simulate(seed, membership_setup(TRANSFER.name, 3, 3), async |cluster| {
         let servers = cluster.all();
         cluster.agree(b"before", &servers).await?;
         let mut max_elapsed_ms = 0;
@@ -56,8 +68,21 @@ pub(super) fn transfer(seed: u64) -> Run {
     })
 }
 
-pub(super) fn transfer_to_unreachable(seed: u64) -> Run {
-    simulate(seed, membership_setup("lab4a_08_transfer_to_unreachable", 3, 3), async |cluster| {
+pub(super) const TRANSFER_TO_UNREACHABLE: Scenario = Scenario {
+    name: "lab4a_08_transfer_to_unreachable",
+    part: "lab4a",
+    points: 3,
+    sentence: "A leadership transfer to an unreachable server fails: the old leader remains the \
+               leader and delivers the commands proposed in the meantime. A TimeoutNow that \
+               arrives too late loses none of them.",
+    source: "thesis §3.10",
+    rules: &["E4"],
+    seeded: true,
+    run: transfer_to_unreachable,
+};
+
+fn transfer_to_unreachable(seed: u64) -> Run {
+    simulate(seed, membership_setup(TRANSFER_TO_UNREACHABLE.name, 3, 3), async |cluster| {
         let servers = cluster.all();
         cluster.agree(b"before", &servers).await?;
         let (leader, term) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;

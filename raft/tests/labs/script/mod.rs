@@ -92,27 +92,13 @@ pub(crate) use world::{play, run};
 
 use raft_explore::language::{message, step, words};
 
-/// Defines a scenario that plays a script, given its part, name, file, points, source, rules and
-/// description.
+/// Returns the `run` function of a scenario that plays a file of the folder `scripts`.
 macro_rules! script {
-    ($part:literal, $name:literal, $file:literal, $points:literal, $source:literal, $rules:expr, $sentence:literal) => {
-        scenario::Scenario {
-            name: $name,
-            part: $part,
-            sentence: $sentence,
-            source: $source,
-            points: $points,
-            rules: $rules,
-            seeded: false,
-            run: |_| {
-                let file = concat!("raft/tests/labs/scripts/", $file, ".script");
-                $crate::script::play(
-                    $name,
-                    $source,
-                    Some(file),
-                    include_str!(concat!("scripts/", $file, ".script")),
-                )
-            },
+    ($scenario:ident, $file:literal) => {
+        |_| {
+            let path = concat!("raft/tests/labs/scripts/", $file, ".script");
+            let text = include_str!(concat!("scripts/", $file, ".script"));
+            $crate::script::play($scenario.name, $scenario.source, Some(path), text)
         }
     };
 }

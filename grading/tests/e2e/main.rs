@@ -1,0 +1,14 @@
+//! The tests of the kit that run Cargo.
+
+mod protocol;
+
+use grading::book::tables;
+use labs::targets::Workspace;
+
+#[test]
+fn the_stored_list_of_scenarios_is_that_of_the_test_programs() {
+    let workspace = Workspace::current().expect("the test runs in the workspace");
+    let listed = tables::list_scenarios(&workspace).expect("the programs build");
+    let stored = std::fs::read_to_string(workspace.root.join(tables::SCENARIOS_PATH));
+    assert!(stored.is_ok_and(|stored| stored == listed), "run `cargo kit book --tables`");
+}
