@@ -91,7 +91,9 @@ impl<'a> TestBench<'a> {
             if programs.is_empty() {
                 programs.push(tree.build_reference(&package)?);
             }
-            programs.iter_mut().for_each(|suites| keep_scenarios(suites, scenarios));
+            for suites in &mut programs {
+                keep_scenarios(suites, scenarios);
+            }
             let suites = programs[0].clone();
             reference_programs.extend(programs);
             reference.insert(package, suites);

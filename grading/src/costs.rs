@@ -31,7 +31,9 @@ fn group_by_part<'a>(
             .or_default()
             .push((lab_costs.map(|(_, points)| points).sum(), &mutant.id));
     }
-    parts.values_mut().for_each(|bugs| bugs.sort_unstable());
+    for bugs in parts.values_mut() {
+        bugs.sort_unstable();
+    }
     parts
 }
 

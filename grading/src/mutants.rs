@@ -42,7 +42,9 @@ pub fn main(arguments: &MutantsArguments) -> Result<ExitCode, CliError> {
     let json = arguments.format == Format::Json;
     let headers = bench.headers(&course, seeds);
     if json {
-        headers.iter().for_each(|header| println!("{}", Line::Matrix(header.clone()).to_json()));
+        for header in &headers {
+            println!("{}", Line::Matrix(header.clone()).to_json());
+        }
     }
     let limits = Limits::new(seeds, jobs);
     let work = |job: usize, mutant: &Mutant| {
@@ -86,7 +88,9 @@ fn check(course: &Course, mutants: &[Mutant]) -> Result<ExitCode, CliError> {
     let mut tree = Tree::open(&course.workspace.root, &course.files)?;
     let failures = combined::compile_errors(&mut tree, &course.files, &changes)?;
     spinner.finish_and_clear();
-    failures.iter().for_each(|(id, errors)| println!("{id} does not compile:\n{errors}"));
+    for (id, errors) in &failures {
+        println!("{id} does not compile:\n{errors}");
+    }
     println!(
         "{} of {} mutants and variants compile",
         changes.len() - failures.len(),
@@ -123,7 +127,9 @@ pub fn result_line(mutant: &Mutant, trial: TrialResult) -> MutantLine {
     // Students read the first report first, and `cargo kit reports --sentences` needs the
     // scenarios' own messages.
     let by_rule = findings.iter_mut().skip(1).filter(|finding| finding.label() != "scenario");
-    by_rule.for_each(|finding| finding.report = None);
+    for finding in by_rule {
+        finding.report = None;
+    }
     MutantLine {
         id: mutant.id.clone(),
         package: mutant.package.clone(),

@@ -261,10 +261,9 @@ fn bugs_section(results: &Results) -> String {
 fn detectors(results: &Results) -> String {
     let mutants = flatten_batches(&results.mutants);
     let mut kinds: BTreeMap<(usize, String), usize> = BTreeMap::new();
-    mutants
-        .into_iter()
-        .filter_map(main_detector)
-        .for_each(|kind| *kinds.entry(kind).or_default() += 1);
+    for kind in mutants.into_iter().filter_map(main_detector) {
+        *kinds.entry(kind).or_default() += 1;
+    }
     let kinds: Vec<String> =
         kinds.into_iter().map(|((_, detector), count)| format!("{detector} ({count})")).collect();
     textwrap::fill(&format!("What catches them: {}.", kinds.join("; ")), WIDTH) + "\n"
@@ -327,7 +326,9 @@ fn variants_section(results: &Results) -> String {
         .into_iter()
         .partition(|variant| variant.verdict == VariantVerdict::Passed);
     let mut seeds: BTreeMap<u64, usize> = BTreeMap::new();
-    passed.iter().for_each(|variant| *seeds.entry(variant.seeds).or_default() += 1);
+    for variant in &passed {
+        *seeds.entry(variant.seeds).or_default() += 1;
+    }
     let seeds = seeds
         .iter()
         .rev()

@@ -32,7 +32,9 @@ pub fn main(arguments: &VariantsArguments) -> Result<ExitCode, CliError> {
     let json = arguments.format == Format::Json;
     let headers = bench.headers(&course, seeds);
     if json {
-        headers.iter().for_each(|header| println!("{}", Line::Variants(header.clone()).to_json()));
+        for header in &headers {
+            println!("{}", Line::Variants(header.clone()).to_json());
+        }
     }
     let limits = Limits::new(seeds, jobs);
     let work = |job: usize, variant: &Variant| {

@@ -244,7 +244,9 @@ impl Cluster<'_> {
         }
         let mut disk = old.disk;
         let surviving_writes = self.draw(0..=old.unsynced.len() as u64) as usize;
-        old.unsynced[..surviving_writes].iter().for_each(|write| apply(&mut disk, write));
+        for write in &old.unsynced[..surviving_writes] {
+            apply(&mut disk, write);
+        }
         self.nodes.insert(server, QuizServer { disk: disk.clone(), ..QuizServer::default() });
         self.run_step(server, Step::Restart(server, self.config.clone(), disk));
     }
@@ -262,7 +264,9 @@ impl Cluster<'_> {
             self.steps.insert(shape, (rank, step));
         }
         self.node(server).core = Some(core);
-        effects.into_iter().for_each(|effect| self.perform(server, effect));
+        for effect in effects {
+            self.perform(server, effect);
+        }
     }
 
     fn perform(&mut self, server: Server, effect: Effect) {
@@ -301,7 +305,9 @@ impl Cluster<'_> {
         if unsynced.is_empty() {
             return;
         }
-        unsynced.drain(..).for_each(|write| apply(disk, &write));
+        for write in unsynced.drain(..) {
+            apply(disk, &write);
+        }
         release.synced(release.last_write());
         let written = Input::Written(durable(disk));
         self.input(server, written);

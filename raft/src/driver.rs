@@ -5,7 +5,7 @@
 //! sync covers all writes that were issued before it started. The driver keeps processing inputs
 //! while a sync is in progress.
 //!
-//! Never: contains Raft logic.
+//! The driver contains no Raft logic.
 
 use crate::call::{Peer, acknowledged_index, call, without_payload};
 use crate::core::{
@@ -321,7 +321,9 @@ impl Driver {
         if *self.shared.members.borrow() != *membership {
             *self.shared.members.borrow_mut() = membership.clone();
         }
-        effects.drain(..).for_each(|effect| self.perform(effect));
+        for effect in effects.drain(..) {
+            self.perform(effect);
+        }
         effects.shrink_to(MAX_SPARE_EFFECTS);
         self.effects = effects;
     }

@@ -9,7 +9,7 @@
 //!   ([`release`]).
 //! - Every trace event is derived from a step of the core, in one place ([`observe`]).
 //!
-//! Never: reads a clock or generates random numbers except through its host; depends on the service
+//! This crate gets time and random numbers only from its host. It does not depend on the service
 //! above it, on the rules that judge it, or on whether it is simulated.
 //!
 //! Decision: this library has no test harness; its tests are in `tests/labs`.

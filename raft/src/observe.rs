@@ -5,7 +5,7 @@
 //! core itself records nothing, so a student can neither omit nor forge an event. The driver
 //! records a message as `Send` when it is sent, which may be several steps later.
 //!
-//! Never: clones or compares a log.
+//! This module never clones or compares a log.
 //!
 //! Decision: `Recv` contains the state after the step and the timers that it set, so the rules E8
 //! and E9 need only that record. Rejected: an event for every timer that is set, because every
@@ -181,14 +181,18 @@ impl Observer {
         }
         for effect in step.effects {
             if let Effect::Write(Write::Log(change)) | Effect::Changed(change) = effect {
-                configurations(&change.entries, change.from).for_each(&mut record);
+                for event in configurations(&change.entries, change.from) {
+                    record(event);
+                }
             }
             self.record_effect(&step, effect, &mut record);
         }
         self.record_reconfiguration(&step, &mut record);
         self.record_election(&step, &mut record);
         self.record_commits(&step, &mut record);
-        step.effects.iter().filter_map(delivery_event).for_each(&mut record);
+        for event in step.effects.iter().filter_map(delivery_event) {
+            record(event);
+        }
         for effect in step.effects {
             if let Effect::Send { to, req: Req::Append(args), .. } = effect {
                 record(append_entry(*to, args));

@@ -60,9 +60,9 @@ impl Release {
     pub fn rebase(&mut self) {
         let durable = std::mem::take(&mut self.durable);
         self.written -= durable;
-        self.held.iter_mut().for_each(|(required_write, _)| {
-            *required_write = required_write.saturating_sub(durable)
-        });
+        for (required_write, _) in &mut self.held {
+            *required_write = required_write.saturating_sub(durable);
+        }
     }
 
     /// Returns whether there are writes that are not known to be durable.

@@ -4,7 +4,7 @@
 //! Each write is one record in the journal. When the log is compacted, a new record contains the
 //! complete state, and the disk may delete all earlier records.
 //!
-//! Never: decides when to write, or blocks on a sync.
+//! This module does not decide when to write, and never blocks on a sync.
 
 use crate::core::{Durable, Saved, Snap, Write};
 use labrpc::{Disk, LocalBoxFuture, decode, encode};

@@ -217,9 +217,9 @@ impl Spans {
         }
         self.end_traced(None, self.last_ns);
         let count = self.spans.len() + self.traced_spans.len();
-        self.traced_spans
-            .into_iter()
-            .for_each(|(start, span)| nodes.entry(start.node).or_default().push(span));
+        for (start, span) in self.traced_spans {
+            nodes.entry(start.node).or_default().push(span);
+        }
         let resource_spans =
             nodes.into_iter().map(|(node, spans)| message::ResourceSpans::new(node, spans));
         let message = message::Message { resource_spans: resource_spans.collect() };

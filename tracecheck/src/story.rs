@@ -62,9 +62,9 @@ impl Story {
     /// Starts the story of a shard. The witnesses always appear in it, with their notes.
     pub fn new(shard: Shard, witnesses: &[Witness]) -> Story {
         let mut notes: BTreeMap<Stamp, Vec<String>> = BTreeMap::new();
-        witnesses
-            .iter()
-            .for_each(|witness| notes.entry(witness.at).or_default().push(witness.note.clone()));
+        for witness in witnesses {
+            notes.entry(witness.at).or_default().push(witness.note.clone());
+        }
         Story {
             shard: shard % SHARDS,
             shards: Shards::default(),

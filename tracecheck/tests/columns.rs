@@ -184,7 +184,9 @@ fn clients_appear_as_columns_or_rows() {
         (Table::new(servers, &options), &mut plain),
     ];
     for (table, out) in tables {
-        script.records.iter().for_each(|record| table.row(record, out));
+        for record in &script.records {
+            table.row(record, out);
+        }
     }
     assert!(
         inline_clients_output

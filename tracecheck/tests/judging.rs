@@ -203,7 +203,9 @@ fn long_logs_can_be_applied_in_one_step() {
     });
     let judge_k5 = |script: &Script| {
         let mut judge = Judge::with_rules(&script.header, &["K5"]).expect("K5 exists");
-        script.records.iter().for_each(|record| drop(judge.observe(record)));
+        for record in &script.records {
+            judge.observe(record);
+        }
         judge.finish(End::Complete).get("K5").cloned()
     };
     assert_eq!(judge_k5(&script), Some(Verdict::Pass(last - 1)));

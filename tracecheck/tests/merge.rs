@@ -8,7 +8,9 @@ use tracecheck::schema::{Header, Node, Record, RunId, write_header, write_record
 fn text<'a>(header: &Header, records: impl IntoIterator<Item = &'a Record>) -> String {
     let mut out = Vec::new();
     write_header(header, &mut out);
-    records.into_iter().for_each(|record| write_record(record, &mut out));
+    for record in records {
+        write_record(record, &mut out);
+    }
     String::from_utf8(out).expect("a trace is valid UTF-8")
 }
 

@@ -247,7 +247,9 @@ fn truncated_traces_never_pass() {
     for Case { rule, name, mut script, .. } in all() {
         script.records.retain(|record| record.at.node != tracecheck::schema::Node::Run);
         let mut judge = Judge::new(&script.header);
-        script.records.iter().for_each(|record| drop(judge.observe(record)));
+        for record in &script.records {
+            judge.observe(record);
+        }
         for (info, verdict) in judge.finish(End::Truncated).iter() {
             assert!(
                 matches!(verdict, Verdict::Fail(_) | Verdict::Unknown(_)),

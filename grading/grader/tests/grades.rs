@@ -151,7 +151,9 @@ fn lower_grades_are_marked() {
 pub(crate) fn store(students: &[Student]) -> (tempfile::TempDir, Store) {
     let folder = temp_dir();
     let store = Store::create(folder.path()).expect("the folder is writable");
-    students.iter().for_each(|student| store.save(student).expect("the folder is writable"));
+    for student in students {
+        store.save(student).expect("the folder is writable");
+    }
     (folder, store)
 }
 

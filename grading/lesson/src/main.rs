@@ -93,7 +93,9 @@ fn print(outcome: &Outcome) {
     );
     for (message, proof) in &outcome.broken {
         println!("\nBROKEN  {message}");
-        proof.lines().for_each(|line| println!("        {line}"));
+        for line in proof.lines() {
+            println!("        {line}");
+        }
     }
     if outcome.broken.is_empty() {
         println!("The traces satisfy all {} rules exercised by these steps.", outcome.held.0);

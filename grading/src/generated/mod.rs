@@ -78,8 +78,9 @@ pub fn main(arguments: &GeneratedArguments) -> Result<ExitCode, CliError> {
         }
     }
     if arguments.format == Format::Json {
-        rows.iter()
-            .for_each(|row| println!("{}", table::json(&row.0, &row.1, &sources, &explanations)));
+        for row in &rows {
+            println!("{}", table::json(&row.0, &row.1, &sources, &explanations));
+        }
     }
     if arguments.format == Format::Human {
         print!("{}", table::render_text(&rows, &sources, &explanations));

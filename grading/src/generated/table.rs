@@ -68,9 +68,9 @@ pub(super) fn render_text(
             format!("{name:<18}{cells}\n")
         };
         out.push_str(&format_row(title, COLUMNS.map(str::to_owned)));
-        groups.iter().for_each(|(name, counts)| {
-            out.push_str(&format_row(name, counts.map(|count| count.to_string())))
-        });
+        for (name, counts) in &groups {
+            out.push_str(&format_row(name, counts.map(|count| count.to_string())));
+        }
         out.push('\n');
     }
     for ((generated, outcome), _) in rows.iter().zip(&columns).filter(|(_, column)| **column == 3) {

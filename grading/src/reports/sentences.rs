@@ -37,7 +37,9 @@ pub(super) fn main(files: &Files, file: &Path) -> Result<ExitCode, CliError> {
         }
     }
     let (count, untriggered) = untriggered_messages(files, &reports)?;
-    untriggered.iter().for_each(|message| println!("{message}"));
+    for message in &untriggered {
+        println!("{message}");
+    }
     eprintln!("{} of {count} messages did not appear in any report.", untriggered.len());
     Ok(if untriggered.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(1) })
 }

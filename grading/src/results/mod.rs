@@ -202,7 +202,9 @@ impl NamedResult for SoakResult {
 
 /// Removes the results whose names `keep` rejects.
 fn retain_results<T: NamedResult>(batches: &mut Vec<Batch<T>>, keep: impl Fn(&str) -> bool) {
-    batches.iter_mut().for_each(|batch| batch.results.retain(|result| keep(result.name())));
+    for batch in batches.iter_mut() {
+        batch.results.retain(|result| keep(result.name()));
+    }
     batches.retain(|batch| !batch.results.is_empty());
 }
 

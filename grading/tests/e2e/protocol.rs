@@ -146,9 +146,9 @@ impl Project {
         fs::write(&path, correct_source.replace(old, new)).expect("the file is writable");
         let (passed, output) = self.test(package);
         assert!(!passed && !output.contains('\x1b'), "{new}");
-        report
-            .iter()
-            .for_each(|words| assert!(output.contains(words), "the report lacks `{words}`"));
+        for words in report.iter() {
+            assert!(output.contains(words), "the report lacks `{words}`");
+        }
         fs::write(&path, correct_source).expect("the file is writable");
     }
 
@@ -185,11 +185,10 @@ impl Project {
         });
         drop(servers);
         let mut spans = tracecheck::otlp::Spans::default();
-        ["c1-1.jsonl", "s1-1.jsonl"].iter().flat_map(|file| records(&data.join(file))).for_each(
-            |record| {
-                spans.record(&record);
-            },
-        );
+        for record in ["c1-1.jsonl", "s1-1.jsonl"].iter().flat_map(|file| records(&data.join(file)))
+        {
+            spans.record(&record);
+        }
         let export: serde_json::Value =
             serde_json::from_str(&spans.finish().0).expect("the export is JSON");
         let span = &export["resourceSpans"][0]["scopeSpans"][0]["spans"][0];
@@ -232,5 +231,7 @@ fn external_protocols_pass_and_their_bugs_are_reported() {
         assert!(passed && output.contains(result), "{package} does not pass");
     }
     project.check_processes();
-    MISTAKES.iter().for_each(|mistake| project.check(mistake));
+    for mistake in MISTAKES.iter() {
+        project.check(mistake);
+    }
 }

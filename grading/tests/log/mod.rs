@@ -32,7 +32,9 @@ fn log(terms: &[u64], covered: usize) -> Log {
 /// Calls `action` for every log, with its terms and the number of entries that a snapshot covers.
 fn for_every_log(action: impl Fn(&[u64], usize)) {
     for terms in term_sequences(MAX_ENTRIES, 1) {
-        (0..=terms.len()).for_each(|covered| action(&terms, covered));
+        for covered in 0..=terms.len() {
+            action(&terms, covered);
+        }
     }
 }
 

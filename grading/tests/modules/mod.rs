@@ -29,7 +29,9 @@ impl Imports {
             UseTree::Name(name) => record_segment(&name.ident),
             UseTree::Rename(name) => record_segment(&name.ident),
             UseTree::Group(group) => {
-                group.items.iter().for_each(|tree| self.record_use_tree(tree, first))
+                for tree in &group.items {
+                    self.record_use_tree(tree, first);
+                }
             }
             // A glob import names no item, and its module has already been recorded.
             UseTree::Glob(_) => {
@@ -203,9 +205,9 @@ fn server_folders_use_only_lower_layers() {
 fn a_cycle_is_detected() {
     let count_cyclic = |pairs: &[(&str, &str)]| {
         let mut uses: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-        pairs.iter().for_each(|(user, other)| {
-            uses.entry((*user).into()).or_default().extend([(*other).into()])
-        });
+        for (user, other) in pairs {
+            uses.entry((*user).into()).or_default().extend([(*other).into()]);
+        }
         find_cycles(uses).len()
     };
     assert_eq!(count_cyclic(&[("a", "b"), ("b", "c"), ("a", "c")]), 0);

@@ -103,7 +103,9 @@ mod tests {
 
     fn backup(parts: &[&[u8]]) -> Vec<u8> {
         let mut writer = Writer::begin(Vec::new()).expect("writing to memory cannot fail");
-        parts.iter().for_each(|part| writer.push(part).expect("writing to memory cannot fail"));
+        for part in parts {
+            writer.push(part).expect("writing to memory cannot fail");
+        }
         writer.finish().expect("writing to memory cannot fail")
     }
 

@@ -60,9 +60,10 @@ impl Rotation {
     /// Tries the server at this address last, until it responds again.
     pub(crate) fn deprioritize(&self, address: &str) {
         let servers = self.nodes.iter().zip(&self.unresponsive);
-        servers
-            .filter(|((node_address, _), _)| node_address == address)
-            .for_each(|(_, is_unresponsive)| is_unresponsive.set(true));
+        for (_, is_unresponsive) in servers.filter(|((node_address, _), _)| node_address == address)
+        {
+            is_unresponsive.set(true);
+        }
     }
 
     /// Yields the responses as they arrive, each with its server's address.

@@ -50,7 +50,9 @@ pub(crate) fn escape_line(text: impl AsRef<[u8]>) -> String {
                 c => escaped.push(c),
             }
         }
-        part.invalid().iter().for_each(|byte| escaped.push_str(&format!("\\x{byte:02x}")));
+        for byte in part.invalid() {
+            escaped.push_str(&format!("\\x{byte:02x}"));
+        }
     }
     escaped
 }

@@ -51,7 +51,9 @@ pub(crate) fn init(folder: &Path, servers: &[String], owner: Option<u32>) -> Res
         .filter(|holder| holder.hosts.is_empty())
         .map(|holder| holder.name.clone())
         .collect();
-    holders.iter_mut().for_each(add_loopback_names);
+    for holder in &mut holders {
+        add_loopback_names(holder);
+    }
     if !folder.join(format!("{CLIENT_NAME}.pem")).exists() {
         holders
             .insert(0, Holder { name: CLIENT_NAME.to_owned(), server: false, hosts: Vec::new() });
@@ -105,7 +107,9 @@ pub(crate) fn renew(folder: &Path, servers: &[String]) -> Result<(), Failure> {
     });
     for mut new in requested_holders.into_iter().filter(|holder| !holder.hosts.is_empty()) {
         add_loopback_names(&mut new);
-        existing.iter_mut().filter(|old| old.name == new.name).for_each(|old| *old = new.clone());
+        for old in existing.iter_mut().filter(|old| old.name == new.name) {
+            *old = new.clone();
+        }
     }
     for file in certificates::renew(folder, &existing, current_year()).map_err(usage)? {
         print(&format!("{}\n", file.display()))?;

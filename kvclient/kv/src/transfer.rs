@@ -80,7 +80,9 @@ async fn write(
     while let Some(Pairs { pairs, .. }) = next {
         count += pairs.len() as u64;
         has_binary |= pairs.iter().any(|pair| as_text(pair).is_none());
-        pairs.iter().filter_map(as_text).for_each(|(key, value)| export.add(key, value, &mut json));
+        for (key, value) in pairs.iter().filter_map(as_text) {
+            export.add(key, value, &mut json);
+        }
         out.write_all(&json).map_err(|error| out.write_error(&error))?;
         json.clear();
         next = pages.next().await?;

@@ -71,7 +71,9 @@ impl ConfigStore {
 
     /// Stops the lab 1 client.
     pub fn close(self) {
-        self.client.into_iter().for_each(KvClient::stop);
+        if let Some(client) = self.client {
+            client.stop();
+        }
     }
 
     fn client(&mut self) -> &mut KvClient {

@@ -134,7 +134,9 @@ impl Store {
         result.pairs.truncate(limit);
         result.more = match_count > result.pairs.len();
         if read.without_values {
-            result.pairs.iter_mut().for_each(|pair| pair.value = Bytes::default());
+            for pair in &mut result.pairs {
+                pair.value = Bytes::default();
+            }
         }
         result
     }

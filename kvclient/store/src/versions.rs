@@ -121,10 +121,14 @@ impl Versions {
     ) -> bool {
         let obsolete_count = self.count_obsolete(floor);
         if obsolete_count > self.older_versions.len() {
-            self.all().for_each(on_remove);
+            for version in self.all() {
+                on_remove(version);
+            }
             return false;
         }
-        self.older_versions.drain(..obsolete_count).for_each(|version| on_remove(&version));
+        for version in self.older_versions.drain(..obsolete_count) {
+            on_remove(&version);
+        }
         if self.older_versions.is_empty() {
             self.older_versions = Vec::new();
         }

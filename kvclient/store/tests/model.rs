@@ -287,7 +287,9 @@ fn execute_read(read: &Read, state: &State) -> ReadResult {
     let match_count = pairs.len();
     pairs.truncate(read.limit.unwrap_or(u64::MAX) as usize);
     if read.without_values {
-        pairs.iter_mut().for_each(|pair| pair.value = Bytes::default());
+        for pair in &mut pairs {
+            pair.value = Bytes::default();
+        }
     }
     ReadResult { more: pairs.len() < match_count, pairs, count }
 }

@@ -18,9 +18,9 @@ fn snapshot_bytes(store: &mut Store) -> Vec<u8> {
     let mut snapshot = store.snapshot();
     let mut bytes = postcard::to_stdvec(&snapshot.head).expect("encoding to memory does not fail");
     while let Some(keys) = next_part(&mut snapshot, store, 50) {
-        keys.iter().for_each(|key| {
-            bytes.extend(postcard::to_stdvec(key).expect("encoding to memory does not fail"))
-        });
+        for key in &keys {
+            bytes.extend(postcard::to_stdvec(key).expect("encoding to memory does not fail"));
+        }
     }
     bytes
 }
@@ -181,7 +181,9 @@ fn a_restored_store_behaves_like_the_original() {
         );
         // The same commands lead to the same state, even if the two stores have freed different
         // amounts of memory.
-        later_commands.iter().for_each(|command| drop(restored.execute(command)));
+        for command in &later_commands {
+            let _ = restored.execute(command);
+        }
         for _ in 0..100 {
             let command = command(rng, store.revision());
             assert_eq!(

@@ -247,7 +247,7 @@ async fn serve(
             accepted = accepted => match accepted {
                 (Ok((stream, at)), Some(slot)) => (stream, at, slot),
                 (accepted, _) => {
-                    accepted.err().iter().for_each(|error| connections.evict_one(error));
+                    if let Err(error) = &accepted { connections.evict_one(error); }
                     tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                     continue;
                 }

@@ -250,7 +250,9 @@ impl<'a> Objects<'a> {
                 },
             });
             let Value::Object(extra_spec) = extra_spec else { return from_json(service) };
-            extra_spec.into_iter().for_each(|(key, value)| service["spec"][key] = value);
+            for (key, value) in extra_spec {
+                service["spec"][key] = value;
+            }
             from_json(service)
         };
         let mut services = vec![

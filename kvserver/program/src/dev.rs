@@ -140,13 +140,14 @@ pub(crate) fn main(options: &Options) -> Result<(), Failure> {
         let signaled_again = events.recv_timeout(Duration::from_millis(20)).is_ok();
         if signaled_again || Instant::now() > deadline {
             // This fails for servers that have already exited.
-            servers.iter_mut().for_each(|server| drop(server.process.kill()));
+            for server in &mut servers {
+                let _ = server.process.kill();
+            }
         }
     }
-    servers
-        .into_iter()
-        .flat_map(|server| server.output_threads)
-        .for_each(|printer| drop(printer.join()));
+    for printer in servers.into_iter().flat_map(|server| server.output_threads) {
+        drop(printer.join());
+    }
     if all_exited { Err(Failure::failed("all servers have exited")) } else { Ok(()) }
 }
 

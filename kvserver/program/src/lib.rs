@@ -55,7 +55,9 @@ pub fn main() -> ExitCode {
     match cli::run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(Failure { exit_code, messages }) => {
-            messages.iter().for_each(|message| log::error(message));
+            for message in &messages {
+                log::error(message);
+            }
             ExitCode::from(exit_code)
         }
     }

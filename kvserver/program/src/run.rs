@@ -7,7 +7,7 @@ use crate::open::{Event, open};
 use crate::settings::{Plan, Settings};
 use crate::{Failure, identity, log, stop, system};
 use kv_cluster::auth::Client;
-use kv_http::{Backend, Forwarder, HttpServer, Sessions};
+use kv_http::{Backend, Forwarder, Sessions};
 use kv_node::ServerThread;
 use std::io::{self, Read, Write};
 use std::sync::Arc;
@@ -46,7 +46,9 @@ pub(crate) fn main(
 fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
     let (connections, file_limit_warning) = system::reserve_connections(plan.limits.connections);
     plan.limits.connections = connections;
-    plan.warnings.iter().chain(&file_limit_warning).for_each(|warning| tracing::warn!("{warning}"));
+    for warning in plan.warnings.iter().chain(&file_limit_warning) {
+        tracing::warn!("{warning}");
+    }
     if let Some(name) = &plan.alias {
         tracing::info!("{name} is known as {} to the other servers and to `kv`", plan.server.me);
     }
@@ -67,7 +69,9 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
     // With `kvserver dev`, the user is in the same container.
     let http = listeners.http.as_ref().filter(|_| !until_stdin_closes);
     let container_warning = http.and_then(|server| system::container_warning(server.address()));
-    container_warning.iter().for_each(|warning| tracing::warn!("{warning}"));
+    for warning in &container_warning {
+        tracing::warn!("{warning}");
+    }
     let Plan { server: mut settings, http_addresses, tls, sockets, .. } = plan;
     let me = settings.me;
     let data = settings.data.display().to_string();
@@ -99,7 +103,9 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
     let server = sessions(Client::SERVER);
     let sessions = Some(sessions);
     let backend = Backend { node: server, sessions, metrics: node.metrics(), http_addresses, tls };
-    listeners.http_servers().for_each(|server| server.set_backend(backend.clone()));
+    for server in listeners.http_servers() {
+        server.set_backend(backend.clone());
+    }
 
     // The reader may have closed standard output.
     let _ = writeln!(
@@ -125,7 +131,9 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
     });
     // The port closes once the server has dropped its copy of the socket, too.
     drop(listeners.etcd.take());
-    listeners.http.into_iter().chain(listeners.health).for_each(HttpServer::stop);
+    for server in listeners.http.into_iter().chain(listeners.health) {
+        server.stop();
+    }
     node.stop().map_err(|error| Failure::failed(format!("{me} failed: {error}")))
 }
 

@@ -93,10 +93,9 @@ impl Socket {
             let reason = match self.try_to_listen() {
                 Ok((socket, warning)) => {
                     // For an IP address, the warning has already been logged.
-                    warning
-                        .filter(|_| self.listen_address.is_host_name())
-                        .iter()
-                        .for_each(|warning| tracing::warn!("{warning}"));
+                    for warning in &warning.filter(|_| self.listen_address.is_host_name()) {
+                        tracing::warn!("{warning}");
+                    }
                     return Ok(socket);
                 }
                 Err(SocketError::Invalid(reason)) => return Err(Failure::usage(reason)),

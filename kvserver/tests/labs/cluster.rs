@@ -50,7 +50,9 @@ impl Cluster {
             helper_host,
             counts,
         };
-        cluster.all().into_iter().for_each(|server| cluster.start_server(server));
+        for server in cluster.all() {
+            cluster.start_server(server);
+        }
         cluster
     }
 
@@ -88,8 +90,12 @@ impl Cluster {
 
     /// Crashes all servers, and then restarts them.
     pub(crate) fn restart_all(&self) {
-        self.all().into_iter().for_each(|server| self.crash(server));
-        self.all().into_iter().for_each(|server| self.start_server(server));
+        for server in self.all() {
+            self.crash(server);
+        }
+        for server in self.all() {
+            self.start_server(server);
+        }
     }
 
     /// Returns a server's commit index; 0 if it is down.

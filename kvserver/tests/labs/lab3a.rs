@@ -105,7 +105,9 @@ fn basic(seed: u64) -> Run {
         )?;
         ok("delete b", clients[1].delete("b").await)?;
         check_value("get b", &ok("get b", clients[0].get("b").await)?, "")?;
-        clients.into_iter().for_each(|client| client.stop());
+        for client in clients {
+            client.stop();
+        }
         Ok(())
     })
 }
@@ -263,7 +265,9 @@ fn crash_all(seed: u64) -> Run {
         let workload = Workload::start(&cluster, 5, Mix { keys: 3, ..Mix::default() });
         for _ in 0..3 {
             cluster.sleep_ms(900).await;
-            cluster.all().into_iter().for_each(|server| cluster.crash(server));
+            for server in cluster.all() {
+                cluster.crash(server);
+            }
             cluster.sleep_ms(100).await;
             cluster.heal_all();
         }

@@ -218,7 +218,9 @@ fn concurrent_backtraces() {
         })
         .collect();
     DONE.store(true, Ordering::SeqCst);
-    others.into_iter().for_each(|other| other.join().expect("the thread does not panic"));
+    for other in others {
+        other.join().expect("the thread does not panic");
+    }
     assert_eq!(misuse, [Some(Misuse::Sleep(Duration::from_secs(1))); 10]);
 }
 
@@ -276,7 +278,11 @@ fn memory() {
     assert_eq!(reason, Stuck::Memory);
     assert!(backtrace.contains("interpose.rs"), "{backtrace}");
     // Freed memory does not count.
-    run_protected(1, || (0..1_000).for_each(|_| drop(std::hint::black_box(vec![1_u8; 1 << 20]))));
+    run_protected(1, || {
+        for _ in 0..1_000 {
+            std::hint::black_box(vec![1_u8; 1 << 20]);
+        }
+    });
 }
 
 fn recurse_forever(number: u64) -> u64 {

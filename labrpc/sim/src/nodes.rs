@@ -110,7 +110,11 @@ impl Nodes {
     fn new_disk(self: &Rc<Self>, node: Node) -> Rc<SimDisk> {
         // A weak reference, because the nodes own the disk.
         let nodes = Rc::downgrade(self);
-        let crash = move || nodes.upgrade().into_iter().for_each(|nodes| nodes.crash(node));
+        let crash = move || {
+            if let Some(nodes) = nodes.upgrade() {
+                nodes.crash(node);
+            }
+        };
         SimDisk::new(self.clock.clone(), self.seed, node, Box::new(crash))
     }
 
@@ -214,6 +218,8 @@ impl Nodes {
     /// memory would otherwise leak.
     pub(crate) fn clear(&self) {
         let states = std::mem::take(&mut *self.states.borrow_mut());
-        states.values().for_each(|state| state.incarnation.end());
+        for state in states.values() {
+            state.incarnation.end();
+        }
     }
 }

@@ -68,7 +68,9 @@ pub(crate) fn pair(network: Rc<Network>, endpoints: [Incarnation; 2]) -> [Socket
 }
 
 fn wake(waker: &RefCell<Option<Waker>>) {
-    waker.take().into_iter().for_each(Waker::wake);
+    if let Some(waker) = waker.take() {
+        waker.wake();
+    }
 }
 
 impl Network {

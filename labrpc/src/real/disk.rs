@@ -278,7 +278,9 @@ impl State {
             self.size -= u64::from(position.length);
         }
         let shift = from - journal::HEADER_BYTES as u64;
-        self.positions.iter_mut().for_each(|position| position.offset -= shift);
+        for position in &mut self.positions {
+            position.offset -= shift;
+        }
         self.end -= shift;
         // `replace` has synced the whole file.
         self.last_durable = self.last_written;

@@ -107,7 +107,9 @@ impl World {
             let ((at, _), timer) = next.expect("a task can run");
             self.now.set(at);
             timer.fired.set(true);
-            timer.waker.take().into_iter().for_each(Waker::wake);
+            if let Some(waker) = timer.waker.take() {
+                waker.wake();
+            }
         }
     }
 

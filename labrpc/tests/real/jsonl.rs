@@ -128,7 +128,9 @@ fn the_first_failed_write_is_reported() {
     let (file, json) = trace_file(2000);
     let records = records(100);
     tracing::subscriber::with_default(registry().with(json.layer()), || {
-        records.iter().for_each(emit)
+        for record in &records {
+            emit(record);
+        }
     });
     assert_eq!(json.finish().expect_err("the file is full").kind(), io::ErrorKind::StorageFull);
     // Nothing is written after the gap.
@@ -175,7 +177,9 @@ fn the_previous_subscriber_keeps_receiving_events() {
     tracing::subscriber::with_default(registry().with(count.clone()), || {
         json.listen(|| {
             tracing::info!("for the operator");
-            records(10).iter().for_each(emit);
+            for record in &records(10) {
+                emit(record);
+            }
         });
     });
     assert_eq!(*count.0.lock().expect("no test panics inside"), 1);

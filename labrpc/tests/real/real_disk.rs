@@ -136,7 +136,9 @@ fn records_of_one_sync_may_reach_the_disk_in_any_order() {
     let journal = folder.path().join("journal");
     let before = fs::metadata(&journal).expect("the file exists").len();
     let disk = open(folder.path());
-    (3..=6).for_each(|number| assert_eq!(disk.write(&record(number)), number));
+    for number in 3..=6 {
+        assert_eq!(disk.write(&record(number)), number);
+    }
     drop(disk);
     let mut torn = fs::read(&journal).expect("the file exists");
     torn[before as usize + FRAME_HEADER_BYTES as usize] ^= 1;

@@ -23,7 +23,9 @@ fn run_faults(plan: Plan) -> (Vec<Event>, FaultLog) {
     let shared_log = fault_log.clone();
     let records = run(1, options_with(plan), async move |sim| {
         let servers = [s(1), s(2), s(3)];
-        servers.iter().for_each(|server| drop(sim.start((*server).into())));
+        for server in &servers {
+            sim.start((*server).into());
+        }
         sim.crash(s(1).into());
         sim.start(s(1).into());
         sim.sleep(Duration::from_millis(1)).await;

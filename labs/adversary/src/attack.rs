@@ -150,7 +150,9 @@ impl Adversary {
 
     /// Cuts these servers off from all other servers, until [`heal`](Self::heal) is called.
     pub fn isolate(&self, victims: &[Server]) {
-        victims.iter().for_each(|victim| drop(self.inject(Fault::Isolate, *victim, None)));
+        for victim in victims {
+            self.inject(Fault::Isolate, *victim, None);
+        }
     }
 
     /// Completes right after a node has recorded so many more events of a kind, or after `max_ms`.

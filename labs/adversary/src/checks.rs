@@ -72,7 +72,9 @@ impl Adversary {
     pub fn report(&self, result: ScenarioResult) {
         if let Err(failure) = result {
             self.checks.failure.borrow_mut().get_or_insert(failure);
-            self.checks.scenario_waker.take().into_iter().for_each(Waker::wake);
+            if let Some(waker) = self.checks.scenario_waker.take() {
+                waker.wake();
+            }
         }
     }
 

@@ -127,7 +127,9 @@ impl Events {
                     Reaction::Release(latch) => latch.release(),
                     Reaction::Wake(alarm) => {
                         alarm.occurrence.set(Some(Occurrence { node, peer }));
-                        alarm.waker.take().into_iter().for_each(Waker::wake);
+                        if let Some(waker) = alarm.waker.take() {
+                            waker.wake();
+                        }
                     }
                 }
                 false

@@ -97,7 +97,9 @@ impl Adversary {
             Fault::Blackout => links(group, group, Damage::Cut),
             Fault::Slow => links(&[victim], &others, Damage::Slow),
         };
-        damages.iter().for_each(|damage| self.apply_damage(*damage));
+        for damage in &damages {
+            self.apply_damage(*damage);
+        }
         damages
     }
 
@@ -152,7 +154,9 @@ impl Adversary {
         self.attacks.set(self.attacks.get() + 1);
         self.sim.links(&Link::reliable());
         self.messages.clear();
-        self.faults.active.take().iter().for_each(|(damage, _)| self.undo(*damage));
+        for (damage, _) in self.faults.active.take().iter() {
+            self.undo(*damage);
+        }
         self.events.release_all();
     }
 

@@ -49,9 +49,9 @@ impl Observer {
                 self.record_status(node, *index, *shard, holding.status)
             }
             Event::ShardsRestored { index: 0, shards } => {
-                shards.iter().for_each(|(shard, holding)| {
-                    self.record_status(node, 0, *shard, holding.status)
-                });
+                for (shard, holding) in shards {
+                    self.record_status(node, 0, *shard, holding.status);
+                }
             }
             Event::Return { outcome: KvOutcome::Swapped { swapped: false }, .. } => {
                 *self.failed_swaps.get_or_default(node) += 1;
@@ -88,16 +88,20 @@ impl Observer {
                 }
             }
             Event::WrongGroup { .. } => {
-                self.clients.get_mut(&node).into_iter().for_each(|attempts| attempts.refusals += 1)
+                if let Some(attempts) = self.clients.get_mut(&node) {
+                    attempts.refusals += 1;
+                }
             }
             Event::LayoutRead { .. } => {
-                self.clients.get_mut(&node).into_iter().for_each(|attempts| attempts.reads += 1)
+                if let Some(attempts) = self.clients.get_mut(&node) {
+                    attempts.reads += 1;
+                }
             }
             Event::Executed { op, outcome, .. } if outcome.is_ok() => {
                 let attempts = self.clients.get_mut(&Node::Client(op.client_id));
-                attempts
-                    .into_iter()
-                    .for_each(|attempts| attempts.is_executed |= attempts.op == *op);
+                if let Some(attempts) = attempts {
+                    attempts.is_executed |= attempts.op == *op;
+                }
             }
             _ => {}
         }

@@ -176,9 +176,9 @@ pub fn diff_with_context(text: &str, change: &Mutant) -> String {
     let new_end = new.len() - suffix_len;
     let mut out = String::new();
     let mut push = |marker: char, lines: &[&str]| {
-        lines.iter().for_each(|line| {
-            out.push_str(&format!("{}\n", format!("  {marker} {line}").trim_end()))
-        });
+        for line in lines {
+            out.push_str(&format!("{}\n", format!("  {marker} {line}").trim_end()));
+        }
     };
     push(' ', &old[prefix_len.saturating_sub(CONTEXT_LINES)..prefix_len]);
     push('-', &old[prefix_len..old_end]);

@@ -45,7 +45,9 @@ pub(crate) fn render_shard_history(run: &Run, failure: &Failure, width: usize) -
     let printed = print_positions(&run.records).rev().take(MAX_PRINTS);
     let printed: Vec<Stamp> = printed.map(|index| run.records[index].at).collect();
     let mut story = Story::new(shard, witnesses).including(printed);
-    run.records.iter().for_each(|record| story.push(record));
+    for record in &run.records {
+        story.push(record);
+    }
     Some(story.render(width, SHARD_HISTORY_EVENTS))
 }
 

@@ -96,7 +96,9 @@ fn append_causes(out: &mut String) {
     let replacements = hash_order::replacements();
     if !replacements.is_empty() {
         append_row(out, "fix", hash_order::ADVICE);
-        replacements.iter().for_each(|line| append_unwrapped_row(out, "", line));
+        for line in &replacements {
+            append_unwrapped_row(out, "", line);
+        }
     }
 }
 

@@ -106,7 +106,9 @@ fn run_child() -> Option<u8> {
     );
     if !printed_lines.is_empty() {
         eprintln!("Last lines printed by the code:");
-        printed_lines.iter().for_each(|line| eprintln!("  {line}"));
+        for line in &printed_lines {
+            eprintln!("  {line}");
+        }
     }
     Some(FAILURE_EXIT_CODE)
 }

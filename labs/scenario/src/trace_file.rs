@@ -64,7 +64,11 @@ pub(crate) fn write(path: &Path, run: &Run, failure: Option<&Failure>) -> io::Re
     let ending =
         failure.and_then(failure_reason).map(|reason| closing_records(&run.records, reason));
     let (kept_count, ending) = ending.unwrap_or((run.records.len(), Vec::new()));
-    lines.listen(|| run.records[..kept_count].iter().chain(&ending).for_each(labrpc::emit));
+    lines.listen(|| {
+        for record in run.records[..kept_count].iter().chain(&ending) {
+            labrpc::emit(record);
+        }
+    });
     lines.finish()
 }
 

@@ -168,10 +168,9 @@ pub(crate) fn watch(subject: WatchedRun) -> WatchGuard {
                 std::thread::sleep(CHECK_INTERVAL);
                 supervisor::exit_with_parent();
                 with_table(|table| {
-                    table
-                        .active_runs
-                        .iter_mut()
-                        .for_each(|run| run.check(table.turn, table.max_idle_time))
+                    for run in &mut table.active_runs {
+                        run.check(table.turn, table.max_idle_time);
+                    }
                 });
             }
         }));

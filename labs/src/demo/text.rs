@@ -140,12 +140,9 @@ impl Demo<'_> {
         let Some(server) = self.culprit() else { return String::new() };
         let describe = |recording: &Recording| {
             let mut views = ClusterView::new(&recording.header);
-            recording
-                .lines
-                .iter()
-                .take(self.broken_rule.line + 1)
-                .flatten()
-                .for_each(|record| views.update(record));
+            for record in recording.lines.iter().take(self.broken_rule.line + 1).flatten() {
+                views.update(record);
+            }
             let line = recording.lines.get(self.broken_rule.line).map_or(&[][..], Vec::as_slice);
             let text = self.story.lines().nth(self.broken_rule.line.saturating_sub(1));
             let server_records = records_to_show(text.map_or("", Line::verb), line)
@@ -270,7 +267,9 @@ impl<'a> Run<'a> {
     /// Applies the records of these lines without showing them.
     fn skip(&mut self, lines: Range<usize>) {
         let records = self.recording.lines.get(lines).into_iter().flatten().flatten();
-        records.for_each(|record| self.views.update(record));
+        for record in records {
+            self.views.update(record);
+        }
     }
 
     /// Renders a scene: the narration, each line with its effects, and the resulting state of every
@@ -320,8 +319,12 @@ impl<'a> Run<'a> {
         out: &mut String,
     ) {
         let mut rows = String::new();
-        records_to_show(line.verb(), records).for_each(|record| table.row(record, &mut rows));
-        records.iter().for_each(|record| self.views.update(record));
+        for record in records_to_show(line.verb(), records) {
+            table.row(record, &mut rows);
+        }
+        for record in records {
+            self.views.update(record);
+        }
         out.push_str(&strip_time_column(&rows));
         match (line.verb(), &line.reason) {
             ("expect", Some(reason)) => {

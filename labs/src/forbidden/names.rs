@@ -233,7 +233,9 @@ impl Names {
 }
 
 fn as_macro(mut path: Vec<String>) -> Vec<String> {
-    path.last_mut().into_iter().for_each(|last| last.push('!'));
+    if let Some(last) = path.last_mut() {
+        last.push('!');
+    }
     path
 }
 

@@ -86,10 +86,9 @@ impl ScenarioProgress {
         self.next_seed = Some(batch.to);
         self.totals.add(&batch.totals);
         self.time_spent.add(batch.spent);
-        batch
-            .failures
-            .into_iter()
-            .for_each(|failures| Failures::merge(&mut self.failures, failures));
+        for failures in batch.failures {
+            Failures::merge(&mut self.failures, failures);
+        }
     }
 }
 

@@ -28,7 +28,9 @@ pub fn main(arguments: &ProgressArguments) -> Result<ExitCode, CliError> {
     let workspace = Workspace::current()?;
     let mut course = Course::load(&workspace)?;
     if arguments.implemented {
-        course.implemented().for_each(|lab| println!("{lab}"));
+        for lab in course.implemented() {
+            println!("{lab}");
+        }
         return Ok(ExitCode::SUCCESS);
     }
     if arguments.run {

@@ -83,7 +83,9 @@ pub(crate) fn describe_remaining(shrunk: &ShrunkLine, max_faults: usize) -> Vec<
 fn summarize(out: &mut String, shrunk: &ShrunkLine, max_faults: usize) {
     row(out, "happened", &shrunk.sentence);
     row(out, "smaller", &changes(shrunk));
-    describe_remaining(shrunk, max_faults).iter().for_each(|line| row(out, "left", line));
+    for line in &describe_remaining(shrunk, max_faults) {
+        row(out, "left", line);
+    }
 }
 
 fn notes(shrunk: &ShrunkLine) -> Vec<String> {

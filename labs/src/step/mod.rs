@@ -214,7 +214,9 @@ fn script_for_run(
     root: &Path,
 ) -> Result<Script, CliError> {
     let (script, notes) = convert_run(program, test, seed, root)?;
-    notes.iter().for_each(|note| println!("{note}."));
+    for note in &notes {
+        println!("{note}.");
+    }
     Ok(script)
 }
 

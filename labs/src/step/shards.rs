@@ -69,12 +69,16 @@ fn show(program: &Binary, steps: &[String], script: &Path) -> Result<bool, CliEr
     let is_step = |record: &Record| script_line(record).is_some_and(|line| line.starts_with("> "));
     let last_step_records =
         &records[records.iter().rposition(is_step).map_or(records.len(), |index| index + 1)..];
-    describe_step(&records, records.len() - last_step_records.len())
-        .iter()
-        .for_each(|line| println!("  {line}"));
+    for line in &describe_step(&records, records.len() - last_step_records.len()) {
+        println!("  {line}");
+    }
     println!();
-    group_states(&records).iter().for_each(|(group, state)| println!("  {group}  {state}"));
-    last_step_records.iter().filter_map(script_line).for_each(|line| println!("  {line}"));
+    for (group, state) in &group_states(&records) {
+        println!("  {group}  {state}");
+    }
+    for line in last_step_records.iter().filter_map(script_line) {
+        println!("  {line}");
+    }
     Ok(true)
 }
 

@@ -393,7 +393,9 @@ impl Binary {
     ) -> Result<ExitStatus, CliError> {
         let mut child =
             command.stdout(Stdio::piped()).spawn().map_err(|error| self.spawn_error(&error))?;
-        read_lines(child.stdout.take()).iter().for_each(|text| on_line(&text));
+        for text in &read_lines(child.stdout.take()) {
+            on_line(&text);
+        }
         child.wait().map_err(|error| self.spawn_error(&error))
     }
 

@@ -88,7 +88,9 @@ fn remove_profiles(manifest: &mut DocumentMut, names: &BTreeSet<String>) {
     let profiles = manifest.get_mut("profile").and_then(Item::as_table_mut);
     for (_, profile) in profiles.into_iter().flat_map(Table::iter_mut) {
         let packages = profile.get_mut("package").and_then(Item::as_table_mut);
-        packages.into_iter().for_each(|packages| packages.retain(|name, _| !names.contains(name)));
+        if let Some(packages) = packages {
+            packages.retain(|name, _| !names.contains(name));
+        }
     }
 }
 

@@ -12,7 +12,7 @@ use labs::student_files::StudentFiles;
 use labs::targets::Workspace;
 use labs::upgrade::kit_record::{self, KitRecord};
 use std::path::{Path, PathBuf};
-use std::process::{ExitCode, Stdio};
+use std::process::ExitCode;
 
 /// The commit date if the course's own tree has no history: 1 January 2025.
 const FALLBACK_DATE: u64 = 1_735_689_600;

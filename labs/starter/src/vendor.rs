@@ -4,7 +4,7 @@
 //! crates that none of our platforms needs, only the manifest is kept, because cargo always reads
 //! it. That saves two thirds of the space.
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, bail};
 use labs::cargo;
 use labs::files::{self, Files};
 use labs::targets::Workspace;

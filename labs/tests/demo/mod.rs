@@ -87,7 +87,9 @@ fn server_views_include_logs_snapshots_and_disks() {
     let mut views = ClusterView::new(&recording.header);
     let mut seen = Vec::new();
     for line in &recording.lines {
-        line.iter().for_each(|record| views.update(record));
+        for record in line {
+            views.update(record);
+        }
         let first = views.lines()[0].clone();
         if seen.last() != Some(&first) {
             seen.push(first);

@@ -128,10 +128,9 @@ impl ScriptWriter {
                 let is_from_server = |packet: &&mut Packet| {
                     packet.from == server_at(index) && matches!(packet.message, Message::Request(_))
                 };
-                self.in_flight
-                    .iter_mut()
-                    .filter(is_from_server)
-                    .for_each(|packet| packet.caller = Caller::Gone);
+                for packet in self.in_flight.iter_mut().filter(is_from_server) {
+                    packet.caller = Caller::Gone;
+                }
             }
             Action::Deliver(index) => {
                 let number = self.message("deliver", states, row, index);

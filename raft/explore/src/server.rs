@@ -5,7 +5,7 @@
 //! sends messages once [`Release`] permits it. Unlike the driver, it keeps its complete state in a
 //! single value that can be copied, compared and hashed.
 //!
-//! Never: depends on other servers' states, or counts events.
+//! It does not depend on other servers' states, and counts no events.
 
 use crate::language::{Message, Topic};
 use crate::properties::PropertyViolation;
@@ -130,7 +130,9 @@ impl ServerState {
     pub(crate) fn next_state(&self, context: ServerContext<'_>, event: &Event<'_>) -> Outcome {
         if let Event::Crash(keep) = event {
             let mut disk = self.disk.clone();
-            self.unsynced[..*keep].iter().for_each(|(write, _)| storage::apply(&mut disk, write));
+            for (write, _) in &self.unsynced[..*keep] {
+                storage::apply(&mut disk, write);
+            }
             return ServerState::start(context, disk);
         }
         let out = Outcome { server: self.clone(), sent: Vec::new(), violation: None };
@@ -190,7 +192,9 @@ impl EventContext<'_> {
             Event::Sync(writes) => self.sync(*writes),
             Event::PeerCrashed(peer) => {
                 let peer_calls = server.calls.values_mut().filter(|(from, ..)| from == peer);
-                peer_calls.for_each(|(_, _, caller)| *caller = Caller::Gone);
+                for (_, _, caller) in peer_calls {
+                    *caller = Caller::Gone;
+                }
             }
             // Already handled in `after`.
             Event::Crash(_) => {}

@@ -141,9 +141,12 @@ impl States {
     /// messages in flight. Timers and the cores' private data are excluded.
     pub(crate) fn observable(&self, row: &[u32]) -> u64 {
         let mut hasher = FxHasher::default();
-        (0..self.servers.len())
-            .for_each(|server| self.summary(row, server).observable_hash.hash(&mut hasher));
-        self.in_flight(row).iter().for_each(|number| self.packet(*number).hash(&mut hasher));
+        for server in 0..self.servers.len() {
+            self.summary(row, server).observable_hash.hash(&mut hasher);
+        }
+        for number in self.in_flight(row) {
+            self.packet(*number).hash(&mut hasher);
+        }
         hasher.finish()
     }
 
@@ -183,14 +186,22 @@ impl States {
                 add(ServerAction::Snapshot);
             }
             if summary.view.leader_term().is_some() && remaining(row, CHANGES) > 0 {
-                self.changes(summary).for_each(|voters| add(ServerAction::Change(voters)));
+                for voters in self.changes(summary) {
+                    add(ServerAction::Change(voters));
+                }
             }
             if summary.view.leader_term().is_some() && remaining(row, TRANSFERS) > 0 {
-                (0..self.servers.len() as u8).for_each(|to| add(ServerAction::Transfer(to)));
+                for to in 0..self.servers.len() as u8 {
+                    add(ServerAction::Transfer(to));
+                }
             }
-            summary.sync_points.iter().for_each(|writes| add(ServerAction::Sync(*writes as u8)));
+            for writes in &summary.sync_points {
+                add(ServerAction::Sync(*writes as u8));
+            }
             if remaining(row, CRASHES) > 0 {
-                (0..=summary.unsynced_count).for_each(|keep| add(ServerAction::Crash(keep as u8)));
+                for keep in 0..=summary.unsynced_count {
+                    add(ServerAction::Crash(keep as u8));
+                }
             }
         }
         for (index, number) in self.in_flight(row).iter().enumerate() {
@@ -234,7 +245,9 @@ impl States {
         if let EventKey::Server(ServerAction::Crash(_)) = key {
             self.handle_crash(next, server);
         }
-        deliverable.iter().for_each(|number| self.send(next, *number));
+        for number in deliverable.iter() {
+            self.send(next, *number);
+        }
         self.check(next, server, before)?;
         Ok(true)
     }

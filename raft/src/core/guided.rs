@@ -221,7 +221,9 @@ impl Core {
     /// Like [`step`](Core::step), but pauses replication (see [`WINDOW_PAUSED`]). A proposal must
     /// follow, and sends what both steps have to send in one message.
     pub(crate) fn step_before_proposal(&mut self, input: Input, out: &mut Vec<Effect>) {
-        self.progress.values_mut().for_each(|progress| progress.in_flight |= WINDOW_PAUSED);
+        for progress in self.progress.values_mut() {
+            progress.in_flight |= WINDOW_PAUSED;
+        }
         self.step(input, out);
         // The step may have reset a window, or counted a reply although nothing was in flight.
         for progress in
@@ -264,7 +266,9 @@ impl Core {
                 if self.leads(self.term) {
                     // A restarted server does not know the commit index, and heartbeats do not
                     // convey it.
-                    self.progress.values_mut().for_each(|progress| progress.told = 0);
+                    for progress in self.progress.values_mut() {
+                        progress.told = 0;
+                    }
                     self.replicate_all(out);
                 }
             }

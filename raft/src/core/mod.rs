@@ -14,7 +14,7 @@
 //! emitted before it, in the same step or an earlier one. Only a leader's AppendEntries may be sent
 //! immediately (`now`).
 //!
-//! Never: does I/O, reads a clock, generates random numbers, records events, or iterates in an
+//! The core does not do I/O, read a clock, generate random numbers, record events, or iterate in an
 //! order that differs between runs.
 
 mod config;

@@ -6,7 +6,8 @@
 //! reads in that round had arrived. Reads that arrive during a round wait for the next one, so many
 //! reads share a round.
 //!
-//! Never: reads data. The service does that, once it has applied all entries up to the read index.
+//! The core reads no data. The service does that, once it has applied all entries up to the read
+//! index.
 
 use super::{AppendArgs, AppendReply, Core, Effect, NotLeader};
 use super::{Role, Server};

@@ -3,8 +3,9 @@
 //!
 //! The kit omits the step; the student's lab 4A solution remains unchanged.
 //!
-//! Never: runs in a server with real data. [`Config::check`](super::Config::check) rejects unsafe
-//! modes, except in a teaching program. Scripts and explorations start cores without that check.
+//! These modes must not run in a server with real data. [`Config::check`](super::Config::check)
+//! rejects unsafe modes, except in a teaching program. Scripts and explorations start cores without
+//! that check.
 
 use super::Membership;
 use serde::{Deserialize, Serialize};

@@ -164,8 +164,11 @@ impl Game {
                     Some(administrators) if rng.percent(admin_rate) => {
                         administrators.send_request(server, transfer_rate)
                     }
-                    _ => (0..rng.draw(1..=max_burst))
-                        .for_each(|_| self.propose(server, raft.clone())),
+                    _ => {
+                        for _ in 0..rng.draw(1..=max_burst) {
+                            self.propose(server, raft.clone());
+                        }
+                    }
                 }
             }
             let pause = rng.draw(1..=max_pause_ms).min(ms - elapsed);

@@ -321,7 +321,9 @@ fn many_disconnections(seed: u64) -> Run {
             let mut order = servers.clone();
             rng.shuffle(&mut order);
             let (isolated, rest) = order.split_at(3);
-            isolated.iter().for_each(|server| cluster.isolate(*server));
+            for server in isolated {
+                cluster.isolate(*server);
+            }
             cluster.await_leader(rest, MAX_ELECTION_MS).await?;
             cluster.sim.heal_all(&servers);
             cluster.await_leader(&servers, MAX_ELECTION_MS).await?;

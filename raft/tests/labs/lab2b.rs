@@ -362,7 +362,9 @@ fn no_quorum(seed: u64) -> Run {
         cluster.agree(b"first", &servers).await?;
         let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
         let isolated = &cluster.others(&[leader])[..3];
-        isolated.iter().for_each(|server| cluster.isolate(*server));
+        for server in isolated {
+            cluster.isolate(*server);
+        }
         cluster.propose_all(leader, "unsure", 1).await;
         cluster.sleep_ms(2_000).await;
         cluster.check_never_delivered("unsure", "three of five servers were disconnected")?;

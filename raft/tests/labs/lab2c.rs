@@ -131,8 +131,12 @@ fn crash_all(seed: u64) -> Run {
     simulate(seed, durable_setup(CRASH_ALL.name, 3), async |cluster| {
         let servers = cluster.all();
         cluster.agree_many("a", 2, &servers).await?;
-        servers.iter().for_each(|server| cluster.crash(*server));
-        servers.iter().for_each(|server| cluster.start_server(*server));
+        for server in &servers {
+            cluster.crash(*server);
+        }
+        for server in &servers {
+            cluster.start_server(*server);
+        }
         cluster.agree_many("b", 2, &servers).await?;
         let (leader, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
         cluster.crash(leader);
@@ -177,9 +181,9 @@ fn rolling_restarts(seed: u64) -> Run {
                     &[nth_server(0), nth_server(3), nth_server(4)],
                 )
                 .await?;
-            [nth_server(0), nth_server(3), nth_server(4)]
-                .iter()
-                .for_each(|server| cluster.crash(*server));
+            for server in &[nth_server(0), nth_server(3), nth_server(4)] {
+                cluster.crash(*server);
+            }
             cluster.start_server(nth_server(1));
             cluster.start_server(nth_server(2));
             cluster.sleep_ms(1_000).await;
@@ -323,7 +327,9 @@ fn figure8_unreliable(seed: u64) -> Run {
                 let rejoining_server =
                     isolated.remove(rng.draw(0..=isolated.len() as u64 - 1) as usize);
                 cluster.rejoin(rejoining_server);
-                isolated.iter().for_each(|server| cluster.isolate(*server));
+                for server in &isolated {
+                    cluster.isolate(*server);
+                }
             }
         }
         heal_and_agree(&cluster, &servers).await

@@ -470,8 +470,12 @@ fn crash_all(seed: u64) -> Run {
             let isolated = cluster.others(&[leader])[round % 2];
             cluster.isolate(isolated);
             burst(&cluster, &format!("r{round} "), 25, &cluster.others(&[isolated])).await?;
-            servers.iter().for_each(|server| cluster.crash(*server));
-            servers.iter().for_each(|server| cluster.start_server(*server));
+            for server in &servers {
+                cluster.crash(*server);
+            }
+            for server in &servers {
+                cluster.start_server(*server);
+            }
             cluster.rejoin(isolated);
             // The services start empty. This command is delivered only after all earlier ones have
             // been redelivered.

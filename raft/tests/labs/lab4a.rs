@@ -353,22 +353,29 @@ fn crash(seed: u64) -> Run {
             let change = cluster.request_change(leader, voters_only(target.iter().copied()));
             let crash = async {
                 cluster.sleep_ms(3 * (round + 1)).await;
-                servers.iter().for_each(|server| cluster.crash(*server));
+                for server in &servers {
+                    cluster.crash(*server);
+                }
                 cluster.sleep_ms(100).await;
-                servers.iter().for_each(|server| cluster.start_server(*server));
+                for server in &servers {
+                    cluster.start_server(*server);
+                }
             };
             let (change, ()) = tokio::join!(change, crash);
             let _ = change?;
             cluster.change(&servers, voters_only(target.iter().copied())).await?;
             // Now the membership exists only on disk.
-            servers.iter().for_each(|server| cluster.crash(*server));
-            target.iter().for_each(|server| cluster.start_server(*server));
+            for server in &servers {
+                cluster.crash(*server);
+            }
+            for server in &target {
+                cluster.start_server(*server);
+            }
             cluster.agree(format!("restarted {round}").as_bytes(), &target).await?;
             cluster.await_members(&target, voters_only(target.iter().copied())).await?;
-            servers
-                .iter()
-                .filter(|server| !target.contains(server))
-                .for_each(|server| cluster.start_server(*server));
+            for server in servers.iter().filter(|server| !target.contains(server)) {
+                cluster.start_server(*server);
+            }
         }
         Ok(())
     })

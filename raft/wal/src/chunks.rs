@@ -11,7 +11,7 @@
 //! Invariant: the header is written last, after all chunks. An unfinished file therefore has no
 //! valid header.
 //!
-//! Never: holds more than one chunk in memory.
+//! At most one chunk is in memory at a time.
 
 use crate::Descriptor;
 use crate::files::Blob;

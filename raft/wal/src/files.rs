@@ -5,7 +5,7 @@
 //! - A file's bytes are durable after [`Blob::sync`], and its name after [`Folder::sync`].
 //! - Each file handle is used by only one thread at a time, because it has a single position.
 //!
-//! Never: retries after an error.
+//! No operation is retried after an error.
 
 #![allow(
     clippy::disallowed_methods,

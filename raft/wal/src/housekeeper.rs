@@ -8,7 +8,7 @@
 //! Invariant: failed operations are retried later. The correctness of the log does not depend on
 //! them.
 //!
-//! Never: deletes data that a restart may need.
+//! It never deletes data that a restart may need.
 
 use crate::Descriptor;
 use crate::files::Folder;

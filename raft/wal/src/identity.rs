@@ -6,7 +6,7 @@
 //! - Incarnation 0 means that the directory is not fully initialized, so no server has ever run on
 //!   it.
 //!
-//! Never: attempts to repair the file. A checksum detects corruption.
+//! A checksum detects corruption. The file is never repaired.
 
 use crate::error::{OpenError, io_context};
 use crate::files::{Folder, replace};

@@ -3,7 +3,7 @@
 //! Invariant: damage is reported as part of the result. Only a directory without a valid identity
 //! is an error.
 //!
-//! Never: reports whether the server is running. If it is, the end of its log may appear
+//! It cannot tell whether the server is running. If so, the end of its log may appear
 //! incomplete.
 
 use crate::error::io_context;

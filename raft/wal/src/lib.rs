@@ -37,7 +37,7 @@
 //! - Unsynced writes may be lost, but if one is lost, so are all later ones.
 //! - A rejected directory is left unchanged.
 //!
-//! Never: repairs damage by discarding data.
+//! Damage is never repaired by discarding data.
 
 #[allow(unused_imports, reason = "anything that students print is recorded in the trace")]
 #[macro_use(print, println, eprint, eprintln, dbg, note)]

@@ -6,7 +6,7 @@
 //!   contents.
 //! - Both the terms and the first indexes in `terms` increase.
 //!
-//! Never: contains a command.
+//! The metadata contains no commands.
 
 use crate::Descriptor;
 use crate::Fault;
@@ -54,7 +54,9 @@ impl LogMetadata {
             base: saved.log.base(),
             ..LogMetadata::default()
         };
-        saved.log.entries().iter().for_each(|entry| metadata.push(entry));
+        for entry in saved.log.entries() {
+            metadata.push(entry);
+        }
         metadata
     }
 

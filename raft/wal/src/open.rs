@@ -5,7 +5,7 @@
 //! - A rejected directory is left unchanged.
 //! - The new incarnation is durable before the server receives any data.
 //!
-//! Never: creates a new log in a directory that a server has already used.
+//! A new log is never created in a directory that a server has already used.
 
 use crate::error::io_context;
 use crate::files::{Folder, is_full};

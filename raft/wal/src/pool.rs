@@ -11,7 +11,7 @@
 //! - A segment is retired only when its successor is in use and the older snapshot covers all
 //!   entries before the successor.
 //!
-//! Never: modifies the segment that the log is writing to.
+//! The pool never modifies the segment that the log is writing to.
 
 #![allow(
     clippy::disallowed_methods,

@@ -16,7 +16,7 @@
 //!
 //! Kinds 9 and above are reserved for future versions.
 //!
-//! Never: changes the meaning of a kind. Logs that were written years ago must remain readable.
+//! The meaning of a kind never changes, because logs written years ago must remain readable.
 
 use crate::{Descriptor, Fault};
 use raft::core::{Hard, Index, Server, Term};
@@ -118,7 +118,9 @@ impl Record<'_> {
 
 fn put_fields(out: &mut Vec<u8>, kind: u8, numbers: &[u64]) {
     out.push(kind);
-    numbers.iter().for_each(|number| out.extend_from_slice(&number.to_le_bytes()));
+    for number in numbers {
+        out.extend_from_slice(&number.to_le_bytes());
+    }
 }
 
 /// Iterates over the records of a batch, stopping after the first error.

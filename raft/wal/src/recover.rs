@@ -5,7 +5,7 @@
 //! batches let it tell the two apart, because each one records which batches were durable when it
 //! was written.
 //!
-//! Never: reads or changes a file. It works only on the bytes of the segments.
+//! Recovery works only on the bytes of the segments. It does not read or change files.
 
 use crate::recovery::{Damage, Recovery};
 use crate::segment::{HEAD, Segment};

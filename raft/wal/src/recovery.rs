@@ -3,7 +3,7 @@
 //!
 //! Invariant: `tail` is the position after the last accepted batch.
 //!
-//! Never: decides whether a batch is valid.
+//! This module does not decide whether a batch is valid.
 
 use crate::Fault;
 use crate::segment::{Batch, HEAD, Segment};

@@ -5,7 +5,7 @@
 //! - Entries that the newest snapshot covers are kept until the end, because the older snapshot
 //!   needs them if the newest one is damaged.
 //!
-//! Never: reads a file. The caller checks the snapshots.
+//! This module reads no files. The caller checks the snapshots.
 
 use crate::record::{KeptSnapshots, Record};
 use crate::{Descriptor, Fault};

@@ -5,8 +5,8 @@
 //! - A file gets its final name only once it is complete, checked and durable.
 //! - A reader receives exactly the bytes that were written, or an error.
 //!
-//! Never: decides which snapshots are in use. The log records that, and the housekeeper deletes the
-//! others.
+//! This module does not decide which snapshots are in use. The log records that, and the
+//! housekeeper deletes the others.
 
 use crate::Descriptor;
 use crate::chunks::{CHUNK_BYTES, ChunkedFile, check_header, corruption_error, read_chunk};

@@ -55,7 +55,9 @@ impl Tasks {
 impl Drop for Tasks {
     fn drop(&mut self) {
         let log = self.log.get_mut();
-        self.requests.take().into_iter().for_each(|request| log.handle(Some(request)));
+        for request in self.requests.take() {
+            log.handle(Some(request));
+        }
         log.close();
     }
 }

@@ -6,7 +6,7 @@
 //! - The commit index in a batch never exceeds the last entry in the log at that point. Otherwise a
 //!   restart could find different entries there and treat them as committed.
 //!
-//! Never: acknowledges a batch before it is durable.
+//! A batch is acknowledged only once it is durable.
 //!
 //! Rejected: `io_uring`, which was no faster in a benchmark on Linux 6.18; syncing on the server's
 //! thread, which uses a quarter less kernel time but lets a stalled disk block heartbeats and

@@ -1,6 +1,6 @@
 //! The handle through which a server uses its log: [`Wal`].
 //!
-//! Never: blocks the server's thread on disk I/O, except while opening and closing.
+//! The server's thread waits for disk I/O only while the log is opened or closed.
 
 #![allow(
     clippy::disallowed_methods,

@@ -1,6 +1,6 @@
 //! The log's write buffer, which lives on the server's thread. Each sync drains it.
 //!
-//! Never: accesses the disk.
+//! The buffer never accesses the disk.
 
 use crate::Fault;
 use crate::metadata::LogMetadata;

@@ -6,7 +6,7 @@
 //!   last durable batch.
 //! - Every segment starts with a summary, so a restart does not need the segments before it.
 //!
-//! Never: continues after an error. The caller must discard the writer.
+//! A writer cannot continue after an error. The caller must discard it.
 
 use crate::files::{Blob, is_full};
 use crate::metadata::Summary;

@@ -289,7 +289,9 @@ impl Context {
             Event::CoordCommit { term, index, entry_term, operation } => {
                 let commit = Commit { at, server, term, index, entry_term, operation };
                 self.commits.add(commit, &self.order);
-                self.replicas.iter_mut().for_each(|replica| replica.forget_copies(term, index));
+                for replica in self.replicas.iter_mut() {
+                    replica.forget_copies(term, index);
+                }
             }
             _ => {}
         }

@@ -11,7 +11,9 @@ pub(crate) struct ServerSet([u64; 4]);
 impl ServerSet {
     pub(crate) fn from_slice(servers: &[Server]) -> ServerSet {
         let mut set = ServerSet::default();
-        servers.iter().for_each(|server| set.insert(*server));
+        for server in servers {
+            set.insert(*server);
+        }
         set
     }
 

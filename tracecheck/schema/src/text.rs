@@ -169,7 +169,9 @@ impl<R: BufRead> Converted<R> {
                 self.decode(big_endian);
             }
             if self.has_cr_endings {
-                self.text.iter_mut().filter(|byte| **byte == b'\r').for_each(|byte| *byte = b'\n');
+                for byte in self.text.iter_mut().filter(|byte| **byte == b'\r') {
+                    *byte = b'\n';
+                }
             }
         }
         Ok(&self.text[self.consumed..])

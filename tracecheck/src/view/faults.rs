@@ -53,10 +53,11 @@ impl Faults {
                 self.set(now, (server_id, Fault::Down), Some("down".to_owned()));
             }
             Event::ServerStart { server_id } => self.set(now, (server_id, Fault::Down), None),
-            Event::NodeStart {} => record
-                .server()
-                .into_iter()
-                .for_each(|server| self.set(now, (server, Fault::Down), None)),
+            Event::NodeStart {} => {
+                if let Some(server) = record.server() {
+                    self.set(now, (server, Fault::Down), None);
+                }
+            }
             Event::Pause { server_id } => {
                 self.set(now, (server_id, Fault::Paused), Some("paused".to_owned()));
             }

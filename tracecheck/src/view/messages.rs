@@ -27,7 +27,9 @@ type SentMessage = (usize, u64);
 /// Returns the messages that never arrived. `causes` contains the index of each record's cause.
 pub(super) fn lost_messages(records: &[Record], causes: &[Option<usize>]) -> Vec<LostMessage> {
     let mut arrived = vec![false; records.len()];
-    causes.iter().flatten().for_each(|cause| arrived[*cause] = true);
+    for cause in causes.iter().flatten() {
+        arrived[*cause] = true;
+    }
     let mut pending: BTreeMap<(Node, Node, MessageKind), VecDeque<SentMessage>> = BTreeMap::new();
     let mut entries = Vec::new();
     for (index, record) in records.iter().enumerate() {

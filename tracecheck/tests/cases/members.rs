@@ -214,7 +214,7 @@ fn learners_catch_up() -> Cases {
     let with_uncommitted_entries = |uncommitted: &[Entry]| {
         let mut script = initial_script();
         replicate_and_commit(&mut script, 1, &[FIRST]).replicate(1, 4, 1, (0, 0), &[FIRST]);
-        uncommitted.iter().for_each(|entry| { script.write(1, &[*entry]); });
+        for entry in uncommitted { script.write(1, &[*entry]); }
         let learner_index = uncommitted.len() as u64 + 2;
         script.configure(1, (learner_index, 1, 0), &[1, 2, 3], &[], &[4]);
         let entries: Vec<Entry> = uncommitted.iter().copied().chain([(learner_index, 1, 0)]).collect();

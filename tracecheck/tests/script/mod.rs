@@ -404,7 +404,9 @@ impl Script {
     pub(crate) fn text(&self) -> String {
         let mut out = Vec::new();
         write_header(&self.header, &mut out);
-        self.records.iter().for_each(|record| write_record(record, &mut out));
+        for record in &self.records {
+            write_record(record, &mut out);
+        }
         String::from_utf8(out).expect("a trace is valid UTF-8")
     }
 }

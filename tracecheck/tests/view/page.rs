@@ -65,7 +65,9 @@ pub(crate) fn filters_and_search_work() {
     browser.click_element("#filters > button");
     assert_ne!(browser.eval(s1_rows), 0);
     browser.press_key("/");
-    "leader".chars().for_each(|c| browser.press_key(&c.to_string()));
+    for c in "leader".chars() {
+        browser.press_key(&c.to_string());
+    }
     browser.press_key("Enter");
     assert_eq!(browser.text("#found"), "1 of 1");
     assert_eq!(browser.text(EVENT), "s1 LEADER t1");

@@ -91,7 +91,9 @@ pub fn rehearse(arguments: &RehearseArguments) -> Result<ExitCode, CliError> {
     }
     .rows;
     if !arguments.part.is_empty() {
-        before.iter_mut().chain(&mut after).for_each(|row| row.keep_parts(&arguments.part));
+        for row in before.iter_mut().chain(&mut after) {
+            row.keep_parts(&arguments.part);
+        }
     }
     let (text, has_dropped) = diff::changes(&before, &after);
     say!("\nCompared with {}:\n{text}", class.display());

@@ -174,7 +174,9 @@ fn match_submissions(
     rubric: &Rubric,
     kit: &Kit,
 ) -> Result<(Option<ClassList>, MatchedClass), CliError> {
-    rubric.notes.iter().for_each(|note| note!("{note}"));
+    for note in &rubric.notes {
+        note!("{note}");
+    }
     let zone = rubric.time_zone();
     let mut has_local_times = false;
     for submission in &mut contents.submissions {
@@ -197,16 +199,17 @@ fn match_submissions(
         contents.notes.extend(times.apply(&mut contents.submissions, &owners));
     }
     if !rubric.deadlines.is_empty() {
-        contents
-            .submissions
-            .iter_mut()
-            .for_each(|submission| submission.find_time_inside(&kit.student_files));
+        for submission in &mut contents.submissions {
+            submission.find_time_inside(&kit.student_files);
+        }
     }
     // The times decide which of a team's submissions counts.
     let matches = people::link(roster.as_ref(), &contents.submissions);
     let list_notes =
         roster.iter().flat_map(|roster| roster.notes.iter().chain(&roster.deadline_notes));
-    contents.notes.iter().chain(list_notes).chain(&matches.notes).for_each(|note| note!("{note}"));
+    for note in contents.notes.iter().chain(list_notes).chain(&matches.notes) {
+        note!("{note}");
+    }
     Ok((roster, matches))
 }
 

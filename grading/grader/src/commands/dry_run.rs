@@ -22,16 +22,18 @@ pub fn print(
     parts: &[String],
 ) {
     say!("{}", table(contents, matches, student_files, rubric, parts).trim_end());
-    describe_rules(rubric).iter().for_each(|rule| say!("{rule}"));
+    for rule in &describe_rules(rubric) {
+        say!("{rule}");
+    }
     let row_for = |student: MatchedStudent| {
         let submission = contents
             .submissions
             .iter()
             .find(|other| Some(&other.id) == student.submission.as_ref())?;
         let mut member = Member { id: student.person.id.clone(), ..Member::default() };
-        parts
-            .iter()
-            .for_each(|part| member.record_submission(part, &student.person, submission, rubric));
+        for part in parts {
+            member.record_submission(part, &student.person, submission, rubric);
+        }
         Some(Row { member, ..Row::default() })
     };
     let rows =
@@ -52,9 +54,9 @@ pub fn table(
     parts: &[String],
 ) -> String {
     let mut students = with_unlisted(matches, &contents.submissions);
-    students[matches.people.len()..]
-        .iter_mut()
-        .for_each(|unlisted| unlisted.person.id = "?".to_owned());
+    for unlisted in &mut students[matches.people.len()..] {
+        unlisted.person.id = "?".to_owned();
+    }
     let label = |student: &MatchedStudent| {
         one_line(format!("{}  {}", student.person.id, student.person.name).trim_end())
     };

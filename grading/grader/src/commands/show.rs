@@ -152,9 +152,9 @@ fn overview(row: &Row) -> String {
     if student.parts.is_empty() {
         return format!("{name}: nothing was submitted.\n");
     }
-    row.remarks()
-        .into_iter()
-        .for_each(|note| out.push_str(&format!("note: {}\n", single_line(&note))));
+    for note in row.remarks() {
+        out.push_str(&format!("note: {}\n", single_line(&note)));
+    }
     let problems: Vec<&TestResult> =
         student.results().filter(|result| result.status != Status::Passed).collect();
     let Some(first) = student.first_problem().or(problems.first().copied()) else {

@@ -14,10 +14,9 @@ use crate::interview::{
 };
 use labs::cargo;
 use labs::error::CliError;
-use labs::targets;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode, Stdio};
+use std::process::{ExitCode, Stdio};
 
 /// A checkout's cargo configuration, which contains the grader's settings.
 const CONFIG_FILE: &str = ".cargo/config.toml";

@@ -68,10 +68,9 @@ pub(super) fn main(
         if !answer_text.trim().is_empty() {
             say!("  their answer: {}", answer_text.trim());
         }
-        solution
-            .lines()
-            .filter(|line| is_changed(line))
-            .for_each(|line| say!("  {}", line.trim_start()));
+        for line in solution.lines().filter(|line| is_changed(line)) {
+            say!("  {}", line.trim_start());
+        }
     }
     summary::write(store)?;
     if ungraded_count > 0 {

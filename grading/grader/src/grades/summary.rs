@@ -101,7 +101,9 @@ fn without_hidden(gradebook: &Gradebook) -> Gradebook {
     for part in visible.rows.iter_mut().flat_map(|row| row.student.parts.values_mut()) {
         part.results.retain(|result| !gradebook.rubric.hidden.contains(&result.test));
     }
-    visible.rows.iter_mut().for_each(|row| row.student.set_ceilings(gradebook.rubric.data_loss));
+    for row in &mut visible.rows {
+        row.student.set_ceilings(gradebook.rubric.data_loss);
+    }
     visible
 }
 
@@ -144,7 +146,9 @@ fn student_grades(row: &Row) -> StudentGrades {
         names.into_iter().map(|name| (name.to_owned(), row.points(name))).collect();
     points.insert("total".to_owned(), row.points(""));
     let mut parts = row.student.parts.clone();
-    parts.values_mut().flat_map(|part| &mut part.results).for_each(|result| result.report = None);
+    for result in parts.values_mut().flat_map(|part| &mut part.results) {
+        result.report = None;
+    }
     let member = row.member.clone();
     let adjustments = row.adjustments.clone();
     StudentGrades {
@@ -258,7 +262,9 @@ pub(crate) fn warn(gradebook: &Gradebook) {
     for note in [gradebook.caveat_notes(), gradebook.flag_notes()].concat() {
         note!("{note}");
     }
-    gradebook.rows.iter().flat_map(Row::range_warnings).for_each(|warning| note!("{warning}"));
+    for warning in gradebook.rows.iter().flat_map(Row::range_warnings) {
+        note!("{warning}");
+    }
     for adjustment in &gradebook.unmatched_adjustments {
         note!(
             "{ADJUSTMENTS}: the adjustment of {} points for `{}` in `{}` has no effect: unknown \
@@ -273,7 +279,9 @@ pub(crate) fn warn(gradebook: &Gradebook) {
 /// Prints the grades table and the path to the grades file.
 pub fn report(store: &Store, gradebook: &Gradebook) {
     say!("{}", table(gradebook).trim_end_matches('\n'));
-    gradebook.time_notes().iter().for_each(|note| say!("\n{note}"));
+    for note in &gradebook.time_notes() {
+        say!("\n{note}");
+    }
     warn(gradebook);
     say!(
         "\nGrades written to {}. For an overview, open {}.",

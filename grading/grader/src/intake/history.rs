@@ -45,7 +45,9 @@ impl History {
     fn find_nested(submission: &Submission, student_files: &StudentFiles) -> Option<History> {
         let mut collector = unpack::collector(student_files);
         collector.git = Some(ArchivedGit::default());
-        submission.pieces.iter().for_each(|piece| unpack::read_piece(&mut collector, piece));
+        for piece in &submission.pieces {
+            unpack::read_piece(&mut collector, piece);
+        }
         let copy = collector.git.take()?;
         let history =
             History { repository: Repository::open(copy.finish()?).ok()?, _copy: Some(copy) };

@@ -75,8 +75,12 @@ impl ClassList {
         let (text, name) = super::read(path)?;
         let result = ClassList::parse_with_lines(&text, Some(rubric));
         let (mut roster, _) = result.map_err(|error| anyhow!("{name}{error:#}"))?;
-        roster.notes.iter_mut().for_each(|note| *note = format!("{name}{note}"));
-        roster.deadline_notes.iter_mut().for_each(|note| *note = format!("{name}: {note}"));
+        for note in &mut roster.notes {
+            *note = format!("{name}{note}");
+        }
+        for note in &mut roster.deadline_notes {
+            *note = format!("{name}: {note}");
+        }
         Ok(roster)
     }
 

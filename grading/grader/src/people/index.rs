@@ -165,7 +165,9 @@ impl Index {
             // A person's number and email address may contain the same login.
             let before: BTreeSet<String> =
                 self.login_prefixes(name).into_iter().map(|(before, _)| before).collect();
-            before.into_iter().for_each(|before| *counts.entry(before).or_default() += 1);
+            for before in before {
+                *counts.entry(before).or_default() += 1;
+            }
         }
         let (before, count) = counts.into_iter().max_by_key(|(_, count)| *count)?;
         (count > 1).then_some(before)

@@ -47,7 +47,9 @@ impl Rubric {
         let (text, name) = super::read(path)?;
         let mut rubric =
             Rubric::parse(&text, known_tests).map_err(|error| anyhow!("{name}, {error:#}"))?;
-        rubric.notes.iter_mut().for_each(|note| *note = format!("{name}, {note}"));
+        for note in &mut rubric.notes {
+            *note = format!("{name}, {note}");
+        }
         Ok(rubric)
     }
 

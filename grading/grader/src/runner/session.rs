@@ -433,9 +433,9 @@ impl Session<'_> {
             });
             let history = History::for_submission(submission, &kit.student_files);
             let mut lines = history.as_ref().map(History::lines).unwrap_or_default();
-            lines
-                .iter_mut()
-                .for_each(|line| line.extend(stored.iter().map(|old| old.submitted.clone())));
+            for line in &mut lines {
+                line.extend(stored.iter().map(|old| old.submitted.clone()));
+            }
             let mut cached: Vec<Student> =
                 stored.iter().map(|old| old.results.clone()).chain([newest.clone()]).collect();
             let newest = Attempt { submitted, results: newest.clone() };

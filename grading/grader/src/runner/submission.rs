@@ -258,9 +258,9 @@ impl Grader {
         let BuildResult { programs, compile_errors, abort_reason } =
             workshop.build(kit, files, product)?;
         if let Some(reason) = abort_reason {
-            tests.iter().for_each(|test| {
-                on_result(TestResult::not_passed(test, Status::NotGraded, &reason))
-            });
+            for test in tests {
+                on_result(TestResult::not_passed(test, Status::NotGraded, &reason));
+            }
             return Ok(());
         }
 

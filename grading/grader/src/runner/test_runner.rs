@@ -32,9 +32,9 @@ pub fn run(
         let started_at = Instant::now();
         if budget.is_exhausted(started_at) {
             let reason = budget.stop_reason();
-            remaining.iter().for_each(|test| {
-                on_result(TestResult::not_passed(test, Status::NotGraded, &reason))
-            });
+            for test in remaining {
+                on_result(TestResult::not_passed(test, Status::NotGraded, &reason));
+            }
             break;
         }
         let request = Request {

@@ -75,7 +75,9 @@ impl Commit {
         let tests: Vec<_> =
             tests.iter().map(|(part, name, status)| (*part, name.as_str(), 2.0, *status)).collect();
         let mut student = row("ana", "", "", &tests).student;
-        student.parts.values_mut().for_each(|part| part.files = format!("{:?}", self.passed));
+        for part in student.parts.values_mut() {
+            part.files = format!("{:?}", self.passed);
+        }
         student
     }
 }

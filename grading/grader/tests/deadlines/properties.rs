@@ -80,7 +80,9 @@ fn submitting_earlier_never_lowers_a_grade() {
         let baseline = total(&grade(&rubric, CLASS_CSV, &commits));
         let count = 1 + random(commits.len());
         let shift = SignedDuration::from_mins(random(3_000) as i64);
-        commits[..count].iter_mut().for_each(|commit| commit.time -= shift);
+        for commit in &mut commits[..count] {
+            commit.time -= shift;
+        }
         let earlier = total(&grade(&rubric, CLASS_CSV, &commits));
         assert!(
             earlier >= baseline,

@@ -17,7 +17,9 @@ fn graded_class() -> tempfile::TempDir {
     let passed = &[("lab2a", "lab2a_01", 5.0, Status::Passed)];
     let rows =
         [row("alice", "Brown, Alice", "alice@example.org", passed), row("bob", "", "", passed)];
-    rows.iter().for_each(|row| store.save(&row.student).expect("the folder is writable"));
+    for row in &rows {
+        store.save(&row.student).expect("the folder is writable");
+    }
     save_members(&store, &rows.map(|row| row.member));
     folder
 }
@@ -37,9 +39,9 @@ fn pages_have_the_names_that_the_platform_expects() {
     let create_class = |names: [&str; 2]| {
         let class_dir = folder.path().join("class");
         let _ = std::fs::remove_dir_all(&class_dir);
-        names
-            .iter()
-            .for_each(|name| write_file(class_dir.join(name).join("election.rs"), "fn f() {}"));
+        for name in &names {
+            write_file(class_dir.join(name).join("election.rs"), "fn f() {}");
+        }
     };
     create_class(["alice_1001_50001_bob_1002_50002_lab", "bob_1002_50009_lab"]);
     let output = run_pages(folder.path(), &["class", "--out", "canvas.zip"]);

@@ -196,9 +196,9 @@ fn an_archive_that_claims_billions_of_files_is_rejected() {
     add(b"PK\x06\x06");
     add(&44_u64.to_le_bytes());
     add(&[45, 0, 45, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
-    [claimed_entries, claimed_entries, length, claimed_entries]
-        .iter()
-        .for_each(|number| add(&number.to_le_bytes()));
+    for number in &[claimed_entries, claimed_entries, length, claimed_entries] {
+        add(&number.to_le_bytes());
+    }
     add(b"PK\x06\x07\0\0\0\0");
     add(&(tail_offset + length).to_le_bytes());
     add(&1_u32.to_le_bytes());

@@ -209,7 +209,9 @@ impl Authority {
         let join = |fields: &[Vec<u8>]| {
             yasna::construct_der(|writer| {
                 writer.write_sequence(|sequence| {
-                    fields.iter().for_each(|field| sequence.next().write_der(field))
+                    for field in fields {
+                        sequence.next().write_der(field);
+                    }
                 });
             })
         };

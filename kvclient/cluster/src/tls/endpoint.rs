@@ -8,7 +8,6 @@ use crate::tls::verify::{
 use crate::tls::x509::expiry_times;
 use crate::tls::{Expiry, KeyId, PeerCertificate, server_name};
 use portable_tokio::time::Instant;
-use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::{ClientConfig, ServerConfig};

@@ -69,7 +69,9 @@ impl Servers {
     /// Stops servers that were started with `--until-stdin-closes`. Those that take too long are
     /// killed.
     pub(crate) fn shut_down(&mut self) {
-        self.running.iter_mut().for_each(Process::close_stdin);
+        for process in self.running.iter_mut() {
+            process.close_stdin();
+        }
         let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
         while Instant::now() < deadline
             && self.running.iter_mut().any(|server| server.exit_status().is_none())

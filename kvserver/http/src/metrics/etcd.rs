@@ -201,9 +201,9 @@ impl EtcdMetrics {
                 &self.clients.received,
             ),
         ];
-        counters
-            .into_iter()
-            .for_each(|(name, help, counter)| registry.register(name, help, counter.clone()));
+        for (name, help, counter) in counters {
+            registry.register(name, help, counter.clone());
+        }
         let families = [
             ("grpc_server_started", "Calls started", &self.calls_started),
             ("grpc_server_handled", "Calls completed", &self.calls_handled),
@@ -219,9 +219,9 @@ impl EtcdMetrics {
                 &self.peer_failures,
             ),
         ];
-        families
-            .into_iter()
-            .for_each(|(name, help, family)| registry.register(name, help, family.clone()));
+        for (name, help, family) in families {
+            registry.register(name, help, family.clone());
+        }
         let help = "Round-trip time from the leader to another server";
         registry.register(
             "etcd_network_peer_round_trip_time_seconds",

@@ -83,10 +83,10 @@ impl Issuer {
         change: impl Fn(&mut Rotation),
     ) -> Result<(), NodeError> {
         let update = |state: &mut Option<Rotation>| {
-            state
-                .iter_mut()
-                .filter(|state| state.certificate == rotation.certificate)
-                .for_each(&change);
+            for state in state.iter_mut().filter(|state| state.certificate == rotation.certificate)
+            {
+                change(state);
+            }
             Ok(())
         };
         self.router.update_metadata(update).await
@@ -210,10 +210,9 @@ impl Issuer {
                 // A token would hand out the new key to somebody whom the old CA let in.
                 let now = unix_time().as_secs();
                 self.update_latest(|announcements| {
-                    announcements
-                        .invitations
-                        .values_mut()
-                        .for_each(|token| token.expiry = token.expiry.min(now));
+                    for token in announcements.invitations.values_mut() {
+                        token.expiry = token.expiry.min(now);
+                    }
                     Ok(())
                 })
                 .await?;

@@ -107,7 +107,9 @@ impl Message for EncodedResponse {
         if self.watch_id != 0 {
             int64::encode(WATCH_ID_FIELD, &self.watch_id, buffer);
         }
-        self.content.events.iter().for_each(|event| buffer.put_slice(&event.bytes));
+        for event in &self.content.events {
+            buffer.put_slice(&event.bytes);
+        }
     }
 
     fn encoded_len(&self) -> usize {

@@ -54,7 +54,9 @@ impl ServerContext {
                 store.page(&keys, revision, remaining.min(READ_BATCH as usize))
             })??;
             if read_all.without_values {
-                batch.iter_mut().for_each(|pair| pair.value = Default::default());
+                for pair in &mut batch {
+                    pair.value = Default::default();
+                }
             }
             pairs.append(&mut batch);
         }

@@ -36,7 +36,9 @@ impl Listeners {
     /// answered.
     pub(crate) async fn drain_clients(&self) {
         self.acceptor.is_stopping.set(true);
-        self.etcd.iter().for_each(|(service, _)| service.shut_down());
+        for (service, _) in &self.etcd {
+            service.shut_down();
+        }
         join_all(self.etcd.iter().map(|(_, sockets)| sockets.drain())).await;
     }
 

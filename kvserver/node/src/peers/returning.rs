@@ -32,7 +32,9 @@ impl Peers {
         while address_book.stage() == Stage::Checking {
             let responses = self.query_peers().await;
             let mut refusals = responses.iter().filter_map(|(_, refusal)| refusal.as_ref());
-            refusals.clone().for_each(|refusal| address_book.handle_refusal(refusal));
+            for refusal in refusals.clone() {
+                address_book.handle_refusal(refusal);
+            }
             if refusals.any(|refusal| refusal.consequence == RefusalAction::AskAgain) {
                 sleep(RETRY_DELAY).await;
                 continue;

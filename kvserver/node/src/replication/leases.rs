@@ -204,7 +204,9 @@ impl<M: Machine + AsMut<StoreMachine>> Leases<M> {
                 .take_while(|(deadline, _)| *deadline <= now)
                 .take(MAX_BATCH);
             let due: Vec<LeaseId> = due.map(|(_, lease)| *lease).collect();
-            due.iter().for_each(|lease| deadlines.remove(*lease));
+            for lease in &due {
+                deadlines.remove(*lease);
+            }
             deadlines.expiring.extend(&due);
             due
         };

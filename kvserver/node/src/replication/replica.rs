@@ -145,7 +145,9 @@ impl<M: Machine> State<M> {
                 let is_lost =
                     |number: &u64| is_current && self.log.executed.was_executed(me.0, *number);
                 let numbers: Vec<u64> = self.waiters.keys().copied().filter(is_lost).collect();
-                numbers.into_iter().for_each(|number| self.complete(number, Outcome::LOST));
+                for number in numbers {
+                    self.complete(number, Outcome::LOST);
+                }
             }
         }
     }
@@ -157,7 +159,9 @@ impl<M: Machine> State<M> {
         // The other pending requests' entries will be refused too. Requests that were executed have
         // already been answered.
         let waiters = std::mem::take(&mut self.waiters);
-        waiters.into_values().for_each(|waiter| waiter.finish(outcome()));
+        for waiter in waiters.into_values() {
+            waiter.finish(outcome());
+        }
     }
 
     fn complete(&mut self, number: u64, outcome: Outcome<M::Answer>) {

@@ -155,7 +155,9 @@ impl StoreMachine {
         if let Command::Auth(_) = command {
             // Every watcher checks its permission again. Sending fails if the watcher no longer
             // exists.
-            self.watchers.take_all().for_each(|watcher| _ = watcher.send(answer.revision + 1));
+            for watcher in self.watchers.take_all() {
+                let _ = watcher.send(answer.revision + 1);
+            }
             self.merge_sessions();
         }
         if answer.revision > before && !self.watchers.is_empty() {

@@ -259,7 +259,9 @@ mod tests {
         let foreign_ids = [ids.take_local_id().0, *client_ids(4)[0].start()]
             .map(|client_id| ClientIdLease { client_id, last_op: 1 });
         let last = ClientIdLease { last_op: u64::MAX, ..second };
-        foreign_ids.into_iter().chain([last]).for_each(|lease| ids.reclaim(lease));
+        for lease in foreign_ids.into_iter().chain([last]) {
+            ids.reclaim(lease);
+        }
         assert!(ids.returned_ids.borrow().is_empty());
     }
 }

@@ -123,7 +123,9 @@ fn assert_no_rule_fails(servers: &mut kv_testing::Cluster, mut records: Vec<Reco
     let event = Event::RunEnd { records: records.len() as u64, completed: true };
     records.push(Record { at, t_ns, event, state: None, cause: None, clock: None });
     let mut judge = Offline::merging(&header.expect("three traces"));
-    (1..).zip(records).for_each(|(line, record)| judge.push(line, record));
+    for (line, record) in (1..).zip(records) {
+        judge.push(line, record);
+    }
     let (verdicts, _) = judge.finish(false);
     assert_eq!(verdicts.failed().map(ToString::to_string).collect::<Vec<_>>(), [""; 0]);
     verdicts

@@ -114,7 +114,9 @@ impl Cluster {
     fn start(sim: Sim, count: u8) -> Cluster {
         let servers: Vec<Server> = (1..=count).map(Server).collect();
         let cluster = Cluster { sim, servers, executed: Rc::default(), running: Rc::default() };
-        cluster.servers.iter().for_each(|server| cluster.start_server(*server));
+        for server in &cluster.servers {
+            cluster.start_server(*server);
+        }
         cluster
     }
 

@@ -200,11 +200,15 @@ fn a_deposed_leader_and_its_follower_serve_no_reads() {
             let (minority, majority) = servers.split_at(2);
             assert_eq!(catch_up(cluster, minority[1]).await, Ok(()));
             // While they are paused, they do not notice that the others elect a leader.
-            minority.iter().for_each(|server| cluster.sim.pause(*server));
+            for server in minority {
+                cluster.sim.pause(*server);
+            }
             cluster.sim.partition(servers, &[minority, majority]);
             cluster.sim.sleep(ms(3_000)).await;
             assert_eq!(put(cluster, majority[0]).await, Ok(()));
-            minority.iter().for_each(|server| cluster.sim.resume(*server));
+            for server in minority {
+                cluster.sim.resume(*server);
+            }
             for server in minority.iter().rev().cycle().take(10) {
                 assert_eq!(catch_up(cluster, *server).await, Err(RequestError::NoLeader));
             }

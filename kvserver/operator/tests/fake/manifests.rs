@@ -29,10 +29,9 @@ fn assert_contains(parsed: &Value, original: &Value, path: &str) {
             }
         }
         (Value::Array(parsed), Value::Array(original)) => {
-            parsed
-                .iter()
-                .zip(original)
-                .for_each(|(parsed, original)| assert_contains(parsed, original, path));
+            for (parsed, original) in parsed.iter().zip(original) {
+                assert_contains(parsed, original, path);
+            }
         }
         // Kubernetes stores some integers as floating-point numbers.
         (Value::Number(parsed), Value::Number(original)) => {

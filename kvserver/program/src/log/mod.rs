@@ -120,7 +120,9 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for LineLayer {
         let duration = opened_at.elapsed();
         self.write(metadata.level(), |line| {
             line.add("message", format!("{} ended", metadata.name()).into());
-            fields.fields.iter().for_each(|(name, value)| line.add(name, value.clone()));
+            for (name, value) in &fields.fields {
+                line.add(name, value.clone());
+            }
             line.add("duration_us", (duration.as_micros() as u64).into());
         });
     }

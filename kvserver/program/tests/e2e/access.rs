@@ -418,7 +418,9 @@ fn every_call_reports_an_invalid_token_as_etcd_does(server: &AuthServer) {
 
 fn old_password_retries_do_not_block_a_valid_login(server: &AuthServer) {
     let passwords = ["last month's", "last year's"];
-    passwords.iter().for_each(|password| drop(log_in(server, "ann", password)));
+    for password in passwords.iter() {
+        log_in(server, "ann", password);
+    }
     std::thread::scope(|scope| {
         // If these were guesses, they would take 40 s, and all but the first few would be turned
         // away.

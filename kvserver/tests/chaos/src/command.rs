@@ -245,7 +245,9 @@ fn print_report(report: &Report) {
             Finding::TimedOut { message } => println!("TOO LATE      {message}"),
             Finding::Failed { message, proof } => {
                 println!("FAILED        {message}");
-                proof.lines().for_each(|line| println!("              {line}"));
+                for line in proof.lines() {
+                    println!("              {line}");
+                }
             }
         }
     }

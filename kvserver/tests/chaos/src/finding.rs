@@ -58,7 +58,9 @@ pub(crate) fn check_linearizable(
     qualifier: &str,
 ) -> Vec<Finding> {
     let mut history = observed.clone();
-    final_data.into_iter().for_each(|final_data| append_final_reads(&mut history, final_data));
+    if let Some(final_data) = final_data {
+        append_final_reads(&mut history, final_data);
+    }
     let suffix = if final_data.is_some() { ", including the final read of every key" } else { "" };
     match check(&history, Budget::default()) {
         _ if !history.has_success() => {

@@ -303,7 +303,9 @@ impl LessonCluster<'_> {
     }
 
     fn power_off(&mut self, servers: &[u8]) {
-        servers.iter().for_each(|server| drop(self.running.remove(server)));
+        for server in servers {
+            self.running.remove(server);
+        }
     }
 
     fn status(&self, server: u8) -> Option<kv_cluster::protocol::NodeStatus> {

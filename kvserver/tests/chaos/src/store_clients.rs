@@ -308,9 +308,9 @@ impl Observations {
                 }
             }
             let mut values_by_revision: BTreeMap<Revision, Vec<&String>> = BTreeMap::new();
-            events.iter().for_each(|(revision, _, value)| {
-                values_by_revision.entry(*revision).or_default().push(value)
-            });
+            for (revision, _, value) in events {
+                values_by_revision.entry(*revision).or_default().push(value);
+            }
             if let Some((revision, halves)) = values_by_revision
                 .iter()
                 .find(|(_, halves)| halves.len() != 2 || halves[0] != halves[1])

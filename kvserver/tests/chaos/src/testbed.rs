@@ -352,7 +352,9 @@ impl Testbed {
         self.active = active;
         result?;
         if self.servers.iter().any(|server| server.is_joining) && self.has_full_membership() {
-            self.servers.iter_mut().for_each(|server| server.is_joining = false);
+            for server in &mut self.servers {
+                server.is_joining = false;
+            }
         }
         for active in self.active.iter_mut().filter(|active| active.planned.kind == Kind::Rolling) {
             let turn = (now_ms.saturating_sub(active.planned.at_ms) / ROLLING_STEP_MS) as usize;

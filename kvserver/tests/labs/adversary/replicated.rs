@@ -222,7 +222,9 @@ impl Attack {
         };
         let [first, second] = &mut readers;
         try_join3(writes, read(first), read(second)).await?;
-        readers.into_iter().for_each(Client::stop);
+        for reader in readers {
+            reader.stop();
+        }
         self.adversary.heal();
         self.adversary.await_tasks(SETTLE_MS).await
     }

@@ -86,7 +86,9 @@ fn no_flood(seed: u64) -> Run {
 async fn check_long_total_outage(cluster: &Cluster) -> ScenarioResult {
     let servers = cluster.all();
     let mut client = cluster.client(servers[0]);
-    servers.iter().for_each(|server| cluster.isolate(*server));
+    for server in &servers {
+        cluster.isolate(*server);
+    }
     let heal = async {
         cluster.sleep_ms(20_000).await;
         cluster.sim.heal_all(&servers);
@@ -205,7 +207,9 @@ fn busy(seed: u64) -> Run {
         for result in futures::future::join_all(puts).await {
             ok("put a 1", result)?;
         }
-        clients.into_iter().for_each(|client| client.stop());
+        for client in clients {
+            client.stop();
+        }
         let Some(server) = cluster.counts.unavailable.borrow().first().copied() else {
             return Ok(());
         };
@@ -329,10 +333,9 @@ async fn check_lost_heartbeats(cluster: &Cluster) -> ScenarioResult {
     for _ in 0..6 {
         cluster.sleep_ms(rng.draw(200..=500)).await;
         let coordinator = cluster.await_coordinator(&servers).await?;
-        cluster
-            .others(&[coordinator])
-            .into_iter()
-            .for_each(|other| cluster.sim.cut(coordinator, other));
+        for other in cluster.others(&[coordinator]) {
+            cluster.sim.cut(coordinator, other);
+        }
         let get = reader.invoke(KvCall::Get { key: "a".to_owned() });
         let before = cluster.sim.now();
         let heal = async {

@@ -106,7 +106,9 @@ fn server_starts_first(seed: u64) -> Run {
         cluster.await_ready().await?;
         let servers = cluster.all();
         let first = servers[0];
-        servers.iter().for_each(|server| cluster.crash(*server));
+        for server in &servers {
+            cluster.crash(*server);
+        }
         // Calls to a server that is down fail at once, as they do when its machine refuses
         // connections.
         cluster.sim.links(&Link { failure_ns: 0..=200_000, ..Link::reliable() });

@@ -253,11 +253,9 @@ impl RecoveryResult {
         } else {
             // On disk, this is indistinguishable from an incomplete write.
             let mut image = image.clone();
-            image
-                .written
-                .iter_mut()
-                .filter(|batch| batch.number >= *number)
-                .for_each(|batch| batch.synced = false);
+            for batch in image.written.iter_mut().filter(|batch| batch.number >= *number) {
+                batch.synced = false;
+            }
             return self.check_crash_recovery(&image, &event);
         };
         self.check_accepted_batches(image, &event)?;

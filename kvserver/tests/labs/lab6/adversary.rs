@@ -45,9 +45,9 @@ pub(super) fn run(seed: u64, name: &'static str, mode: Controllers) -> Run {
         let ids: Vec<GroupId> = (1..groups).map(GroupId).collect();
         let [old, new] = [2, 3].map(|number| config(number, &dice.sample(&ids, 1..=3)));
         setup.initial_config = old.clone();
-        (0..SHARDS)
-            .filter(|_| dice.percent(50))
-            .for_each(|shard| setup.initial_config.owners[shard] = new.owners[shard]);
+        for shard in (0..SHARDS).filter(|_| dice.percent(50)) {
+            setup.initial_config.owners[shard] = new.owners[shard];
+        }
         setup.layout = Layout::changing(&old, &new);
     }
     simulate(seed, setup, async move |world| {
@@ -194,10 +194,9 @@ impl Attack {
         if members.contains(&groups[0]) == self.dice.percent(90) {
             return Change::Leave(groups);
         }
-        groups
-            .iter()
-            .flat_map(|group| self.world.servers(*group))
-            .for_each(|server| self.adversary.recall(server));
+        for server in groups.iter().flat_map(|group| self.world.servers(*group)) {
+            self.adversary.recall(server);
+        }
         Change::Join(groups)
     }
 
@@ -258,7 +257,9 @@ impl Attack {
         self.controllers.replace(stragglers);
         self.retire_groups();
         let stragglers = self.controllers.take();
-        stragglers.iter().for_each(RunningController::reconnect);
+        for straggler in &stragglers {
+            straggler.reconnect();
+        }
         self.settle(stragglers).await
     }
 
@@ -284,8 +285,8 @@ impl Attack {
                 || controllers.iter().any(is_joining)
         };
         let unused_groups = self.world.groups().into_iter().filter(|group| !is_needed(group));
-        unused_groups
-            .flat_map(|group| self.world.servers(group))
-            .for_each(|server| self.adversary.retire(server));
+        for server in unused_groups.flat_map(|group| self.world.servers(group)) {
+            self.adversary.retire(server);
+        }
     }
 }

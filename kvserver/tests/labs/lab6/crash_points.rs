@@ -9,11 +9,11 @@
 //! At each point, the controller is cut off and replaced, which is the same as a crash. Later it
 //! returns, and sends the messages that it was about to send.
 
-use super::DESIGN;
 use super::clients::append;
 use super::controllers::Task;
 use super::gate::{Lane, Quota};
 use super::world::{G1, G2, G3, Setup, World, simulate};
+use crate::check::DESIGN;
 use crate::check::design_violation;
 use kvclient::shards::{Change, SHARDS};
 use scenario::{Ending, Run, Scenario, ScenarioResult};

@@ -49,7 +49,9 @@ impl Gate {
     pub(super) fn open(&self, quota: Option<Quota>) {
         self.is_closed.set(false);
         self.quota.replace(quota);
-        self.wakers.take().into_iter().for_each(Waker::wake);
+        for waker in self.wakers.take() {
+            waker.wake();
+        }
     }
 
     /// Returns the lanes in which a message exceeds the quota.
@@ -64,7 +66,9 @@ impl Gate {
     /// Lets one more message pass in a lane.
     pub(super) fn admit(&self, lane: Lane) {
         let mut quota = self.quota.take();
-        quota.iter_mut().for_each(|quota| *quota.entry(lane).or_default() += 1);
+        for quota in &mut quota {
+            *quota.entry(lane).or_default() += 1;
+        }
         self.open(quota);
     }
 

@@ -189,7 +189,9 @@ fn executed_once(seed: u64) -> Run {
             world.leave(&[from]).await?;
         }
         world.restart_from_snapshots(&[G3]).await?;
-        nodes.iter().for_each(|node| world.lose_responses(*node, false));
+        for node in &nodes {
+            world.lose_responses(*node, false);
+        }
         workload.finish().await?;
         world.client().finish().await
     })
@@ -422,7 +424,9 @@ fn eight_groups(seed: u64, name: &'static str, is_lossy: bool) -> Run {
         for leaving_groups in groups[1..].chunks(if is_lossy { 4 } else { 1 }) {
             world.leave(leaving_groups).await?;
             world.settle().await;
-            leaving_groups.iter().for_each(|group| world.crash_group(*group));
+            for group in leaving_groups {
+                world.crash_group(*group);
+            }
         }
         client.finish().await
     })
@@ -485,7 +489,9 @@ fn busy(seed: u64, name: &'static str, clients: u32, is_lossy: bool) -> Run {
             if is_lossy {
                 world.sleep_ms(rng.draw(0..=300)).await;
                 let victim = if rng.chance(500) { group } else { G1 };
-                world.leader(victim).into_iter().for_each(|leader| world.sim.crash(leader.into()));
+                if let Some(leader) = world.leader(victim) {
+                    world.sim.crash(leader.into());
+                }
                 world.start_group(victim);
             }
             controller.finish().await?;

@@ -165,7 +165,9 @@ impl World {
         let mut admin = ConfigStore::new(&network);
         world.sim.on(network.host.recorder().node(), admin.overwrite(&world.setup.layout)).await;
         admin.close();
-        world.groups().into_iter().for_each(|group| world.start_group(group));
+        for group in world.groups() {
+            world.start_group(group);
+        }
         for group in world.groups() {
             world.await_leader(group).await?;
         }
@@ -210,10 +212,11 @@ impl World {
 
     /// Starts the servers of a group that are down.
     pub(super) fn start_group(&self, group: GroupId) {
-        self.servers(group)
-            .into_iter()
-            .filter(|server| !self.sim.is_up((*server).into()))
-            .for_each(|server| self.start_server(server));
+        for server in
+            self.servers(group).into_iter().filter(|server| !self.sim.is_up((*server).into()))
+        {
+            self.start_server(server);
+        }
     }
 
     pub(super) fn start_server(&self, me: Server) {
@@ -251,7 +254,9 @@ impl World {
     }
 
     pub(super) fn crash_group(&self, group: GroupId) {
-        self.servers(group).into_iter().for_each(|server| self.sim.crash(server.into()));
+        for server in self.servers(group) {
+            self.sim.crash(server.into());
+        }
     }
 
     pub(super) fn groups(&self) -> Vec<GroupId> {

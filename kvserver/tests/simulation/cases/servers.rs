@@ -175,7 +175,9 @@ impl Servers {
 
     /// Hides all servers from the judge. Call it before they start.
     pub(crate) fn disable_judge(&self) {
-        (1..=MAX_MACHINES).for_each(|server| self.machine(server).is_judged.set(false));
+        for server in 1..=MAX_MACHINES {
+            self.machine(server).is_judged.set(false);
+        }
     }
 
     pub(crate) fn disk(&self, server: u8) -> MemoryDisk {
@@ -189,7 +191,9 @@ impl Servers {
     }
 
     pub(crate) fn wipe(&self, servers: &[u8]) {
-        servers.iter().for_each(|server| self.replace_disk(*server, self.world.new_disk()));
+        for server in servers {
+            self.replace_disk(*server, self.world.new_disk());
+        }
     }
 
     pub(crate) fn read_file(&self, server: u8, name: &str) -> String {

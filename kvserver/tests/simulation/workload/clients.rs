@@ -43,9 +43,9 @@ pub(super) fn start(cluster: &Rc<Cluster>) {
         spawn_client(cluster, 6, locks::hold_leases(cluster.clone(), holder));
     }
     if dice.percent(40) {
-        (7..=9).for_each(|number| {
-            spawn_client(cluster, number, locks::compete_for_lock(cluster.clone(), number))
-        });
+        for number in 7..=9 {
+            spawn_client(cluster, number, locks::compete_for_lock(cluster.clone(), number));
+        }
     }
 }
 
@@ -54,7 +54,9 @@ pub(super) async fn stop(cluster: &Cluster) -> ScenarioResult {
     cluster.is_stopping.set(true);
     // Shrinking can keep a client from running at all.
     cluster.adversary.wait_ms(1_000).await;
-    (1..=9).for_each(|number| cluster.world.sim.halt(Node::Client(number)));
+    for number in 1..=9 {
+        cluster.world.sim.halt(Node::Client(number));
+    }
     Ok(())
 }
 
@@ -154,7 +156,9 @@ async fn use_keys(cluster: Rc<Cluster>, client: u32) -> ScenarioResult {
                 if is_write {
                     mod_revisions.insert(key.clone(), revision);
                 }
-                claims.into_iter().for_each(|claim| history.claim(claim, at));
+                for claim in claims {
+                    history.claim(claim, at);
+                }
             }
             Err(error) => {
                 history.claim(Claim::AtMost(value, usize::from(error == Error::Unknown)), at);

@@ -110,7 +110,9 @@ impl Cluster {
             audit: self.setup.has_users && self.setup.size > 3,
             ..settings(id, size)
         };
-        self.certificates.iter().for_each(|certificates| certificates.configure(&mut settings));
+        for certificates in &self.certificates {
+            certificates.configure(&mut settings);
+        }
         settings
     }
 

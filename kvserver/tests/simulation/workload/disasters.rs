@@ -33,7 +33,9 @@ impl Cluster {
 
     async fn lose_all_machines(&self) {
         self.world.note("all machines are lost".to_owned());
-        self.members.take().into_iter().for_each(|member| self.world.remove(member));
+        for member in self.members.take() {
+            self.world.remove(member);
+        }
         sleep(Duration::from_millis(1)).await;
     }
 
@@ -57,7 +59,9 @@ impl Cluster {
             self.retry(&format!("restore the backup on {}", machine.node()), attempt).await?;
         }
         self.members.replace([1, 2, 3].into());
-        machines.iter().for_each(Machine::start);
+        for machine in &machines {
+            machine.start();
+        }
         if may_lose_power && self.setup.has_tls {
             sleep(Duration::from_secs(3)).await;
             for machine in &machines {

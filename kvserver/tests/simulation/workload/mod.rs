@@ -58,7 +58,9 @@ fn run(seed: u64) -> Run {
             ],
             election: Some(Action::CoordElected),
             restart: Some(Box::new(move |server| {
-                restarter.machine(server.0).iter().for_each(|machine| machine.start())
+                for machine in &restarter.machine(server.0) {
+                    machine.start();
+                }
             })),
             repeats: false,
         };

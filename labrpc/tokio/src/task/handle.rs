@@ -50,7 +50,9 @@ impl Control {
     fn abort(&self) {
         self.aborted.set(true);
         let waker = self.task.borrow_mut().take();
-        waker.into_iter().for_each(Waker::wake);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
     }
 }
 
@@ -70,7 +72,9 @@ impl<T> Slot<T> {
         self.control.task.borrow_mut().take();
         *self.result.borrow_mut() = Some(result);
         let joiner = self.joiner.borrow_mut().take();
-        joiner.into_iter().for_each(Waker::wake);
+        if let Some(waker) = joiner {
+            waker.wake();
+        }
     }
 }
 

@@ -32,7 +32,9 @@ impl<T> JoinSet<T> {
 
     /// Aborts every task. They stay in the set until they are joined.
     pub fn abort_all(&mut self) {
-        self.tasks.iter().for_each(JoinHandle::abort);
+        for task in &self.tasks {
+            task.abort();
+        }
     }
 
     /// Removes every task from the set without aborting it.

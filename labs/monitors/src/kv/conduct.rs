@@ -65,7 +65,7 @@ impl Conduct {
                 self.queues.get_or_default(server_id).resumed_ns = record.t_ns
             }
             Event::Unavailable { server_id } => {
-                drop(self.unavailable.insert((node, server_id), record.at))
+                self.unavailable.insert((node, server_id), record.at);
             }
             Event::Available { server_id } => drop(self.unavailable.remove(&(node, server_id))),
             Event::Executed { op, ref call, .. } if !call.is_get() => {

@@ -132,12 +132,20 @@ impl Finder<'_> {
             Pat::Reference(reference) => self.declare(&reference.pat, None),
             Pat::Paren(inner) => self.declare(&inner.pat, ty),
             Pat::Guard(guarded) => self.declare(&guarded.pat, ty),
-            Pat::Tuple(tuple) => tuple.elems.iter().for_each(|element| self.declare(element, None)),
+            Pat::Tuple(tuple) => {
+                for element in &tuple.elems {
+                    self.declare(element, None);
+                }
+            }
             Pat::TupleStruct(tuple) => {
-                tuple.elems.iter().for_each(|element| self.declare(element, None))
+                for element in &tuple.elems {
+                    self.declare(element, None);
+                }
             }
             Pat::Struct(record) => {
-                record.fields.iter().for_each(|field| self.declare(&field.pat, None))
+                for field in &record.fields {
+                    self.declare(&field.pat, None);
+                }
             }
             _ => {}
         }
@@ -317,7 +325,9 @@ impl Finder<'_> {
     }
 
     fn mutate_arguments(&mut self, arguments: &Punctuated<Expr, Token![,]>) {
-        arguments.iter().for_each(|argument| self.mutate_value(argument));
+        for argument in arguments {
+            self.mutate_value(argument);
+        }
     }
 }
 

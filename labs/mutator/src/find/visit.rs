@@ -89,7 +89,9 @@ impl<'ast> Visit<'ast> for Finder<'_> {
     fn visit_expr_closure(&mut self, node: &'ast syn::ExprClosure) {
         self.closure_depth += 1;
         self.scope(|finder| {
-            node.inputs.iter().for_each(|input| finder.declare(input, None));
+            for input in &node.inputs {
+                finder.declare(input, None);
+            }
             finder.mutate_value(&node.body);
             finder.visit_expr(&node.body);
         });
@@ -287,7 +289,9 @@ impl<'ast> Visit<'ast> for Finder<'_> {
                     output: self.output.clone(),
                     ..*self
                 };
-                arguments.iter().for_each(|argument| nested.visit_expr(argument));
+                for argument in &arguments {
+                    nested.visit_expr(argument);
+                }
                 self.seen_bodies = nested.seen_bodies;
             }
             Err(_) => self.file_mutants.not_covered.push(node.span().start().line),

@@ -90,7 +90,9 @@ impl Cluster {
         };
         let adversary = Adversary::new(&sim, target);
         let cluster = Cluster { adversary, sim, launcher, clients: Rc::default(), histories };
-        cluster.servers().into_iter().for_each(|server| cluster.restart(server));
+        for server in cluster.servers() {
+            cluster.restart(server);
+        }
         cluster
     }
 

@@ -61,9 +61,9 @@ impl Pattern {
         key: &[&str],
     ) -> Result<BTreeMap<Key, Vec<&'a Event>>, Violation> {
         let mut groups: BTreeMap<Key, Vec<&Event>> = BTreeMap::new();
-        self.select(trace, key)?
-            .into_iter()
-            .for_each(|(key, event)| groups.entry(key).or_default().push(event));
+        for (key, event) in self.select(trace, key)? {
+            groups.entry(key).or_default().push(event);
+        }
         Ok(groups)
     }
 }

@@ -160,9 +160,9 @@ fn verdict(run: &Run, rule: &'static RuleInfo, result: Result<usize, Violation>)
             witnesses.sort_by_cached_key(|witness| {
                 run.records.iter().position(|record| record.at == witness.at)
             });
-            witnesses
-                .iter_mut()
-                .for_each(|witness| witness.note = tracecheck::escape_control(&witness.note));
+            for witness in &mut witnesses {
+                witness.note = tracecheck::escape_control(&witness.note);
+            }
             let sentence = tracecheck::escape_control(&message);
             Verdict::Fail(tracecheck::Violation {
                 rule,

@@ -33,7 +33,9 @@ pub(super) fn send(mut stream: &UnixStream, kind: u8, pieces: &[&[u8]]) -> io::R
     let mut frame = Vec::with_capacity(HEADER_BYTES + length);
     frame.extend_from_slice(&(length as u32).to_le_bytes());
     frame.push(kind);
-    pieces.iter().for_each(|piece| frame.extend_from_slice(piece));
+    for piece in pieces {
+        frame.extend_from_slice(piece);
+    }
     stream.write_all(&frame)
 }
 

@@ -10,8 +10,11 @@ fn main() -> ExitCode {
             .per(&["value"])
             .eventually_everywhere("Accepted", "Delivered"),
     ];
-    let tests =
-        vec![Test::new("CRATE_01_faults", "A client broadcasts while the adversary attacks.", faults)];
+    let tests = vec![Test::new(
+        "CRATE_01_faults",
+        "A client broadcasts while the adversary attacks.",
+        faults,
+    )];
     protocol_sim::main(CRATE::start, rules, tests)
 }
 

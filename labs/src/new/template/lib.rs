@@ -36,8 +36,10 @@ struct Replica {
 pub fn start(node: Node) {
     let stored: Vec<u64> = node.load();
     publish!(delivered = stored.len());
-    let replica =
-        Replica { node: node.clone(), delivered: Rc::new(Mutex::new(stored.iter().copied().collect())) };
+    let replica = Replica {
+        node: node.clone(),
+        delivered: Rc::new(Mutex::new(stored.iter().copied().collect())),
+    };
     for value in stored {
         // The crash may have come before the message was delivered or passed on.
         replica.deliver(value);

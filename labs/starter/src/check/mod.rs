@@ -21,7 +21,7 @@ use labs::error::CliError;
 use labs::files::Files;
 use labs::signatures;
 use labs::student_files::{Part, StudentFiles};
-use labs::targets::{self, Workspace};
+use labs::targets::Workspace;
 use program::{Program, UnsolvedVariant};
 use scenario::line::RunVerdict;
 use std::collections::BTreeSet;

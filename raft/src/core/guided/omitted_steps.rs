@@ -40,9 +40,9 @@ impl Core {
             self.adopt_members();
             // No other server has the new entry, so send it to all of them, including the new ones.
             // In the safe mode, an advancing commit index triggers this send.
-            self.progress
-                .values_mut()
-                .for_each(|progress| progress.next = progress.next.min(last + 1));
+            for progress in self.progress.values_mut() {
+                progress.next = progress.next.min(last + 1);
+            }
             self.replicate_all(out);
             Ok(())
         };

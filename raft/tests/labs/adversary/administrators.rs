@@ -79,7 +79,9 @@ impl Administrators {
     /// Starts the servers of a configuration and notes the request for it. Returns the request's
     /// number.
     fn prepare(&self, members: &Membership) -> usize {
-        members.all().into_iter().for_each(|server| self.adversary.recall(server));
+        for server in members.all() {
+            self.adversary.recall(server);
+        }
         let voters = members.voters().iter().copied().collect();
         let committed_before = self.configurations.borrow().committed.len();
         let mut requests = self.requests.borrow_mut();
@@ -139,10 +141,9 @@ impl Administrators {
             committed.last().is_some_and(|last| !last.is_joint && last.voters == *voters);
         drop(configurations);
         if is_only_request && is_current && self.dice.percent(70) {
-            self.cluster
-                .others(&Vec::from_iter(members.all()))
-                .into_iter()
-                .for_each(|server| self.adversary.retire(server));
+            for server in self.cluster.others(&Vec::from_iter(members.all())) {
+                self.adversary.retire(server);
+            }
         }
         Ok(())
     }

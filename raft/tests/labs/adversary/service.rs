@@ -157,7 +157,9 @@ impl Game {
         self.adversary.attack_only(victim);
         for _ in 0..8 {
             if let Some(raft) = cluster.raft(leader).filter(|_| self.part >= Part::Replication) {
-                (0..self.dice.draw(1..=3)).for_each(|_| self.propose(leader, raft.clone()));
+                for _ in 0..self.dice.draw(1..=3) {
+                    self.propose(leader, raft.clone());
+                }
             }
             cluster.expect_stable_leader(&others, (leader, term), 300).await?;
         }

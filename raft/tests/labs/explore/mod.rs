@@ -9,7 +9,7 @@
 //! The crate `raft-explore` performs the search. This module turns its results into scenarios and
 //! into responses to `cargo labs`.
 //!
-//! Never: reports an incomplete search as complete.
+//! An incomplete search is never reported as complete.
 //!
 //! Decision: we use our own explorer. It computes the effect of an event on a server only once, so
 //! Figure 8 needs just 100,000 calls to the core for 15 million states. The search is

@@ -75,7 +75,9 @@ fn extra_test(
 fn wrong_deliveries_are_detected() -> anyhow::Result<()> {
     let check = |deliveries: &[(u8, &str)]| {
         let mut tracker = Deliveries::default();
-        ["a", "b"].iter().for_each(|command| tracker.record_proposal(command.as_bytes()));
+        for command in &["a", "b"] {
+            tracker.record_proposal(command.as_bytes());
+        }
         for (server, command) in deliveries {
             tracker.deliver_command(Server(*server), command.as_bytes().to_vec(), 0);
         }
@@ -369,7 +371,9 @@ fn two_processes_write_the_same_trace() -> anyhow::Result<()> {
         let run = (scenario.run)(seed);
         let mut own_trace = Vec::new();
         write_header(&run.header, &mut own_trace);
-        run.records.iter().for_each(|record| write_record(record, &mut own_trace));
+        for record in &run.records {
+            write_record(record, &mut own_trace);
+        }
         let file = folder.join(format!("{}-{seed}.jsonl", scenario.name));
         let content = std::fs::read(&file).with_context(|| format!("{}", file.display()))?;
         ensure!(

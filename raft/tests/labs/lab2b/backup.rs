@@ -258,10 +258,9 @@ async fn elect_with_one_follower(
             && let Some(partner) = partners.get(&(leader, term))
         {
             // Also disconnect the servers that have not voted yet.
-            servers
-                .iter()
-                .filter(|server| *server != partner && **server != leader)
-                .for_each(|server| cluster.sim.cut(leader, *server));
+            for server in servers.iter().filter(|server| *server != partner && **server != leader) {
+                cluster.sim.cut(leader, *server);
+            }
             return Ok((leader, *partner));
         }
         cluster.sleep_ms(1).await;

@@ -98,8 +98,12 @@ pub(super) async fn commands_released_together(cluster: &Cluster) -> ScenarioRes
     );
     let _ = answer?;
     cluster.agree(b"after the held commands", &cluster.others(&[crashed])).await?;
-    cluster.others(&[crashed]).into_iter().for_each(|server| cluster.crash(server));
-    servers.iter().for_each(|server| cluster.start_server(*server));
+    for server in cluster.others(&[crashed]) {
+        cluster.crash(server);
+    }
+    for server in &servers {
+        cluster.start_server(*server);
+    }
     cluster.agree(b"after the crash", &servers).await?;
     cluster.await_convergence(&servers, MAX_ELECTION_MS).await
 }

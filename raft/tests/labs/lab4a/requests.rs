@@ -415,7 +415,9 @@ fn reads(seed: u64) -> Run {
             ),
         ] {
             cluster.sim.heal_all(&cluster.all());
-            isolated.iter().for_each(|server| cluster.isolate(*server));
+            for server in &isolated {
+                cluster.isolate(*server);
+            }
             let is_read = confirms_read(&cluster, leader, 1 + u32::from(may_read)).await;
             if is_read != may_read {
                 let action = if is_read {
@@ -508,10 +510,14 @@ fn shrink_to_one(seed: u64) -> Run {
         let (last, _) = cluster.await_leader(&servers, MAX_ELECTION_MS).await?;
         cluster.change(&servers, voters_only([last])).await?;
         // No other server can tell it the membership or vote for it.
-        servers.iter().for_each(|server| cluster.crash(*server));
+        for server in &servers {
+            cluster.crash(*server);
+        }
         cluster.start_server(last);
         cluster.agree(b"alone", &[last]).await?;
-        cluster.others(&[last]).into_iter().for_each(|server| cluster.start_server(server));
+        for server in cluster.others(&[last]) {
+            cluster.start_server(server);
+        }
         cluster.change(&[last], voters_only(1..=3)).await?;
         cluster.agree(b"three again", &servers).await
     })

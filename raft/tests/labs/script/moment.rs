@@ -1,6 +1,6 @@
 //! The state of a script's servers and messages at a point in time, for `cargo labs step`.
 //!
-//! Never: judges the run.
+//! This module does not judge the run.
 
 use super::from_run::message_name;
 use super::message::Message;

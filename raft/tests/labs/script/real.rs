@@ -140,10 +140,9 @@ impl RealServer {
 
     /// Marks a request as timed out on the caller's side.
     pub(super) fn mark_timed_out(&mut self, call: Option<Stamp>) {
-        self.calls
-            .values_mut()
-            .filter(|pending| pending.call == call)
-            .for_each(|pending| pending.late = true);
+        for pending in self.calls.values_mut().filter(|pending| pending.call == call) {
+            pending.late = true;
+        }
     }
 
     /// Stops waiting for the reply to a message.

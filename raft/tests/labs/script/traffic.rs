@@ -18,7 +18,9 @@ impl World {
         let now = std::mem::take(&mut self.packets);
         let (matching, rest) = now.into_iter().partition(|packet| packet.matches(link));
         self.packets = rest;
-        matching.into_iter().for_each(|packet: Packet| self.deliver(packet));
+        for packet in matching {
+            self.deliver(packet);
+        }
     }
 
     /// Delivers all messages between these real servers, or between all real servers, until none

@@ -62,12 +62,16 @@ fn run_with_crashes(seed: u64, fsync: bool) {
 
 #[test]
 fn random_operations_survive_repeated_crashes() {
-    (0..300).for_each(|seed| run_with_crashes(seed, true));
+    for seed in 0..300 {
+        run_with_crashes(seed, true);
+    }
 }
 
 #[test]
 fn without_syncs_a_crash_loses_only_the_latest_writes() {
-    (0..300).for_each(|seed| run_with_crashes(seed, false));
+    for seed in 0..300 {
+        run_with_crashes(seed, false);
+    }
 }
 
 /// The first crash can leave an incomplete temporary file behind, which the second attempt creates

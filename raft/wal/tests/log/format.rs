@@ -49,7 +49,9 @@ fn records_round_trip() {
         let command = vec![7; random.random_range(0..50)];
         let records: Vec<_> = (0..5).map(|_| random_record(random, &command)).collect();
         let mut bytes = Vec::new();
-        records.iter().for_each(|record| record.encode(&mut bytes));
+        for record in &records {
+            record.encode(&mut bytes);
+        }
         assert_eq!(Records(&bytes).collect::<Result<Vec<_>, _>>().as_ref(), Ok(&records));
         // A truncated batch produces an error or fewer records, but never a panic.
         let decoded_count =

@@ -115,7 +115,9 @@ impl Shards {
         match &record.event {
             Event::GroupFormed { group, servers } => {
                 self.groups.get_or_default(*group).servers.extend(servers);
-                servers.iter().for_each(|server| *self.group_of.get_mut(*server) = Some(*group));
+                for server in servers {
+                    *self.group_of.get_mut(*server) = Some(*group);
+                }
             }
             Event::LayoutStored { by, layout } => {
                 let stored = StoredLayout { at: record.at, by: *by, layout: Layout::clone(layout) };
@@ -172,9 +174,9 @@ impl Shards {
                 *self.entries.get_mut(server) = None;
                 *self.restores.get_mut(server) = Some((*index, at)).filter(|_| *index > 0);
                 if *index == 0 && self.latest(group, 0).is_none() {
-                    (0..SHARDS).for_each(|shard| {
-                        self.add_version(group, shard, 0, find(shards, shard), at)
-                    });
+                    for shard in 0..SHARDS {
+                        self.add_version(group, shard, 0, find(shards, shard), at);
+                    }
                 }
             }
             _ => {}

@@ -66,8 +66,12 @@ impl<'a> Problem<'a> {
             observed.map(|(_, operation)| operation.observed),
             has_appends,
         );
-        operations.iter().for_each(|(_, operation)| values.add_written(operation.written));
-        initial_value.into_iter().for_each(|initial_value| values.add_written(initial_value));
+        for (_, operation) in &operations {
+            values.add_written(operation.written);
+        }
+        if let Some(initial_value) = initial_value {
+            values.add_written(initial_value);
+        }
         operations.retain(|(_, operation)| {
             let is_useless = operation.kind != Kind::Append
                 && !has_failed_cas

@@ -271,7 +271,9 @@ fn explain_unconfirmed(
     };
     let confirming_servers = || point.replies.iter().filter(is_confirmation).map(|(from, _)| *from);
     let mut followers = ServerSet::from_slice(&[me]);
-    confirming_servers().for_each(|from| followers.insert(from));
+    for from in confirming_servers() {
+        followers.insert(from);
+    }
     // A confirmation stays valid if the members change before the response.
     point.configuration.as_deref().unwrap_or(cx.members.initial()).shortfall(&followers)?;
     let shortfall = cx.members.shortfall(me, &followers)?;

@@ -217,7 +217,9 @@ impl Replay {
         if from <= index {
             let effective_entries =
                 self.entries.range(from..=index).filter(|(index, entry)| entry.first == **index);
-            effective_entries.for_each(|(_, entry)| drop(perform(keys, &entry.call)));
+            for (_, entry) in effective_entries {
+                perform(keys, &entry.call);
+            }
         }
         self.checkpoint.0 = index;
         let digest = state_digest(&self.checkpoint.1);

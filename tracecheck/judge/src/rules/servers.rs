@@ -81,7 +81,9 @@ impl Rule for ServerJoins {
         let Some(server) = cx.judged(record) else { return };
         let joined = matches!(record.event, Event::ServerJoined { .. });
         let seen = self.seen.get_mut(server);
-        seen.iter_mut().for_each(|stamp| *stamp = stamp.filter(|at| at.inc == record.at.inc));
+        for stamp in seen.iter_mut() {
+            *stamp = stamp.filter(|at| at.inc == record.at.inc);
+        }
         let inc = record.at.inc;
         if let Some(first) = seen[usize::from(joined)] {
             let action = record.event.action().name();

@@ -85,7 +85,9 @@ pub(crate) fn run(args: &Args, out: &mut Output) -> anyhow::Result<Status> {
         let report = judge(paths, args.merge);
         status = status.worst(report.status);
         if args.format == Format::Human {
-            report.notes.iter().chain(&report.problem).for_each(|message| print_error(message));
+            for message in report.notes.iter().chain(&report.problem) {
+                print_error(message);
+            }
         }
         match args.format {
             Format::Json => out.line(&as_json(&report).to_string())?,

@@ -107,7 +107,9 @@ fn build_page(args: &Args) -> Result<(Page, Verdicts, Option<String>), InputErro
     };
     let mut judge = trace.judge(&header);
     let truncation = trace.for_each_record(|line, record| judge.push(line, record))?;
-    trace.notes.borrow().iter().for_each(|note| print_error(note));
+    for note in trace.notes.borrow().iter() {
+        print_error(note);
+    }
     let (verdicts, found) = judge.finish(truncation.is_some());
     // The first violation may have caused the others.
     let mut violations: Vec<Violation> = found.into_iter().map(|found| found.violation).collect();
@@ -134,7 +136,9 @@ fn build_history_page(
     let from = options.from.map(|from| from / 1_000_000_000);
     let options = Options { lines: true, from, ..options };
     let mut view = View::new(&header, verdicts.clone(), violations, options);
-    records.into_iter().for_each(|record| view.push(record));
+    for record in records {
+        view.push(record);
+    }
     (view.page(name, loaded.cut.as_deref()), verdicts, loaded.cut.clone())
 }
 

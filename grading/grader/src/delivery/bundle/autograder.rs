@@ -130,9 +130,9 @@ impl LiveResults {
 
     /// Records a result, keeping the test's maximum points unchanged.
     fn record(&mut self, result: &TestResult) {
-        self.results()
-            .filter(|entry| entry.test == result.test)
-            .for_each(|entry| *entry = TestResult { worth: entry.worth, ..result.clone() });
+        for entry in self.results().filter(|entry| entry.test == result.test) {
+            *entry = TestResult { worth: entry.worth, ..result.clone() };
+        }
         let Row { member, student, .. } = self.gradebook.rows.remove(0);
         self.gradebook.rows.push(Row::new(member, student, Vec::new(), &self.gradebook.rubric));
         self.write();
@@ -142,9 +142,9 @@ impl LiveResults {
     fn give_up(&mut self, reason: &str) {
         let pending =
             self.results().filter(|result| result.reason.as_deref() == Some(TIMEOUT_REASON));
-        pending.for_each(|result| {
-            result.reason = Some(format!("The kit or the platform's machine failed: {reason}"))
-        });
+        for result in pending {
+            result.reason = Some(format!("The kit or the platform's machine failed: {reason}"));
+        }
         self.write();
     }
 
@@ -155,7 +155,9 @@ impl LiveResults {
         match self.host {
             Host::Gradescope | Host::Prairielearn => {
                 say!("{}", summary::table(&self.gradebook));
-                self.gradebook.time_notes().iter().for_each(|note| say!("{note}"));
+                for note in &self.gradebook.time_notes() {
+                    say!("{note}");
+                }
             }
             Host::Classroom50 => {
                 say!(

@@ -147,7 +147,9 @@ fn load_rubric(
         .as_ref()
         .map(|path| Rubric::load(path, &prepared_kit.artifacts.listed_tests));
     let mut rubric = rubric.transpose().map_err(CliError::usage)?.unwrap_or_default();
-    rubric.notes.iter().for_each(|note| note!("{note}"));
+    for note in &rubric.notes {
+        note!("{note}");
+    }
     // The platform's machine is in another time zone.
     rubric.zone = rubric.time_zone().iana_name().map(str::to_owned);
     if arguments.host != Host::Gradescope && !rubric.deadlines.is_empty() {

@@ -62,7 +62,9 @@ pub fn files(kit: &Kit, bundle_config: &BundleConfig) -> Result<Files, CliError>
     for package in PACKAGES {
         let path = format!("{package}/Cargo.toml");
         let mut manifest = parse_manifest(&course_files, &path)?;
-        TEST_ONLY_SECTIONS.iter().for_each(|section| drop(manifest.remove(section)));
+        for section in &TEST_ONLY_SECTIONS {
+            manifest.remove(section);
+        }
         used_dependencies.extend(dependencies(&manifest));
         tree.insert(path, manifest.to_string().into_bytes());
     }

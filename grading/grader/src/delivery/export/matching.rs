@@ -45,9 +45,9 @@ pub(super) fn match_people<'a>(index: &Index, rows: &'a [Row]) -> Matches<'a> {
                 });
                 match people {
                     Some(people) => {
-                        people
-                            .into_iter()
-                            .for_each(|person| rows_by_name.entry(person).or_default().push(row));
+                        for person in people {
+                            rows_by_name.entry(person).or_default().push(row);
+                        }
                     }
                     None => matches.unmatched.push(member.id.clone()),
                 }

@@ -82,10 +82,14 @@ pub(crate) fn feedback(row: &Row, hidden: &BTreeSet<String>) -> String {
         let (name, reason) = visible_details(result, hidden);
         let status_label = if result.status == Status::Failed { "failed" } else { "not graded" };
         out.push_str(&format!("{name}: {status_label}\n"));
-        reason.lines().for_each(|line| out.push_str(&format!("  {line}\n")));
+        for line in reason.lines() {
+            out.push_str(&format!("  {line}\n"));
+        }
     }
     let remarks = [row.student.ceiling_messages(hidden), policy_lines(row, hidden)].concat();
-    remarks.iter().for_each(|message| out.push_str(&format!("{message}\n")));
+    for message in &remarks {
+        out.push_str(&format!("{message}\n"));
+    }
     out
 }
 
@@ -109,7 +113,9 @@ fn scores_by_part(row: &Row) -> BTreeMap<&String, f64> {
             let share = rest.clamp(-part.points.max(0.0), (part.max - part.points).max(0.0));
             (part.points, rest) = (part.points + share, rest - share);
         }
-        parts_in_scope.into_iter().take(1).for_each(|part| part.points += rest);
+        for part in parts_in_scope.into_iter().take(1) {
+            part.points += rest;
+        }
     }
     let graded = parts.into_iter().filter(|(_, part)| part.ungraded == 0.0);
     graded.map(|(name, part)| (name, (part.points * 100.0).round() / 100.0)).collect()

@@ -46,10 +46,16 @@ pub fn main() -> ExitCode {
         let findings = Sandbox::at(level).and_then(|sandbox| examine(&sandbox));
         match &findings {
             Err(error) => println!("  missing  {error:#}"),
-            Ok(findings) => findings.iter().for_each(|finding| match finding.works {
-                true => println!("  ok       {}", finding.description),
-                false => println!("  FAILS    {}: {}", finding.description, finding.observed),
-            }),
+            Ok(findings) => {
+                for finding in findings {
+                    match finding.works {
+                        true => println!("  ok       {}", finding.description),
+                        false => {
+                            println!("  FAILS    {}: {}", finding.description, finding.observed)
+                        }
+                    }
+                }
+            }
         }
         if findings.is_ok_and(|findings| findings.iter().all(|finding| finding.works)) {
             best = best.or(Some(level));

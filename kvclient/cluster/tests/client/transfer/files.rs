@@ -30,7 +30,9 @@ fn two_pairs() -> Vec<(String, String)> {
 fn an_export_round_trips() {
     let mut file = Vec::new();
     let mut export = Export::begin(42, &mut file);
-    two_pairs().iter().for_each(|(key, value)| export.add(key, value, &mut file));
+    for (key, value) in &two_pairs() {
+        export.add(key, value, &mut file);
+    }
     export.end(&mut file);
     assert_eq!(entries(&file), Ok(two_pairs()));
     let mut empty = Vec::new();
@@ -46,7 +48,9 @@ fn binary_values_follow_the_keys_of_an_export() {
     let mut export = Export::begin(42, &mut file);
     export.add("a", "1", &mut file);
     let binary_pairs = [(&b"b"[..], &b""[..]), (b"c", b"\xff"), (b"\xff", b"x")];
-    binary_pairs.iter().for_each(|(key, value)| export.add_other(key, value, 7, &mut file));
+    for (key, value) in &binary_pairs {
+        export.add_other(key, value, 7, &mut file);
+    }
     export.end(&mut file);
     let mut decoded = Vec::new();
     let on_entry = |entry| {

@@ -33,9 +33,9 @@ fn csv_from_other_programs_is_read_correctly() {
             .delimiter([b',', b';', b'\t'][seed as usize % 3])
             .from_writer(Vec::new());
         csv.write_record(["key", "value"]).expect("writing to memory cannot fail");
-        pairs.iter().for_each(|(key, value)| {
-            csv.write_record([key, value]).expect("writing to memory cannot fail")
-        });
+        for (key, value) in &pairs {
+            csv.write_record([key, value]).expect("writing to memory cannot fail");
+        }
         let file = csv.into_inner().expect("writing to memory cannot fail");
         assert_eq!(entries(&file), Ok(pairs), "{}", String::from_utf8_lossy(&file));
     }

@@ -210,7 +210,9 @@ impl World {
             before if actions.contains(&RefusalAction::AskAgain) => before,
             Phase::Checking => Phase::Returning,
             _ => {
-                reachable.into_iter().for_each(|observer| self.accept(index, observer));
+                for observer in reachable {
+                    self.accept(index, observer);
+                }
                 Phase::Member
             }
         };

@@ -230,9 +230,9 @@ impl<M: Machine> Replica<M> {
             }
             next_check = next_check.min(waiter.deadline);
         }
-        overdue_requests
-            .into_iter()
-            .for_each(|(number, error)| state.complete(number, Outcome::Failed(error)));
+        for (number, error) in overdue_requests {
+            state.complete(number, Outcome::Failed(error));
+        }
         next_check
     }
 

@@ -70,7 +70,9 @@ impl<M: Machine> Replica<M> {
                 select(pin!(self.confirm_batch()), interruption).await
             {
                 // Sending fails if the reader has given up.
-                batch.drain(..).for_each(|read| _ = read.result_sender.send(confirmed_by));
+                for read in batch.drain(..) {
+                    let _ = read.result_sender.send(confirmed_by);
+                }
             } else {
                 let now = self.host.now();
                 batch.retain(|read| read.deadline > now && !read.result_sender.is_closed());

@@ -61,7 +61,9 @@ pub(crate) fn restoring_a_backup_restores_the_complete_store(cluster: &mut Clust
         3,
         "temporary files remain"
     );
-    (1..=3).for_each(|server| cluster.stop(server));
+    for server in 1..=3 {
+        cluster.stop(server);
+    }
 
     let mut restored = Cluster::new(1);
     let settings = restored.settings(1);

@@ -53,8 +53,9 @@ pub(crate) fn old_revisions_are_compacted_by_count_or_age(cluster: &mut Cluster)
             cluster.wait_until_ready();
         }
         let last = cluster.revision() + 5;
-        (last - 4..=last)
-            .for_each(|revision| drop(cluster.ok(&["put", "a", &revision.to_string()])));
+        for revision in last - 4..=last {
+            cluster.ok(&["put", "a", &revision.to_string()]);
+        }
         let read = |revision: i64| cluster.kv(&["get", "a", "--rev", &revision.to_string()], "");
         let oldest = last + 1 - expected;
         wait_until("older revisions are compacted", || read(oldest - 1).2.contains("compacted"));

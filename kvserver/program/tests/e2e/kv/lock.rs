@@ -85,7 +85,9 @@ pub(crate) fn commands_ignoring_sigterm_end_before_the_lease_expires(cluster: &m
             (kv, file)
         })
         .collect();
-    (1..=2).for_each(|server| cluster.stop(server));
+    for server in 1..=2 {
+        cluster.stop(server);
+    }
     // The lease cannot have been renewed after this.
     let lost_at = std::time::SystemTime::now();
     sleep(Duration::from_millis(1200));
@@ -157,9 +159,9 @@ pub(crate) fn locks_are_mutually_exclusive(cluster: &mut Cluster) {
     std::thread::scope(|scope| {
         for _ in 0..4 {
             scope.spawn(|| {
-                (0..3).for_each(|_| {
-                    drop(cluster.ok(&["lock", "count", "sh", "-c", &increment_script]))
-                })
+                for _ in 0..3 {
+                    drop(cluster.ok(&["lock", "count", "sh", "-c", &increment_script]));
+                }
             });
         }
     });

@@ -71,10 +71,14 @@ pub(crate) fn a_watch_survives_a_full_cluster_restart(cluster: &mut Cluster) {
         reader.is_finished()
     });
     let (_, mut lines) = reader.join().expect("the watch prints a change");
-    (1..=3).for_each(|server| cluster.stop(server));
+    for server in 1..=3 {
+        cluster.stop(server);
+    }
     // Longer than the timeout.
     sleep(Duration::from_secs(4));
-    (1..=3).for_each(|server| cluster.start_node(server));
+    for server in 1..=3 {
+        cluster.start_node(server);
+    }
     for value in ["x", "y"] {
         cluster.ok(&["put", "a", value]);
     }

@@ -97,7 +97,9 @@ fn rotation_neither_waits_for_nor_locks_out_down_servers() {
     assert_output(&cluster, "--tls s3 get a", 0, "1");
 
     // A rotation does not start unless every server can follow.
-    (1..=2).for_each(|server| cluster.stop(server));
+    for server in 1..=2 {
+        cluster.stop(server);
+    }
     cluster.start_node_with(2, |settings| settings.authority_key = None);
     cluster.wait_until_ready();
     let before = read_authority("s3");

@@ -64,7 +64,9 @@ pub(crate) fn status_shows_failed_servers_and_remaining_tolerance(cluster: &mut 
 
 pub(crate) fn member_with_a_duplicate_address_is_not_ready(cluster: &mut Cluster) {
     cluster.ok(&["put", "a", "1"]);
-    (2..=3).for_each(|server| cluster.stop(server));
+    for server in 2..=3 {
+        cluster.stop(server);
+    }
     let used_address = cluster.address(3).to_string();
     cluster.start_node_with(2, |settings| {
         settings.members.insert(Server(2), used_address.clone());

@@ -8,7 +8,9 @@ use std::io::{BufRead, BufReader};
 /// Disables authentication as root, and deletes these users.
 fn remove_users(cluster: &Cluster, root_password: &str, names: &[&str]) {
     cluster.ok(&["--user", &format!("root:{root_password}"), "auth", "disable"]);
-    names.iter().for_each(|name| drop(cluster.ok(&["user", "delete", name])));
+    for name in names.iter() {
+        cluster.ok(&["user", "delete", name]);
+    }
 }
 
 /// Leaves authentication enabled.
@@ -66,8 +68,12 @@ pub(crate) fn role_permissions_are_enforced(cluster: &mut Cluster) {
 
     // A user can be locked out while a server is down, even by servers that have never heard from
     // it.
-    (1..=3).for_each(|server| cluster.stop(server));
-    (1..=2).for_each(|server| cluster.start_node(server));
+    for server in 1..=3 {
+        cluster.stop(server);
+    }
+    for server in 1..=2 {
+        cluster.start_node(server);
+    }
     assert_eq!(kv(cluster, "--user root:secret user revoke ann web", "").0, 0);
     assert_eq!(kv(cluster, "--user ann:pw get web/a", "").0, 2);
 }

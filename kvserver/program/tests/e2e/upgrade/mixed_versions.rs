@@ -204,7 +204,9 @@ pub(super) fn run_under_load(
             writers.map(|(key, writer)| (key, writer.join().expect("every append succeeds")));
         result.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         for (key, value) in expected {
-            clients.iter().for_each(|kv| check(kv, key, &value));
+            for kv in clients.iter() {
+                check(kv, key, &value);
+            }
         }
     });
     assert_eq!(clients[1].run_ok("get before"), "kept");

@@ -55,7 +55,9 @@ fn users_roles_and_certificates_survive_an_upgrade() {
             old.retry(&format!("--user root cluster may-stop s{server} --wait"));
             cluster.servers.stop(server);
             cluster.run(server, version);
-            [Old, New].into_iter().for_each(|client| assert_permissions(&cluster.kv(client)));
+            for client in [Old, New] {
+                assert_permissions(&cluster.kv(client));
+            }
         }
     }
 }

@@ -212,7 +212,9 @@ async fn a_renewal_reports_a_revision_at_which_the_lease_existed(servers: &Serve
     client.call::<PutResponse>("etcdserverpb.KV/Put", &put).await.expect("the write succeeds");
     let slow_client = servers.etcd(1).await;
     let mut stream = slow_client.open("etcdserverpb.Lease/LeaseKeepAlive").await;
-    (0..RENEWALS).for_each(|_| stream.send_message(&LeaseKeepAliveRequest { ID: 7 }));
+    for _ in 0..RENEWALS {
+        stream.send_message(&LeaseKeepAliveRequest { ID: 7 });
+    }
     // Long enough for the server to fill the flow-control window.
     sleep(Duration::from_millis(500)).await;
     let revoke = LeaseRevokeRequest { ID: 7 };

@@ -104,7 +104,9 @@ async fn a_window_full_of_renewals_leaves_the_connection_open(servers: &Servers)
     servers.start_all(|_| {}).await;
     let client = servers.etcd(1).await;
     let mut stream = client.open("etcdserverpb.Lease/LeaseKeepAlive").await;
-    (0..RENEWALS).for_each(|id| stream.send_message(&LeaseKeepAliveRequest { ID: id }));
+    for id in 0..RENEWALS {
+        stream.send_message(&LeaseKeepAliveRequest { ID: id });
+    }
     // An unreadable message ends the stream, but only after those before it have been answered.
     stream.send_body(vec![0, 0, 0, 0, 1, 0xff]);
     for id in 0..RENEWALS {

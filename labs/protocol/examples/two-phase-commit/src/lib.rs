@@ -44,12 +44,16 @@ pub trait Participate {
 pub fn start(node: Node) {
     if node.id() == COORDINATOR.into() {
         let coordinator = Coordinator { node: node.clone(), decisions: Rc::default() };
-        node.load().into_iter().for_each(|(txn, commit)| coordinator.remember(txn, commit));
+        for (txn, commit) in node.load() {
+            coordinator.remember(txn, commit);
+        }
         return node.serve(coordinator.serve());
     }
     let mut account =
         Account { balance: INITIAL_BALANCE, prepared: None, finished: BTreeMap::new() };
-    node.load().into_iter().for_each(|record| account.apply(record));
+    for record in node.load() {
+        account.apply(record);
+    }
     let in_doubt = account.prepared;
     let participant = Participant { node: node.clone(), account: Rc::new(Mutex::new(account)) };
     if let Some((txn, _)) = in_doubt {

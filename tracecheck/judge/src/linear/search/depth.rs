@@ -86,7 +86,9 @@ fn replay<const W: usize>(timeline: &mut Timeline<'_>, path: &[u32]) -> Vec<u32>
     }
     if matches!(arrival, Arrival::Goal) {
         let mut done = vec![false; timeline.problem.steps.len()];
-        order.iter().for_each(|step| done[*step as usize] = true);
+        for step in &order {
+            done[*step as usize] = true;
+        }
         let remaining_steps = (0..).zip(&timeline.problem.steps).filter(|(_, step)| step.returns());
         order
             .extend(remaining_steps.map(|(index, _)| index).filter(|index| !done[*index as usize]));

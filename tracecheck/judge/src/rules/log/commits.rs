@@ -73,7 +73,9 @@ impl Rule for LeaderCommits {
             })
         };
         let mut holders = ServerSet::default();
-        cx.servers_seen().filter(has_copy).for_each(|voter| holders.insert(voter));
+        for voter in cx.servers_seen().filter(has_copy) {
+            holders.insert(voter);
+        }
         let Some(shortfall) = cx.members.shortfall(server, &holders) else {
             return tally.met();
         };

@@ -159,7 +159,9 @@ impl ServerPair {
             .filter(|id| *id != PERMANENT_WATCH);
         if let Some(id) = active.nth(rng.usize(..12)) {
             self.compare_watches().await;
-            self.watch_streams[index].streams.iter_mut().for_each(|side| side.cancel(id));
+            for side in &mut self.watch_streams[index].streams {
+                side.cancel(id);
+            }
         } else {
             let RangeRequest { key, range_end, .. } = random::range(rng, 0);
             let starts_earlier = rng.u8(..4) == 0;
