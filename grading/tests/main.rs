@@ -19,6 +19,7 @@ use grading::json_lines::{Finding, Header, MutantLine, MutantVerdict, Observatio
 use labs::files::Files;
 use scenario::line::{Cause, CauseKind};
 use std::path::Path;
+use std::sync::LazyLock;
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("grading is in the workspace")
@@ -26,7 +27,9 @@ fn root() -> &'static Path {
 
 /// Returns the files of the workspace.
 fn files() -> Files {
-    labs::kit_files::read(root()).expect("the workspace is readable")
+    static FILES: LazyLock<Files> =
+        LazyLock::new(|| labs::kit_files::read(root()).expect("the workspace is readable"));
+    FILES.clone()
 }
 
 fn edit() -> Edit {

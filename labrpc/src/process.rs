@@ -1,4 +1,4 @@
-//! Runs servers as separate processes for tests and benchmarks.
+//! Runs servers and Cargo as separate processes for tests, benchmarks and the course's commands.
 //!
 //! Invariant: no process outlives its [`Process`].
 
@@ -6,11 +6,11 @@ use std::env;
 use std::ffi::OsStr;
 use std::fs::File;
 use std::hash::{BuildHasher, RandomState};
-use std::io::{self, Read, Write};
+use std::io::{self, BufReader, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Child, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -33,6 +33,21 @@ impl Process {
             .stderr(output)
             .spawn()
             .map(Process)
+    }
+
+    /// Starts a program whose standard output the caller reads.
+    ///
+    /// # Errors
+    /// Returns an error if the program cannot be started.
+    pub fn start_piped(command: &mut Command) -> io::Result<(Process, BufReader<ChildStdout>)> {
+        let mut process = Process(command.stdout(Stdio::piped()).spawn()?);
+        let stdout = process.0.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
+        Ok((process, BufReader::new(stdout)))
+    }
+
+    /// Returns standard input, if it is an open pipe.
+    pub fn stdin(&mut self) -> Option<&mut ChildStdin> {
+        self.0.stdin.as_mut()
     }
 
     /// Returns the process ID.

@@ -1,10 +1,11 @@
 //! Builds two protocols outside the workspace, as their authors would, and reads the reports about
 //! planted mistakes.
 
+use kv_testing::Program;
+use labrpc::process::free_addresses;
 use std::fs;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::Command;
 use tracecheck::schema::{Event, Line, Record, read_line};
 
 const TWO_PHASE_COMMIT: &str = "two-phase-commit";
@@ -131,7 +132,7 @@ impl Project {
     fn test(&self, package: &str) -> (bool, String) {
         // With the whole workspace selected, both packages get the same dependency features.
         let filter = if package == TWO_PHASE_COMMIT { "commit_" } else { package };
-        let mut cargo = Command::new(env!("CARGO"));
+        let mut cargo = labs::cargo::command();
         cargo.args(["test", "--offline", "--workspace", filter]).current_dir(&self.root);
         let output = cargo.env("CARGO_TARGET_DIR", &self.target).output().expect("cargo starts");
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
@@ -154,30 +155,18 @@ impl Project {
 
     /// Runs the broadcast over TCP, with a server that is killed and one that starts late.
     fn check_processes(&self) {
-        let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port is free"));
-        let addresses =
-            listeners.map(|listener| listener.local_addr().expect("it is bound").to_string());
+        let addresses = free_addresses(3).expect("there are free ports");
+        let addresses: Vec<String> = addresses.iter().map(ToString::to_string).collect();
         let program = self.target.join("debug").join(GOSSIP);
         let data = self.root.join("data");
-        let start = |node| {
-            Process(
-                Command::new(&program)
-                    .arg(node)
-                    .arg(&data)
-                    .args(&addresses)
-                    .spawn()
-                    .expect("it starts"),
-            )
-        };
+        let start =
+            |node| Program::start(Command::new(&program).arg(node).arg(&data).args(&addresses));
         let has_delivered = |file: &str| {
             let is_delivery = |record: &Record| matches!(&record.event, Event::Logged { name, .. } if name == "Delivered");
             records(&data.join(file)).iter().any(is_delivery)
         };
         let first = start("s1");
-        let mut client = start("c1");
-        testkit::wait_until("the client exits", || {
-            client.0.try_wait().expect("it is a child").is_some()
-        });
+        start("c1").wait_for_exit();
         drop(first);
         let servers = ["s1", "s2", "s3"].map(start);
         testkit::wait_until("all servers deliver", || {
@@ -198,14 +187,6 @@ impl Project {
             "{export}"
         );
         assert!(span["attributes"][0]["value"]["intValue"].is_string(), "{export}");
-    }
-}
-
-struct Process(Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.0.kill().and_then(|()| self.0.wait());
     }
 }
 

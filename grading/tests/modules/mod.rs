@@ -147,11 +147,8 @@ fn there_are_no_module_cycles() {
     let workspace: toml_edit::DocumentMut = workspace.parse().expect("cargo parses it, too");
     let members = workspace["workspace"]["members"].as_array().expect("it has members");
     for name in members.iter().filter_map(toml_edit::Value::as_str) {
-        // Packages of scenarios have no `src` folder, and their scenarios refer to each other.
-        if name.ends_with("tests/labs")
-            || name == "kvserver/tests/simulation"
-            || name.ends_with('*')
-        {
+        // Packages of tests have no `src` folder, and their scenarios refer to each other.
+        if !root.join(name).join("src").is_dir() {
             continue;
         }
         let cycles = find_cycles(module_dependencies(&root.join(name).join("src")));

@@ -1,20 +1,17 @@
 //! The tidy test: rules for the project's own sources that no compiler checks.
 
+use crate::{files, root};
+use labs::cargo::{self, Package};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
 
 /// Maximum number of lines of code in files that use `unsafe`, so that they can be audited in full.
 const MAX_UNSAFE_LINES: usize = 300;
 
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("grading is in the workspace").to_owned()
-}
-
 /// Returns the kit's text files, with their paths relative to the root.
 fn text_files() -> Vec<(String, String)> {
-    let files = labs::kit_files::read(&root()).expect("the workspace is readable");
+    let files = files();
     assert!(files.len() > 50, "the tidy test found almost no files");
     files
         .into_iter()
@@ -122,7 +119,7 @@ const ALLOWED_DEPENDENCIES: &str = "
 raftlab-types:
 tracecheck-schema: raftlab-types
 tracecheck-judge: raftlab-types tracecheck-schema
-tracecheck: tracecheck-judge tracecheck-schema
+tracecheck: tracecheck-judge tracecheck-schema raftlab-table
 labrpc: raftlab-tokio tracecheck-schema
 labrpc-sim: labrpc labrpc-interpose raftlab-tokio raftlab-types
 labrpc-interpose:
@@ -133,15 +130,15 @@ kvclient: raftlab-types labrpc raftlab-tokio
 kvserver: labrpc raft raftlab-tokio kvclient
 kv-store:
 kv-cluster: kv-store kvclient labrpc raftlab-tokio raftlab-types
-kv-load: kv-cluster kvclient labrpc raftlab-types
+kv-load: kv-cluster kvclient labrpc raftlab-types raftlab-table
 kv-node: kv-http raftlab-tokio raftlab-types kv-cluster kv-store kvclient kvserver labrpc raft raft-wal
 kv-testing: kv-cluster kv-http kv-node kv-store kvclient labrpc raftlab-tokio raftlab-types testkit
 kv-simulation:
 kv-http: kv-cluster kv-store kvclient labrpc raftlab-types
 raftlab-operator: kv-cluster labrpc raftlab-types
-raftlab-kvserver: kv-cluster kv-http kv-node labrpc raftlab-types tracecheck-schema
+raftlab-kvserver: kv-cluster kv-http kv-node labrpc raftlab-types tracecheck-schema raftlab-table
 raftlab-lesson: chaos raft raftlab-kvserver
-raftlab-kv: kv-cluster kv-load kv-store kvclient labrpc raftlab-types
+raftlab-kv: kv-cluster kv-load kv-store kvclient labrpc raftlab-types raftlab-table
 adversary: labrpc labrpc-sim raftlab-types scenario tracecheck-judge
 protocol: labrpc raftlab-tokio
 protocol-sim: adversary labrpc labrpc-sim protocol scenario tracecheck
@@ -150,67 +147,127 @@ raft-explore: labrpc raft raftlab-types scenario
 raft-labs: adversary labrpc labrpc-sim monitors raft raft-explore raftlab-types scenario tracecheck
 kvserver-labs: adversary kvclient kvserver labrpc labrpc-sim monitors raft raft-wal scenario tracecheck
 scenario: raftlab-types tracecheck tracecheck-schema labrpc labrpc-interpose labrpc-sim
-labs: scenario tracecheck
+labs: scenario tracecheck labrpc raftlab-table
 mutants: labs
 quiz: labs mutants scenario tracecheck
 chaos: kv-cluster kv-store kvclient labrpc raftlab-types tracecheck
 launch:
 testkit:
+raftlab-table:
+labrpc-tests:
+scenario-fixtures: labrpc-sim scenario tracecheck-schema
 starter: labs mutants scenario
-grader: labs mutants scenario starter tracecheck
-grading: labs scenario starter tracecheck mutants
+grader: labs mutants scenario starter tracecheck labrpc raftlab-table
+grading: labs scenario starter tracecheck mutants raftlab-table
 ";
+
+/// The top-level folders, from the bottom. Their crates and tests use only earlier folders.
+const LAYERS: [&str; 7] =
+    ["tracecheck", "labrpc", "labs", "raft", "kvclient", "kvserver", "grading"];
+
+/// Returns the kit's packages, without users' projects.
+fn packages() -> Vec<Package> {
+    let mut command = cargo::command();
+    command.current_dir(root());
+    let mut packages =
+        cargo::metadata(command, &["--no-deps"]).expect("cargo reads the workspace").packages;
+    packages
+        .retain(|package| !package.manifest_path.starts_with(root().join(scenario::PROJECTS_DIR)));
+    packages
+}
 
 #[test]
 fn crate_dependencies_follow_the_architecture() {
-    let metadata = Command::new(env!("CARGO"))
-        .args(["metadata", "--no-deps", "--offline", "--format-version", "1"])
-        .current_dir(root())
-        .output()
-        .expect("cargo is installed");
-    let metadata: serde_json::Value =
-        serde_json::from_slice(&metadata.stdout).expect("cargo prints JSON");
-    let is_kit = |id: &serde_json::Value| !id.to_string().contains(scenario::PROJECTS_DIR);
-    let packages = metadata["packages"].as_array().expect("the output lists packages");
-    let packages: Vec<_> = packages.iter().filter(|package| is_kit(&package["id"])).collect();
-    let members: BTreeSet<&str> =
-        packages.iter().filter_map(|package| package["name"].as_str()).collect();
-    let count =
-        |key: &str| metadata[key].as_array().into_iter().flatten().filter(|id| is_kit(id)).count();
-    assert_eq!(
-        count("workspace_default_members") + 1,
-        members.len(),
-        "`cargo test` runs the tests of all packages except `raftlab-operator`"
-    );
+    let packages = packages();
+    let members: BTreeSet<&str> = packages.iter().map(|package| package.name.as_str()).collect();
     let allowed = ALLOWED_DEPENDENCIES.lines().filter_map(|line| line.split_once(':'));
     let allowed: BTreeMap<&str, Vec<&str>> = allowed
         .map(|(name, dependencies)| (name, dependencies.split_whitespace().collect()))
         .collect();
-    assert_eq!(
-        members,
-        allowed.keys().copied().collect::<BTreeSet<_>>(),
-        "a crate was added or removed; update this list"
-    );
+    assert!(members.iter().eq(allowed.keys()), "a crate was added or removed; update this list");
+
     let mut problems = Vec::new();
-    for package in packages {
-        let name = package["name"].as_str().unwrap_or_default();
-        for dependency in package["dependencies"].as_array().into_iter().flatten() {
-            let dependency_name = dependency["name"].as_str().unwrap_or_default();
-            let kind = dependency["kind"].as_str();
-            if kind != Some("dev")
-                && members.contains(dependency_name)
-                && !allowed[name].contains(&dependency_name)
-            {
-                problems.push(format!("{name} must not depend on {dependency_name}"));
+    for Package { name, dependencies, .. } in &packages {
+        for dependency in
+            dependencies.iter().filter(|dependency| dependency.kind.as_deref() != Some("dev"))
+        {
+            let dependency = dependency.name.as_str();
+            if members.contains(dependency) && !allowed[name.as_str()].contains(&dependency) {
+                problems.push(format!("{name} must not depend on {dependency}"));
             }
         }
     }
     assert_no_problems(problems);
 }
 
+#[test]
+fn top_level_folders_form_layers() {
+    // A course's own folders are above all others.
+    let layer_of = |path: &Path| {
+        LAYERS.iter().position(|layer| path.starts_with(root().join(layer))).unwrap_or(LAYERS.len())
+    };
+    let packages = packages();
+    let layers: BTreeMap<&str, usize> = packages
+        .iter()
+        .map(|package| (package.name.as_str(), layer_of(&package.manifest_path)))
+        .collect();
+    assert!((0..LAYERS.len()).all(|layer| layers.values().any(|other| *other == layer)));
+
+    let mut problems = Vec::new();
+    for Package { name, dependencies, .. } in &packages {
+        for dependency in dependencies {
+            if layers.get(dependency.name.as_str()) > layers.get(name.as_str()) {
+                problems.push(format!("{name} uses {}, from a higher layer", dependency.name));
+            }
+        }
+    }
+    assert_no_problems(problems);
+}
+
+#[test]
+fn no_module_is_borrowed_from_another_crate() {
+    // A package's library is another crate for its tests.
+    let files = files();
+    let owner_of = |path: &Path| {
+        let is_owner = |folder: &&Path| {
+            folder.ends_with("src")
+                || files.contains_key(&format!("{}/Cargo.toml", folder.display()))
+        };
+        path.ancestors().find(is_owner).map(Path::to_owned)
+    };
+
+    let mut problems = Vec::new();
+    for (name, text) in read_files(".rs") {
+        let name = Path::new(&name);
+        for relative in text
+            .lines()
+            .filter_map(|line| line.trim().strip_prefix("#[path = \"")?.strip_suffix("\"]"))
+        {
+            let levels = relative.matches("../").count();
+            let folder = name.ancestors().nth(1 + levels).unwrap_or(Path::new(""));
+            if owner_of(&folder.join(relative.trim_start_matches("../"))) != owner_of(name) {
+                problems.push(format!("{}: {relative} belongs to another crate", name.display()));
+            }
+        }
+    }
+    assert_no_problems(problems);
+}
+
+#[test]
+fn cargo_test_covers_all_packages_except_the_operator() {
+    let manifest =
+        String::from_utf8_lossy(&files()["Cargo.toml"]).parse::<toml_edit::DocumentMut>();
+    let manifest = manifest.expect("cargo parses it, too");
+    let [members, tested] = ["members", "default-members"].map(|key| {
+        let folders = manifest["workspace"][key].as_array().expect("the key is a list");
+        folders.iter().filter_map(toml_edit::Value::as_str).collect::<BTreeSet<_>>()
+    });
+    assert_eq!(Vec::from_iter(&members - &tested), ["kvserver/operator"]);
+}
+
 /// Returns the dependencies of the selected packages, with their features.
 fn cargo_tree(edges: &str, selection: &[&str]) -> BTreeSet<String> {
-    let tree = Command::new(env!("CARGO"))
+    let tree = cargo::command()
         .args([
             "tree",
             "--offline",

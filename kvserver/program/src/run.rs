@@ -69,7 +69,7 @@ fn serve(mut plan: Plan, until_stdin_closes: bool) -> Result<(), Failure> {
     // With `kvserver dev`, the user is in the same container.
     let http = listeners.http.as_ref().filter(|_| !until_stdin_closes);
     let container_warning = http.and_then(|server| system::container_warning(server.address()));
-    for warning in &container_warning {
+    if let Some(warning) = &container_warning {
         tracing::warn!("{warning}");
     }
     let Plan { server: mut settings, http_addresses, tls, sockets, .. } = plan;

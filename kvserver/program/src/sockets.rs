@@ -93,7 +93,7 @@ impl Socket {
             let reason = match self.try_to_listen() {
                 Ok((socket, warning)) => {
                     // For an IP address, the warning has already been logged.
-                    for warning in &warning.filter(|_| self.listen_address.is_host_name()) {
+                    if let Some(warning) = &warning.filter(|_| self.listen_address.is_host_name()) {
                         tracing::warn!("{warning}");
                     }
                     return Ok(socket);

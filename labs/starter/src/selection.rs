@@ -7,8 +7,9 @@
 use labs::files::Files;
 
 /// Folders and files that stay in the course's own tree.
-const COURSE_ONLY_PATHS: [&str; 10] = [
+const COURSE_ONLY_PATHS: [&str; 11] = [
     "grading/",
+    "kvserver/lesson/",
     "kvserver/operator/",
     "tracecheck/testkit/",
     ".ci/",

@@ -1,11 +1,12 @@
 //! Tests of `cargo labs watch` on a generated workspace. A script replaces cargo, and this program
 //! is the test program.
 
+use labrpc::process::Process;
 use std::fs;
-use std::io::{BufRead, BufReader};
+use std::io::BufRead;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 use tempfile::TempDir;
@@ -82,21 +83,20 @@ fn labs(arguments: &[&str], root: &Path) -> Command {
 
 /// A running `cargo labs watch`, and the lines that it prints.
 struct Watch {
-    child: Child,
+    _process: Process,
     lines: Receiver<String>,
 }
 
 impl Watch {
     fn start(root: &Path, suite: &str) -> Watch {
         let mut command = labs(&["watch", "lab2a"], root);
-        command.env("RAFTLAB_SUITE", suite).stdout(Stdio::piped());
-        let mut child = command.spawn().expect("the command starts");
+        command.env("RAFTLAB_SUITE", suite);
+        let (process, stdout) = Process::start_piped(&mut command).expect("the command starts");
         let (sender, lines) = mpsc::channel();
-        let stdout = BufReader::new(child.stdout.take().expect("a pipe"));
         std::thread::spawn(move || {
             stdout.lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
         });
-        Watch { child, lines }
+        Watch { _process: process, lines }
     }
 
     /// Returns the output up to the first line that starts with `prefix`.
@@ -112,14 +112,6 @@ impl Watch {
                 return output;
             }
         }
-    }
-}
-
-impl Drop for Watch {
-    fn drop(&mut self) {
-        // The command never exits on its own.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

@@ -1,5 +1,6 @@
 //! Tests `cargo labs step` in a real browser with the reference solution.
 
+use labrpc::process::Process;
 use labs::targets::{Binary, Workspace};
 use serde_json::json;
 use std::fs;
@@ -23,7 +24,7 @@ const WAIT_UNTIL_IDLE: &str =
     "(async () => { while (isBusy) await new Promise((done) => setTimeout(done, 2)); })()";
 
 struct Step {
-    child: Child,
+    _process: Process,
     url: String,
 }
 
@@ -32,24 +33,15 @@ impl Step {
         let mut command = Command::new(env!("CARGO_BIN_EXE_labs"));
         command.args(["step", "--no-browser", "--binary"]).arg(program()).args(arguments);
         command.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."));
-        let mut child = command.stdout(Stdio::piped()).spawn().expect("it starts");
+        let (process, mut stdout) = Process::start_piped(&mut command).expect("it starts");
         let mut line = String::new();
-        BufReader::new(child.stdout.take().expect("it is piped"))
-            .read_line(&mut line)
-            .expect("it prints a line");
+        stdout.read_line(&mut line).expect("it prints a line");
         let url = line
             .trim()
             .strip_prefix("Your Raft: ")
             .expect("the first line has the address")
             .to_owned();
-        Step { child, url }
-    }
-}
-
-impl Drop for Step {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        Step { _process: process, url }
     }
 }
 

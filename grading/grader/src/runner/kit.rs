@@ -25,12 +25,12 @@ pub const BUNDLED_STARTER_DIR: &str = "starter";
 pub const CORES_PATH: &str = "raft/explore/examples/cores.rs";
 
 /// The grader's own code that decides results: how submissions are built, run and confined.
-const RUNNER_PATHS: [&str; 3] =
-    ["labs/starter/src/open.rs", "grading/grader/src/runner/", "grading/grader/src/sandbox/"];
+const RUNNER_PATHS: &[&str] =
+    &["labs/starter/src/open.rs", "grading/grader/src/runner/", "grading/grader/src/sandbox/"];
 /// The same in the starter: which file is blamed or held for review, and how the test programs'
 /// output is read.
-const TOOL_PATHS: [&str; 3] =
-    ["labs/src/signatures.rs", "labs/src/forbidden/", "labs/src/targets/"];
+const TOOL_PATHS: &[&str] =
+    &["labs/src/cargo.rs", "labs/src/signatures.rs", "labs/src/forbidden/", "labs/src/targets/"];
 
 /// A course's kit.
 #[derive(Clone, Debug)]
@@ -210,7 +210,7 @@ impl Kit {
 /// Returns the hash of everything in the kit that can change a result. It is the same in a course
 /// and in its bundles.
 fn version(root: &Path, starter: &Files, cores: &Files) -> anyhow::Result<String> {
-    let is_in = |prefixes: [&'static str; 3]| {
+    let is_in = |prefixes: &'static [&str]| {
         move |path: &str| prefixes.iter().any(|prefix| path.starts_with(prefix))
     };
     let hashes = [

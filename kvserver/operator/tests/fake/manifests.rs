@@ -49,7 +49,7 @@ fn documents(file: &str) -> Vec<Value> {
         .collect()
 }
 
-const LESSON_MANIFEST: &str = "../../../grading/lesson/kubernetes/lesson.yaml";
+const LESSON_MANIFEST: &str = "../../../kvserver/lesson/kubernetes/lesson.yaml";
 
 #[test]
 fn manifests_contain_only_known_fields() {

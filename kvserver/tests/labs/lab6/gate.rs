@@ -66,7 +66,7 @@ impl Gate {
     /// Lets one more message pass in a lane.
     pub(super) fn admit(&self, lane: Lane) {
         let mut quota = self.quota.take();
-        for quota in &mut quota {
+        if let Some(quota) = &mut quota {
             *quota.entry(lane).or_default() += 1;
         }
         self.open(quota);

@@ -110,7 +110,7 @@ impl Cluster {
             audit: self.setup.has_users && self.setup.size > 3,
             ..settings(id, size)
         };
-        for certificates in &self.certificates {
+        if let Some(certificates) = &self.certificates {
             certificates.configure(&mut settings);
         }
         settings

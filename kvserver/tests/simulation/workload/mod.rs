@@ -58,7 +58,7 @@ fn run(seed: u64) -> Run {
             ],
             election: Some(Action::CoordElected),
             restart: Some(Box::new(move |server| {
-                for machine in &restarter.machine(server.0) {
+                if let Some(machine) = &restarter.machine(server.0) {
                     machine.start();
                 }
             })),

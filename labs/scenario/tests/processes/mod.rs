@@ -5,9 +5,9 @@ mod hostile;
 pub(crate) mod suite;
 
 use crate::{command, temp_dir};
+use labrpc::process::Process;
 use scenario::line::{RunLine, RunVerdict};
 use std::path::Path;
-use std::process::{Child, Stdio};
 
 tests! {
     separate_processes_give_the_same_reports,
@@ -16,19 +16,11 @@ tests! {
     hostile::invalid_responses_are_reported,
 }
 
-/// The program that starts the processes.
-struct Cores(Child);
-
-impl Drop for Cores {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-fn cores(socket: &Path) -> Cores {
+/// Starts the program that starts the processes.
+fn cores(socket: &Path) -> Process {
     let mut command = command(&["--raftlab", "cores"], &ENVIRONMENT, Path::new("."));
-    Cores(command.arg(socket).stderr(Stdio::null()).spawn().expect("the suite starts"))
+    Process::start(command.arg(socket), tempfile::tempfile().expect("a file"))
+        .expect("the suite starts")
 }
 
 const ENVIRONMENT: [(&str, &str); 2] = [("RAFTLAB_FAKE", "processes"), ("RAFTLAB_TURN", "300")];

@@ -4,14 +4,15 @@
 //! The test makes no timing assertions. Its timeout is far longer than any machine needs. If it
 //! expires, a process has hung, and the failure names the event that did not happen.
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, anyhow, bail, ensure};
+use labrpc::process::Process;
 use labrpc::schema::{Event, Header, Node, Record, Stamp};
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -36,7 +37,7 @@ fn kill_and_restart_leader(cluster: &mut Cluster) -> anyhow::Result<()> {
     let expected: Vec<String> = (1..=200).map(|number| format!("command {number}")).collect();
     expected[..100].iter().try_for_each(|command| cluster.commit(command))?;
     let victim = cluster.leader()?;
-    cluster.kill(victim)?;
+    cluster.kill(victim);
     let before = std::mem::take(&mut cluster.nodes[victim].applied);
     expected[100..].iter().try_for_each(|command| cluster.commit(command))?;
     cluster.start_server(victim)?;
@@ -66,7 +67,7 @@ fn kill_and_restart_leader(cluster: &mut Cluster) -> anyhow::Result<()> {
 /// A server process and its output since its last start.
 struct Server {
     address: SocketAddr,
-    process: Option<(Child, ChildStdin)>,
+    process: Option<Process>,
     stop_requested: bool,
     /// How many times the server was started or killed. Lines from an earlier start are ignored.
     generation: u32,
@@ -78,12 +79,13 @@ struct Server {
 type OutputLine = (usize, u32, String);
 
 struct Cluster {
-    folder: Option<tempfile::TempDir>,
     program: PathBuf,
     start_ns: u128,
     nodes: Vec<Server>,
     output: Receiver<OutputLine>,
     output_sender: Sender<OutputLine>,
+    /// Declared last, so that it is deleted after the servers have stopped.
+    folder: Option<tempfile::TempDir>,
 }
 
 impl Cluster {
@@ -129,23 +131,15 @@ impl Cluster {
         for peer in (0..SERVERS).filter(|peer| *peer != number) {
             command.args(["--peer", &format!("{}={}", name_of(peer), self.nodes[peer].address)]);
         }
-        command
-            .env("RUST_BACKTRACE", "0")
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(errors?);
-        let mut child = command.spawn()?;
-        let (input, output) = (child.stdin.take(), child.stdout.take());
-        let (Some(input), Some(output)) = (input, output) else {
-            bail!("the process has no pipes");
-        };
+        command.env("RUST_BACKTRACE", "0").stdin(Stdio::piped()).stderr(errors?);
+        let (process, output) = Process::start_piped(&mut command)?;
         let node = &mut self.nodes[number];
-        node.process = Some((child, input));
+        node.process = Some(process);
         node.generation += 1;
         let output_sender = self.output_sender.clone();
         let start = node.generation;
         thread::spawn(move || {
-            for line in BufReader::new(output).lines().map_while(Result::ok) {
+            for line in output.lines().map_while(Result::ok) {
                 if output_sender.send((number, start, line)).is_err() {
                     return;
                 }
@@ -155,14 +149,13 @@ impl Cluster {
     }
 
     /// Kills a server like `kill -9`.
-    fn kill(&mut self, number: usize) -> anyhow::Result<()> {
-        let Some((mut child, _)) = self.nodes[number].process.take() else { return Ok(()) };
-        child.kill().and_then(|()| child.wait())?;
+    fn kill(&mut self, number: usize) {
+        let Some(mut process) = self.nodes[number].process.take() else { return };
+        process.kill();
         // Read the output so far; later lines from this start are ignored.
         self.drain(POLL_INTERVAL);
         self.nodes[number].responses.clear();
         self.nodes[number].generation += 1;
-        Ok(())
     }
 
     /// Reads the available lines, waiting up to `timeout` for the next one.
@@ -205,8 +198,8 @@ impl Cluster {
     fn check_all_alive(&mut self) -> anyhow::Result<()> {
         let processes = self.nodes.iter_mut().map(|node| (node.stop_requested, &mut node.process));
         for (number, (was_stopped, process)) in processes.enumerate() {
-            let Some((child, _)) = process.as_mut().filter(|_| !was_stopped) else { continue };
-            if let Ok(Some(status)) = child.try_wait() {
+            let Some(process) = process.as_mut().filter(|_| !was_stopped) else { continue };
+            if let Some(status) = process.exit_status() {
                 bail!("s{} ended unexpectedly ({status})", number + 1);
             }
         }
@@ -215,7 +208,7 @@ impl Cluster {
 
     /// Sends a command to a running server and waits for the response.
     fn execute(&mut self, number: usize, command: &str) -> anyhow::Result<String> {
-        let Some((_, input)) = &mut self.nodes[number].process else {
+        let Some(input) = self.nodes[number].process.as_mut().and_then(Process::stdin) else {
             bail!("s{} is not running", number + 1);
         };
         writeln!(input, "{command}").with_context(|| format!("cannot write to s{}", number + 1))?;
@@ -301,21 +294,16 @@ impl Cluster {
     fn stop(&mut self) -> anyhow::Result<()> {
         for number in self.running() {
             self.nodes[number].stop_requested = true;
-            let input = self.nodes[number].process.as_mut().map(|(_, input)| input);
+            let input = self.nodes[number].process.as_mut().and_then(Process::stdin);
             let send_result = input.map_or(Ok(()), |input| writeln!(input, "stop"));
             send_result.with_context(|| format!("cannot write to s{}", number + 1))?;
         }
         for number in 0..SERVERS {
             let condition = format!("s{} exits after `stop`", number + 1);
-            let status =
-                self.wait(&condition, |cluster| match &mut cluster.nodes[number].process {
-                    Some((child, _)) => child.try_wait().transpose(),
-                    None => None,
-                })?;
-            match status {
-                Ok(status) if status.success() => {}
-                other => bail!("s{} did not exit normally: {other:?}", number + 1),
-            }
+            let status = self.wait(&condition, |cluster| {
+                cluster.nodes[number].process.as_mut()?.exit_status()
+            })?;
+            ensure!(status.success(), "s{} did not exit normally: {status}", number + 1);
         }
         Ok(())
     }
@@ -334,16 +322,6 @@ impl Cluster {
             text.push_str(&format!("\n  traces and disks are in {}", folder.keep().display()));
         }
         text
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for (child, _) in self.nodes.iter_mut().filter_map(|node| node.process.as_mut()) {
-            // The process may already have exited.
-            let _ = child.kill();
-            let _ = child.wait();
-        }
     }
 }
 

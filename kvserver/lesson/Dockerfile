@@ -1,5 +1,5 @@
 # Image for lessons, with `kv` and `kvserver-lesson`, a server that loses data on purpose:
-#   docker build --file grading/lesson/Dockerfile --tag kvserver-lesson .
+#   docker build --file kvserver/lesson/Dockerfile --tag kvserver-lesson .
 FROM rust:1-slim-trixie AS built
 WORKDIR /source
 COPY . .

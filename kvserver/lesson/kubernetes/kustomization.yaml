@@ -1,12 +1,12 @@
 # Lessons on Kubernetes, in a separate namespace. Reuses the operator's manifests with the RaftLesson custom resource:
 #   kubectl create namespace lessons
-#   kubectl apply --kustomize grading/lesson/kubernetes
-#   kubectl apply --namespace lessons --filename grading/lesson/kubernetes/lesson.yaml
+#   kubectl apply --kustomize kvserver/lesson/kubernetes
+#   kubectl apply --namespace lessons --filename kvserver/lesson/kubernetes/lesson.yaml
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: lessons
 resources:
-  - ../../../kvserver/operator/deploy
+  - ../../operator/deploy
 patches:
   - target: {kind: CustomResourceDefinition}
     options: {allowNameChange: true}
