@@ -49,6 +49,7 @@ pub(crate) async fn call(
     let rpc = req.into_rpc();
     let reply =
         |req, rep, cause, late| shared.push(InboxItem::Reply { from, req, rep, cause, late });
+
     let sent = host.now();
     let replication = is_replication.then(|| inflight.record_send(bytes));
     let (answered, late) = {
@@ -67,6 +68,7 @@ pub(crate) async fn call(
             }
         }
     };
+
     let round_trip = answered.is_ok().then(|| host.now() - sent);
     match (&replication, round_trip) {
         (Some((in_flight, _)), _) => inflight.record_completion(in_flight, round_trip),
@@ -74,10 +76,13 @@ pub(crate) async fn call(
         (None, Some(round_trip)) => shared.record_round_trip(from, round_trip),
         (None, None) => {}
     }
+
     match answered {
         Ok((cause, response)) => {
             reply(Req::from_rpc(rpc), Some(Rep::from_rpc(response)), cause, late)
         }
+        // A late call was already reported as failed when it timed out. Only replication messages
+        // are reported as failed at all.
         Err(_) if late || !is_replication => {}
         Err(_) => reply(Req::from_rpc(rpc), None, None, late),
     }

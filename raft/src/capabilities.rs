@@ -96,8 +96,10 @@ impl TrialCluster {
         for _ in 0..MAX_INPUTS {
             let Some((me, input)) = self.pending_inputs.pop_front() else { return };
             let Some(core) = self.cores.get_mut(&me) else { continue };
+
             let mut effects = Vec::new();
             core.step(input, &mut effects);
+
             for effect in effects {
                 match effect {
                     Effect::Send { to, req, .. } => {

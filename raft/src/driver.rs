@@ -124,11 +124,14 @@ impl Driver {
         let InitialState { durability, first, store, saved, core: (core, effects) } = start;
         let peer = |(server, end)| (server, Peer { server, end, inflight: Rc::default() });
         let peers = peers.into_iter().map(peer).collect();
+
         let shared = Rc::new(Shared::new(core.state(), core.membership().clone()));
         shared.snapshot_index.set(saved.snap.as_ref().map_or(0, |snap| snap.index));
         shared.snapshot_bytes.set(store.snapshot_bytes());
+
         let observer = Observer::new(me).with_members(&first);
         observer.started(core.state(), &saved, &effects, host.recorder());
+
         let mut driver = Driver {
             me,
             core,
@@ -152,6 +155,7 @@ impl Driver {
             shared: shared.clone(),
             host: host.clone(),
         };
+
         for effect in effects {
             driver.perform(effect);
         }
@@ -166,14 +170,17 @@ impl Driver {
             if self.group.is_due(&self.shared.state.get(), || self.host.now()) {
                 self.propose_group();
             }
+
             let synced = self.poll_sync(cx);
             if self.fire_timers(cx) || synced {
                 continue;
             }
+
             if self.shared.is_idle(cx.waker()) {
                 return Poll::Pending;
             }
         }
+
         // There is more work, but other tasks must run first. Yielding also lets the host detect an
         // endless loop.
         cx.waker().wake_by_ref();
@@ -184,6 +191,7 @@ impl Driver {
         while let Some(item) = self.shared.pop() {
             let id = self.next_id;
             self.next_id += 1;
+
             match item {
                 InboxItem::Request { from, req, cause, caller } => {
                     self.shared.record_contact(from, self.host.now(), 0);
@@ -201,6 +209,7 @@ impl Driver {
                     if let Some(matched) = matched {
                         self.shared.record_contact(from, self.host.now(), matched);
                     }
+
                     // Only the commit index is left to send to this follower, and the next group
                     // will carry it.
                     let defers_replication =
@@ -211,6 +220,8 @@ impl Driver {
                         defers_replication,
                     );
                 }
+                // Bypass the group during a membership change or a leadership transfer. Both flush
+                // the group first, so no proposal overtakes it.
                 InboxItem::Propose { command, proposer, is_batched: true }
                     if self.changes.is_empty() =>
                 {
@@ -284,6 +295,7 @@ impl Driver {
             Input::Request { req: Req::Append(args), .. } => Some((args.term, args.commit)),
             _ => None,
         };
+
         // Without a trace, the input's data is neither copied nor hashed.
         let recorded = if self.host.recorder().is_enabled() {
             if precedes_proposal {
@@ -299,9 +311,11 @@ impl Driver {
             self.core.step_with(input, &mut effects);
             None
         };
+
         self.check(&effects);
         let after = self.core.state();
         let membership = self.core.membership();
+
         if let Some(input) = &recorded {
             let step = Step {
                 input,
@@ -316,14 +330,17 @@ impl Driver {
         } else {
             self.observer.skip_step(leader_commit, &after);
         }
+
         self.shared.joined.set(self.observer.has_joined());
         self.shared.set_state(after);
         if *self.shared.members.borrow() != *membership {
             *self.shared.members.borrow_mut() = membership.clone();
         }
+
         for effect in effects.drain(..) {
             self.perform(effect);
         }
+
         effects.shrink_to(MAX_SPARE_EFFECTS);
         self.effects = effects;
     }
@@ -421,16 +438,19 @@ impl Driver {
         if self.sync.is_none() && self.release.needs_sync() {
             self.sync = Some((self.release.last_write(), self.store.sync()));
         }
+
         let Some((upto, sync)) = &mut self.sync else { return false };
         let upto = *upto;
         let Poll::Ready(result) = sync.as_mut().poll(cx) else { return false };
         self.sync = None;
+
         if let Err(error) = result {
             panic!(
                 "{}: disk failure: {error}; a server that cannot persist its state must stop",
                 self.me
             );
         }
+
         self.on_synced(upto);
         true
     }
@@ -442,6 +462,7 @@ impl Driver {
             durable = self.unsynced.pop_front().map(|(_, durable)| durable);
         }
         self.release.synced(upto);
+
         if let Some(durable) = durable {
             self.host.recorder().record(synced(&durable), None, None);
             self.shared.live_bytes.set(self.store.live_bytes());
@@ -449,6 +470,7 @@ impl Driver {
             self.shared.snapshot_bytes.set(self.store.snapshot_bytes());
             self.step_in_batch(Input::Written(durable), None, !self.group.is_empty());
         }
+
         while let Some(effect) = self.release.pop() {
             self.send(effect);
         }
@@ -464,12 +486,14 @@ impl Driver {
             self.step(Input::Timer(timer), None);
             return true;
         }
+
         let Some(next) = self.timers.values().min().copied() else { return false };
         // A timer that is reset to a later time keeps its earlier alarm. One unnecessary wake-up
         // costs less than a new alarm for every heartbeat.
         if self.alarm.as_ref().is_none_or(|(at, _)| *at > next || *at <= now) {
             self.alarm = Some((next, self.host.sleep_until(next)));
         }
+
         match &mut self.alarm {
             Some((_, alarm)) => Pin::new(alarm).poll(cx).is_ready(),
             None => false,

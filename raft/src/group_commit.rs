@@ -48,6 +48,7 @@ impl GroupCommit {
         {
             self.is_slow = now().saturating_sub(start) > MAX_COMMIT_TIME;
         }
+
         let is_full = self.waiting.len() >= MAX_PROPOSALS || self.bytes >= MAX_BYTES;
         let is_replicating = is_leader && state.commit_index < state.last_index;
         !self.is_empty() && (!is_replicating || self.is_slow || is_full)

@@ -38,9 +38,11 @@ impl RaftService {
             )
             .await;
         };
+
         let cause = incoming.and_then(|incoming| incoming.stamp);
         let (caller, answer) = oneshot::channel();
         self.shared.push(InboxItem::Request { from, req, cause, caller });
+
         match answer.await {
             Ok((rep, stamp)) => {
                 reply_with_stamp(stamp);
@@ -72,6 +74,7 @@ impl RaftRpc for RaftService {
         let only_commits = args.entries.is_empty()
             && !args.is_bare()
             && args.commit > self.shared.state.get().commit_index;
+
         match self.dispatch(Req::Append(args)).await {
             Rep::Append(rep) => {
                 // The leader is not waiting for this reply, because its window has room for one

@@ -48,6 +48,7 @@ impl Inflight {
         let bytes = bytes as u64;
         let queued_bytes = self.in_flight.get() + bytes;
         self.in_flight.set(queued_bytes);
+
         let needed = if queued_bytes < NEGLIGIBLE_BYTES {
             0
         } else {
@@ -64,6 +65,7 @@ impl Inflight {
         round_trip: Option<Duration>,
     ) {
         self.in_flight.set(self.in_flight.get() - message.bytes);
+
         if let Some(time) = round_trip
             && message.queued_bytes >= NEGLIGIBLE_BYTES
         {

@@ -188,6 +188,7 @@ impl CoreServer {
                     Input::Snapshot { index, .. } => Some(committed.min(*index)),
                     _ => None,
                 };
+
                 core.step(input, &mut effects);
                 let has_committed = core.state().commit_index > committed;
                 (
@@ -205,9 +206,11 @@ impl CoreServer {
                 (&*empty_slot.insert(core), None)
             }
         };
+
         let log = if self.whole_log { Some(core.log()) } else { log.as_ref() };
         let membership = (*core.membership() != self.last_membership).then(|| core.membership());
         let answer = encode(&(effects, core.state(), membership, log));
+
         if let Some(membership) = membership {
             self.last_membership = membership.clone();
         }

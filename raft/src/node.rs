@@ -140,6 +140,7 @@ impl Raft {
     ) -> Raft {
         let durability = config.durability;
         let first = Membership::of(config.voters.iter().copied());
+
         // The log can be large. The core has its own copy, so keep this one only for tracing.
         let recorded = if host.recorder().is_enabled() {
             saved.clone()
@@ -150,6 +151,7 @@ impl Raft {
                 snap: saved.snap.clone(),
             }
         };
+
         let core = start_core(me, config, saved);
         let start = InitialState { durability, first, store, saved: recorded, core };
         Raft { shared: Driver::start(host, me, peers.into_iter().collect(), start, deliver) }
@@ -250,6 +252,7 @@ impl Raft {
             !reserved::is_reserved(&command),
             "the command starts with the prefix reserved for Raft's internal entries"
         );
+
         let (proposer, answer) = oneshot::channel();
         self.shared.push(InboxItem::Propose { command, proposer, is_batched });
         answer

@@ -108,11 +108,13 @@ impl Observer {
     pub fn started(&self, state: State, saved: &Saved, effects: &[Effect], recorder: &Recorder) {
         let server_id = self.me;
         recorder.record(Event::ServerStart { server_id }, Some(state.into()), None);
+
         if *saved != Saved::default() {
             let base = saved.log.base().0;
             let log = &saved.log;
             let (snap_index, snap_term) =
                 saved.snap.as_ref().map_or((0, 0), |snap| (snap.index, snap.term));
+
             let snapshot_members =
                 saved.snap.as_ref().and_then(|snap| reserved::split_snapshot(&snap.data).0);
             let snapshot_configuration =
@@ -122,6 +124,7 @@ impl Observer {
             {
                 recorder.record(event, Some(state.into()), None);
             }
+
             let entries = ids(log.entries(), base + 1).filter(|id| id.0 > snap_index);
             let restored = Event::Restored {
                 term: saved.hard.term,
@@ -132,6 +135,7 @@ impl Observer {
             };
             recorder.record(restored, Some(state.into()), None);
         }
+
         for event in effects.iter().filter_map(delivery_event) {
             recorder.record(event, Some(state.into()), None);
         }
@@ -144,6 +148,7 @@ impl Observer {
         let mut record = |event| {
             recorder.record(event, Some(step.after.into()), None);
         };
+
         match step.input {
             Input::Request { from, req, .. } => {
                 self.record_received(
@@ -175,10 +180,12 @@ impl Observer {
             | Input::Read { .. }
             | Input::Joined { .. } => {}
         }
+
         self.record_candidacy(&step, &mut record);
         if let Some(event) = snapshot_taken(&step) {
             record(event);
         }
+
         for effect in step.effects {
             if let Effect::Write(Write::Log(change)) | Effect::Changed(change) = effect {
                 for event in configurations(&change.entries, change.from) {
@@ -187,9 +194,11 @@ impl Observer {
             }
             self.record_effect(&step, effect, &mut record);
         }
+
         self.record_reconfiguration(&step, &mut record);
         self.record_election(&step, &mut record);
         self.record_commits(&step, &mut record);
+
         for event in step.effects.iter().filter_map(delivery_event) {
             record(event);
         }
@@ -198,6 +207,7 @@ impl Observer {
                 record(append_entry(*to, args));
             }
         }
+
         self.record_join(&step, &mut record);
         self.record_failures(&step, &mut record);
         self.timer_fired(&step, last, recorder);
@@ -246,6 +256,7 @@ impl Observer {
             effects.iter().any(|effect| matches!(effect, Effect::Send { req, .. } if is_match(req)))
         };
         let moved = after.term > before.term || after.role != before.role;
+
         if before.role == Role::Candidate
             && moved
             && !(after.role == Role::Leader && after.term == before.term)
@@ -255,9 +266,11 @@ impl Observer {
         if before.role == Role::Leader && moved {
             record(Event::CoordStepDown { server_id, term: before.term });
         }
+
         if sends(|req| matches!(req, Req::PreVote(_))) {
             record(Event::PreVoteRequest { server_id, term: after.term.saturating_add(1) });
         }
+
         if after.term > before.term && matches!(after.role, Role::Candidate | Role::Leader) {
             let term = after.term;
             record(Event::Proposal { server_id, term });
@@ -265,6 +278,7 @@ impl Observer {
                 record(Event::VoteConfirm { server_id, candidate_server_id: server_id, term });
             }
         }
+
         if sends(|req| matches!(req, Req::Vote(_) | Req::VoteNow(_))) {
             record(Event::VoteRequest { server_id, term: after.term });
         }
@@ -344,6 +358,7 @@ impl Observer {
         let pre_vote = matches!(step.input, Input::Request { req: Req::PreVote(_), .. });
         let voted_for_other =
             before.term == args.term && before.voted_for.is_some_and(|vote| vote != args.candidate);
+
         if before.term > args.term || (pre_vote && before.term == args.term) {
             Some(RejectReason::HigherTerm)
         } else if voted_for_other && !pre_vote {
@@ -395,6 +410,7 @@ impl Observer {
         let was_leader = [before, after]
             .iter()
             .any(|state| (state.role, state.term) == (Role::Leader, after.term));
+
         for index in step.before.commit_index.saturating_add(1)..=last {
             let Some(entry) = step.log.entry(index) else { continue };
             let term = step.after.term;
@@ -416,6 +432,7 @@ impl Observer {
             self.failed_servers.clear();
             return;
         }
+
         match step.input {
             Input::Reply { from, rep: Some(_), .. } => {
                 self.responsive_servers.insert(*from);
@@ -442,6 +459,7 @@ impl Observer {
             }
             _ => step.after.role == Role::Leader,
         };
+
         if leader_commit && !self.joined {
             self.joined = true;
             record(Event::ServerJoined { server_id: self.me });

@@ -30,6 +30,7 @@ pub fn check<'a>(
             effects.len() - deliveries
         ));
     }
+
     let mut answered = Vec::new();
     for effect in effects {
         match effect {
@@ -55,6 +56,7 @@ pub fn check<'a>(
                 ));
             }
             Effect::Reply { call, rep } => {
+                // `request_of` still finds a call that an earlier effect of this step has answered.
                 let Some(req) = request_of(*call).filter(|_| !answered.contains(call)) else {
                     return Err(format!(
                         "it sends {} that no server is waiting for",
@@ -73,6 +75,7 @@ pub fn check<'a>(
             _ => {}
         }
     }
+
     Ok(())
 }
 

@@ -80,6 +80,7 @@ pub fn sent(me: Server, effect: &Effect, answers: Option<(Server, &Req)>) -> Opt
                 Some(Says::Agree(index)) => Some(index),
                 _ => None,
             };
+
             Some(Event::Send {
                 kind: rep.kind(),
                 to,

@@ -106,9 +106,11 @@ fn encode_header(disk: u64, descriptor: &Descriptor) -> Vec<u8> {
     let descriptor = descriptor.encode_fields();
     let numbers = [MAGIC, VERSION, disk, descriptor.len() as u64];
     let mut bytes: Vec<u8> = numbers.iter().flat_map(|number| number.to_le_bytes()).collect();
+
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&bytes);
     hasher.update(&descriptor);
+
     bytes.extend(u64::from(hasher.finalize()).to_le_bytes());
     bytes.extend(descriptor);
     bytes
@@ -121,6 +123,7 @@ pub(crate) fn check_header(file: &dyn Blob, disk: u64, descriptor: &Descriptor) 
     if header.strip_prefix(&*expected).is_some_and(|rest| rest.iter().all(|byte| *byte == 0)) {
         return Ok(());
     }
+
     Err(corruption_error(
         match (header.get(..8) == expected.get(..8), header.get(8..16), header.get(16..24)) {
             (false, ..) => "the snapshot file is incomplete or has an invalid format",
@@ -140,6 +143,7 @@ pub(crate) fn read_chunk(file: &dyn Blob, chunk: u64, length: u64) -> io::Result
             chunk_offset(chunk) + bytes.len() as u64
         )));
     }
+
     let checksum = bytes.split_off(length as usize);
     if checksum != crc32fast::hash(&bytes).to_le_bytes() {
         return Err(corruption_error(format!(

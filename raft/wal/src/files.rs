@@ -137,14 +137,17 @@ impl Folder for RealFolder {
     #[cfg(target_os = "linux")]
     fn identity(&self, name: &str) -> io::Result<Option<FileId>> {
         use std::os::unix::fs::MetadataExt;
+
         /// The file systems that store inode numbers and birth times on disk: btrfs, ext2 to ext4,
         /// f2fs, tmpfs, xfs, zfs.
         const STABLE_FILE_SYSTEMS: [u64; 6] =
             [0x9123_683e, 0xef53, 0xf2f5_2010, 0x0102_1994, 0x5846_5342, 0x2fc1_2fc1];
+
         let kind = rustix::fs::statfs(self.path(name))?.f_type;
         let metadata = self.path(name).metadata()?;
         // The size and signedness of this field vary by architecture.
         let is_stable = STABLE_FILE_SYSTEMS.contains(&(kind as u64 & 0xffff_ffff));
+
         let birth_time = metadata
             .created()
             .ok()
@@ -220,6 +223,7 @@ fn create_durably(path: &Path, create: fn(&Path) -> io::Result<()>) -> io::Resul
         let _ = sync_directory(parent);
         return Ok(());
     }
+
     create_durably(parent, |parent| fs::create_dir_all(parent))?;
     create(path)?;
     sync_directory(path)?;

@@ -118,6 +118,7 @@ impl Housekeeper {
     pub(crate) fn measure_space(&self) -> io::Result<()> {
         let snapshot = self.kept.newest.as_ref().map_or(0, |newest| newest.length);
         let reserve = self.reserve.unwrap_or(2 * self.pool.length() + snapshot);
+        // The file system's free space does not reflect a quota.
         let free_bytes =
             if self.quota_exceeded_at.get().is_some() { 0 } else { self.folder.free_bytes()? };
         self.space_gauge.set(free_bytes, reserve);
@@ -126,11 +127,14 @@ impl Housekeeper {
 
     fn delete_obsolete(&self) -> io::Result<()> {
         let Some(newest) = &self.kept.newest else { return Ok(()) };
+
         let is_space_low = self.space_gauge.space().low;
+        // Verify the newest snapshot before it becomes the only copy of the data.
         let can_drop_older = is_space_low && self.is_intact(newest);
         let older_snapshot = self.kept.older.as_ref().filter(|_| !can_drop_older);
         let retained_names =
             [Some(newest), older_snapshot].map(|snapshot| snapshot.map(Descriptor::file_name));
+
         // Keep any snapshot that is newer than `newest`, because the log might not refer to it yet.
         let is_obsolete = |name: &String| {
             let snapshot = name.strip_suffix(PART_SUFFIX).unwrap_or(name);
@@ -142,9 +146,11 @@ impl Housekeeper {
         for name in self.folder.names()?.into_iter().filter(is_obsolete) {
             self.folder.remove(&name)?;
         }
+
         let upto = match older_snapshot {
             Some(older_snapshot) => older_snapshot.index,
             None if can_drop_older => newest.index,
+            // Without an older snapshot, the fallback is the whole log from index 1.
             None => 0,
         };
         self.pool.release(upto, !is_space_low)

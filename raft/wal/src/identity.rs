@@ -55,6 +55,7 @@ impl IdentityFile {
         let server = read_field("server")?.parse().ok()?;
         let disk = u64::from_str_radix(read_field("disk")?, 16).ok()?;
         let incarnation = read_field("incarnation")?.parse().ok()?;
+
         let owner = IdentityFile { identity: Identity { cluster, server }, disk, incarnation };
         // This also verifies the checksum.
         (owner.encode() == text).then_some(owner)
@@ -68,12 +69,14 @@ impl IdentityFile {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(io_context("read", &path)(error)),
         };
+
         let text = String::from_utf8_lossy(&bytes);
         let format =
             text.lines().next().and_then(|line| line.strip_prefix("format ")?.parse::<u64>().ok());
         if format.is_some_and(|format| format > 1) {
             return Err(OpenError::Newer(path));
         }
+
         let reason = "the file does not contain a valid identity".to_owned();
         IdentityFile::decode(&text).map(Some).ok_or(OpenError::Damaged {
             file: path,
@@ -92,11 +95,13 @@ impl IdentityFile {
     pub(crate) fn check(&self, expected: &Identity, folder: &dyn Folder) -> Result<(), OpenError> {
         let actual = &self.identity;
         let folder = folder.path("");
+
         if actual.cluster != expected.cluster {
             let actual = actual.cluster.clone();
             let expected = expected.cluster.clone();
             return Err(OpenError::OtherCluster { folder, found: actual, wanted: expected });
         }
+
         if actual.server != expected.server {
             return Err(OpenError::OtherServer {
                 folder,

@@ -88,6 +88,7 @@ pub fn inspect(folder: impl AsRef<Path>) -> Result<Inspection, OpenError> {
         );
         return Err(OpenError::Settings(reason));
     };
+
     let snapshots = Snapshots::new(folder.clone(), disk);
     let mut hard = Hard::default();
     let mut committed = 0;
@@ -100,6 +101,8 @@ pub fn inspect(folder: impl AsRef<Path>) -> Result<Inspection, OpenError> {
         }
         Err(error) => Some(error.to_string()),
     };
+
+    // List the snapshot files, including those that the log refers to but that are missing.
     let referenced_snapshots = [kept_snapshots.newest, kept_snapshots.older]
         .into_iter()
         .flatten()
@@ -111,6 +114,7 @@ pub fn inspect(folder: impl AsRef<Path>) -> Result<Inspection, OpenError> {
         .map(|(file, _)| file.clone());
     let files =
         names.iter().filter(|name| name.ends_with(".snapshot")).cloned().chain(missing.by_ref());
+
     let snapshot = |file: String| {
         let descriptor = referenced_snapshots
             .iter()
@@ -120,6 +124,7 @@ pub fn inspect(folder: impl AsRef<Path>) -> Result<Inspection, OpenError> {
         SnapshotInfo { file, referenced: descriptor.is_some(), damage }
     };
     let snapshots = files.map(snapshot).collect();
+
     let numbers = names.iter().filter_map(|name| pool::segment_number(name));
     let inspect_segment = |number| match read_segment(&*folder, disk, number) {
         Ok(segment) => describe(&segment),
@@ -127,6 +132,7 @@ pub fn inspect(folder: impl AsRef<Path>) -> Result<Inspection, OpenError> {
         Err(_) => SegmentInfo { file: pool::file_name(number), ..SegmentInfo::default() },
     };
     let segments = numbers.map(inspect_segment).collect();
+
     Ok(Inspection { identity, disk, incarnation, hard, committed, segments, snapshots, damage })
 }
 
@@ -157,12 +163,14 @@ impl fmt::Display for Inspection {
             "term {}, {vote}, committed up to index {} or later",
             self.hard.term, self.committed
         )?;
+
         for SegmentInfo { file, batches, bytes, entries } in &self.segments {
             let entries = entries.map_or("no entries".to_owned(), |(first, last)| {
                 format!("entries {first} to {last}")
             });
             writeln!(f, "{file}: {entries}, {batches} batches, {bytes} bytes")?;
         }
+
         for SnapshotInfo { file, referenced: counts, damage } in &self.snapshots {
             let state = match (counts, damage) {
                 (_, Some(damage)) => damage,
@@ -171,6 +179,7 @@ impl fmt::Display for Inspection {
             };
             writeln!(f, "{file}: {state}")?;
         }
+
         match &self.damage {
             Some(damage) => writeln!(f, "A server cannot start from this directory: {damage}"),
             None => writeln!(f, "All checksums in the log are valid."),

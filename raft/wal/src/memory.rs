@@ -116,12 +116,14 @@ impl MemoryDisk {
         let keep = state.random.random_bool(0.5);
         let torn = state.random.random_bool(0.5);
         let survives = |random: &mut Pcg64Mcg| if torn { random.random_bool(0.5) } else { keep };
+
         for name_change in std::mem::take(&mut state.unsynced) {
             if survives(&mut state.random) {
                 name_change.apply(&mut state.durable_names);
             }
         }
         state.names = state.durable_names.clone();
+
         for file in &mut state.files {
             for sector in std::mem::take(&mut file.dirty) {
                 if survives(&mut state.random) {
@@ -130,6 +132,7 @@ impl MemoryDisk {
             }
             file.cached = file.durable.clone();
         }
+
         state.crash_at = u64::MAX;
     }
 
@@ -156,6 +159,7 @@ impl MemoryDisk {
             durable: file.durable.clone(),
             dirty: file.dirty.clone(),
         };
+
         let mut new = copy.state();
         new.files = state.files.iter().map(file).collect();
         new.names = state.names.clone();
@@ -339,6 +343,7 @@ impl Blob for MemoryFile {
         let state = &mut *self.disk.state();
         let free = state.free_bytes();
         let completes = state.count_change()?;
+
         let file = &mut state.files[self.file];
         let start = offset as usize;
         let end = offset as usize + bytes.len();
@@ -353,6 +358,7 @@ impl Blob for MemoryFile {
             let old_bytes = file.cached.get(start..).unwrap_or_default().to_vec();
             journal.changes.push(Change::Written { file: self.file, at: start, old_bytes });
         }
+
         if file.cached.len() < end {
             file.cached.resize(end, 0);
         }
@@ -372,6 +378,7 @@ impl Blob for MemoryFile {
 
         let failed = std::mem::take(&mut state.fail_sync);
         let file = &mut state.files[self.file];
+        // A failed sync also clears the dirty sectors, so a second sync does not write them.
         for sector in std::mem::take(&mut file.dirty) {
             if !failed {
                 file.persist_sector(sector);

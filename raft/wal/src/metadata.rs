@@ -98,6 +98,7 @@ impl LogMetadata {
                 if change.entries.is_empty() {
                     Record::Truncate { from }.encode(out);
                 }
+
                 self.truncate(from);
                 for (entry, index) in change.entries.iter().zip(from..) {
                     Record::Entry { index, term: entry.term, command: entry.command.as_deref() }
@@ -113,9 +114,11 @@ impl LogMetadata {
                         snap.index
                     )));
                 }
+
                 let last_entry = (newest.index, newest.term);
                 self.kept = KeptSnapshots { newest: Some(newest), older: self.kept.newest.take() };
                 Record::Snapshots(self.kept.clone()).encode(out);
+
                 // From now on, a restart begins with this snapshot.
                 if self.term_at(last_entry.0) == Some(last_entry.1) {
                     self.compact(last_entry.0);
@@ -129,6 +132,7 @@ impl LogMetadata {
             // deleted.
             Write::Compact { .. } => {}
         }
+
         Ok(())
     }
 
@@ -137,6 +141,8 @@ impl LogMetadata {
         if self.terms.back().is_none_or(|(_, term)| *term != entry.term) {
             self.terms.push_back((index, entry.term));
         }
+
+        // An entry's record has a one-byte kind and three 8-byte fields before the command.
         let size = 25 + entry.command.as_ref().map_or(0, Vec::len);
         self.sizes.push_back(u32::try_from(size).unwrap_or(u32::MAX));
         self.bytes += u64::from(*self.sizes.back().unwrap_or(&0));

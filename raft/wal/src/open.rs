@@ -79,6 +79,7 @@ pub(crate) fn open(
         None => init_identity(&**folder, identity)?,
     };
     owner.check(identity, &**folder)?;
+
     let snapshots = Snapshots::new(folder.clone(), owner.disk);
     if owner.incarnation == 0 {
         create_log(folder, owner, snapshots, options)
@@ -99,6 +100,7 @@ fn init_identity(folder: &dyn Folder, identity: &Identity) -> Result<IdentityFil
             what: reason,
         });
     }
+
     let owner = IdentityFile {
         identity: identity.clone(),
         disk: folder.random_u64().map_err(io_error)?,
@@ -125,12 +127,16 @@ fn create_log(
             folder.remove(name)?;
         }
         folder.sync()?;
+
         let pool = Pool::new(folder.clone(), owner.disk, options.segment_bytes, VecDeque::new(), 1);
         let pool = Arc::new(pool);
         Ok((pool.clone(), Writer::begin(pool, options.fsync)?))
     };
     let (pool, writer) = create().map_err(io_context("create a log in", &path))?;
+
+    // Write the incarnation last. While it is 0, a restart discards the partial log.
     IdentityFile { incarnation: 1, ..owner }.write(&**folder)?;
+
     let saved = Saved::default();
     let metadata = LogMetadata::default();
     Ok(OpenLog { pool, writer, snapshots, saved, metadata, incarnation: 1, committed: 0 })
@@ -146,6 +152,7 @@ fn resume_log(
     let path = folder.path("");
     let ScannedLog { replay, tail, used_segments, mut later_segments } =
         scan_log(&**folder, owner.disk)?;
+
     let warn = |reason: &str| {
         tracing::warn!(
             "{reason}. The previous snapshot and the log contain the same data, so the server is \
@@ -177,10 +184,12 @@ fn resume_log(
         }
         written => written?,
     }
+
     let resume = || {
         for name in folder.names()?.iter().filter(|name| name.ends_with(NEW_SUFFIX)) {
             folder.remove(name)?;
         }
+
         let pool = Pool::new(
             folder.clone(),
             owner.disk,
@@ -190,6 +199,7 @@ fn resume_log(
         );
         // Remove the last one first, so that there is never a gap.
         later_segments.iter().rev().try_for_each(|number| pool.retire(*number))?;
+
         let name = pool::file_name(tail.segment);
         let file = folder.open(&name)?;
         let head =
@@ -202,6 +212,7 @@ fn resume_log(
         ))
     };
     let (pool, writer) = resume().map_err(io_context("reopen the log in", &path))?;
+
     let committed = tail.committed.min(metadata.last().0);
     Ok(OpenLog { pool, writer, snapshots, saved, metadata, incarnation, committed })
 }
@@ -226,12 +237,14 @@ pub(crate) fn scan_log(folder: &dyn Folder, disk: u64) -> Result<ScannedLog, Ope
     let (Some(first), Some(last)) = (numbers.first(), numbers.last()) else {
         return Err(fault(folder, "", None, "the directory contains no log".into()));
     };
+
     let mut read_error = None;
     let mut replay = Replay::default();
     let mut used_segments = VecDeque::new();
     let segments = (*first..=*last).map_while(|number| {
         read_segment(folder, disk, number).map_err(|error| read_error = Some(error)).ok()
     });
+
     let mut on_batch = |segment: &Segment, batch: &Batch<'_>| {
         for (index, record) in Records(batch.records).enumerate() {
             replay.apply(record?)?;
@@ -241,15 +254,20 @@ pub(crate) fn scan_log(folder: &dyn Folder, disk: u64) -> Result<ScannedLog, Ope
         }
         Ok(())
     };
+
     let mut log = Recovery::new(&mut on_batch);
     let recovered = recover(segments, &mut log);
     let tail = log.tail;
+
+    // Report a read error first. It cuts the list of segments short, which recovery may have
+    // mistaken for damage or for the end of the log.
     if let Some(error) = read_error {
         return Err(error);
     }
     recovered.map_err(|Damage { segment, at, what }| {
         fault(folder, &pool::file_name(segment), Some(at as u64), what)
     })?;
+
     let later_segments = numbers.into_iter().filter(|number| *number > tail.segment).collect();
     Ok(ScannedLog { replay, tail, used_segments, later_segments })
 }
@@ -268,6 +286,7 @@ pub(crate) fn read_segment(
         }
         bytes => bytes.map_err(io_context("read", &path))?,
     };
+
     let head = SegmentHeader::decode(&bytes).and_then(|head| {
         if head.disk != disk {
             return Err("the segment belongs to another disk".into());
@@ -282,6 +301,7 @@ pub(crate) fn read_segment(
         Ok(head)
     });
     let head = head.map_err(|kind| fault(folder, &name, Some(0), kind))?;
+
     Ok(Segment { number, salt: head.salt, bytes })
 }
 

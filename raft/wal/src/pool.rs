@@ -195,6 +195,7 @@ impl Pool {
                 }
             }
         }
+
         // Sync before the file is reused and before the next segment is retired.
         self.folder.sync()
     }
@@ -204,9 +205,11 @@ impl Pool {
         if !self.folder.names()?.iter().any(|name| name == FREE_SEGMENT) {
             self.preallocate(urgency)?;
         }
+
         let file = self.folder.open(FREE_SEGMENT)?;
         file.write_at(0, &head.encode())?;
         file.sync()?;
+
         self.folder.rename(FREE_SEGMENT, &file_name(number))?;
         self.folder.sync()?;
         file.expect_small_writes();
@@ -223,6 +226,7 @@ impl Pool {
                 "not enough disk space for another segment",
             ));
         }
+
         let new = format!("{FREE_SEGMENT}.new");
         let filled = self.folder.create(&new).and_then(|file| self.fill(&*file, urgency));
         if filled.is_err() {
@@ -230,6 +234,7 @@ impl Pool {
             let _ = self.folder.remove(&new);
         }
         filled?;
+
         self.folder.rename(&new, FREE_SEGMENT)?;
         self.folder.sync()
     }
@@ -244,6 +249,7 @@ impl Pool {
             file.write_at(offset, &zeros[..block_len as usize])?;
             if urgency == Urgency::None && !self.is_unthrottled.load(Ordering::Relaxed) {
                 file.sync()?;
+                // Sleep twice as long as the write took, to use the disk only a third of the time.
                 std::thread::sleep(2 * start.elapsed());
             }
         }

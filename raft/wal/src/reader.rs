@@ -34,6 +34,7 @@ impl DiskReader {
         // If the server starts a new segment during a read, the end of the old one may appear to be
         // missing. Retry.
         let mut saved = read().or_else(|_| read()).or_else(|_| read())?;
+
         if committed < saved.log.last_index() {
             saved.log.rewrite(&Change { from: committed + 1, entries: Vec::new() });
         }

@@ -69,6 +69,7 @@ impl Replay {
                 self.entries.clear();
             }
         }
+
         self.has_records = true;
         Ok(())
     }
@@ -78,6 +79,7 @@ impl Replay {
         if from == 0 || from - 1 > self.last_index() {
             return Err(format!("entry {from} does not follow entry {}", self.last_index()).into());
         }
+
         if from <= self.prev_entry.0 {
             // The preceding entry was in a deleted segment, so a snapshot covers it.
             self.prev_entry = (from - 1, 0);
@@ -101,6 +103,7 @@ impl Replay {
             (newest, self.kept.clone()),
             (older.clone(), KeptSnapshots { newest: older, older: None }),
         ];
+
         for (index, (snapshot, snapshots)) in fallbacks.into_iter().enumerate() {
             let base = snapshot.as_ref().map_or((0, 0), |snapshot| (snapshot.index, snapshot.term));
             if self.prev_entry.0 > base.0 {
@@ -112,6 +115,7 @@ impl Replay {
                     format!("{rejection}, and {reason}")
                 });
             }
+
             match snapshot.as_ref().map_or(Ok(()), &mut check) {
                 Ok(()) => {
                     if !rejection.is_empty() {

@@ -96,13 +96,16 @@ impl Segment {
         if number_at(&self.bytes, start)? != self.salt {
             return None;
         }
+
         let read_field = |offset: usize| number_at(&self.bytes, start + 8 * offset);
         let length = usize::try_from(read_field(4)?).ok()?;
         let records = self.bytes.get(start + BATCH_HEADER_BYTES..)?.get(..length)?;
+
         BATCHES_READ.set(BATCHES_READ.get() + 1);
         if read_field(5)? != checksum(&self.bytes[start..start + BATCH_HEADER_BYTES - 8], records) {
             return None;
         }
+
         Some(Batch {
             number: read_field(1)?,
             durable: read_field(2)?,
@@ -163,9 +166,11 @@ impl SegmentHeader {
     pub fn decode(bytes: &[u8]) -> Result<SegmentHeader, Fault> {
         let read_field =
             |offset: usize| number_at(bytes, 8 * offset).ok_or("the file is too short");
+
         if read_field(0)? != MAGIC {
             return Err("this file is not a log segment".into());
         }
+        // Check the version before the checksum, which a newer format may compute differently.
         if read_field(1)? > VERSION {
             return Err(Fault::Newer);
         }

@@ -135,6 +135,7 @@ impl Snapshots {
     pub fn chunk(&self, descriptor: &Descriptor, offset: u64, limit: usize) -> io::Result<Vec<u8>> {
         let file = self.open_file(descriptor)?;
         let end = descriptor.length.min(offset.saturating_add(limit as u64));
+
         let mut part = Vec::new();
         let mut at = offset;
         while at < end {
@@ -167,12 +168,14 @@ impl Snapshots {
                 self.inner.folder.remove(&other)?;
             }
         }
+
         let folder = &self.inner.folder;
         let chunks = if started {
             ChunkedFile::resume(folder.open(&name)?)?
         } else {
             ChunkedFile::begin(folder.create(&name)?)
         };
+
         Ok(SnapshotReceiver {
             snapshots: self.clone(),
             descriptor: descriptor.clone(),
@@ -282,12 +285,14 @@ impl Read for SnapshotReader {
                 let error = corruption_error("checksum mismatch in the snapshot data");
                 return Err(self.snapshots.add_path(&self.descriptor, error));
             }
+
             let chunk = load_chunk(&*self.file, &self.descriptor, self.next);
             let chunk = chunk.map_err(|error| self.snapshots.add_path(&self.descriptor, error))?;
             self.hasher.update(&chunk);
             self.chunk = io::Cursor::new(chunk);
             self.next += 1;
         }
+
         self.chunk.read(out)
     }
 }
@@ -336,12 +341,14 @@ impl SnapshotReceiver {
                 "the snapshot is incomplete; resume the transfer",
             ));
         }
+
         if chunks.checksum() != descriptor.checksum {
             snapshots.inner.folder.remove(&name)?;
             return Err(corruption_error(
                 "checksum mismatch in the received snapshot; restart the transfer",
             ));
         }
+
         let finalized = snapshots.finalize(&name, chunks, &descriptor);
         if finalized.is_err() {
             // After a failed sync, the file may look complete without being on disk, so the

@@ -59,6 +59,7 @@ pub fn long_log(segments: u64, batches_per_segment: u64) -> Vec<Segment> {
     let build_segment = |number: u64| {
         let salt = 0x5a17_0000_0000_0000 + number;
         let mut bytes = crate::segment::SegmentHeader { disk: 1, number, salt }.encode();
+
         for index in 1..=batches_per_segment {
             let mut batch = vec![0; crate::segment::BATCH_HEADER_BYTES];
             batch.extend(
@@ -71,6 +72,7 @@ pub fn long_log(segments: u64, batches_per_segment: u64) -> Vec<Segment> {
         }
         Segment { number, salt, bytes }
     };
+
     (1..=segments).map(build_segment).collect()
 }
 
@@ -102,8 +104,10 @@ impl SimulatedLog {
         for segment in &image.segments {
             disk.create(&pool::file_name(segment.number))?.write_at(0, &segment.bytes)?;
         }
+
         disk.state().journal =
             Some(Journal { changes: Vec::new(), last_random: image.last_random });
+
         let pool = Pool::new(
             Arc::new(disk.clone()),
             0,
@@ -113,6 +117,7 @@ impl SimulatedLog {
         );
         let later = image.segments.iter().rev().filter(|segment| segment.number > tail.segment);
         later.map(|segment| segment.number).try_for_each(|number| pool.retire(number))?;
+
         let segment = image.segments.iter().find(|segment| segment.number == tail.segment);
         let segment = segment.ok_or_else(|| io::Error::other("the segment does not exist"))?;
         let file = disk.open(&pool::file_name(tail.segment))?;
@@ -194,6 +199,7 @@ impl SimulatedLog {
             }
         }
 
+        // Add the unsynced bytes that survive.
         let mut surviving = synced.clone();
         for (surviving, written) in surviving.iter_mut().zip(&files) {
             surviving.resize(written.len(), 0);
@@ -223,6 +229,8 @@ impl SimulatedLog {
                 bytes,
             })
         };
+
+        // Collect the batches that were written before the failure.
         let mut written: Vec<WrittenBatch> = Vec::new();
         for (number, file) in &numbered {
             let Some(intact) = load_segment(&files, (*number, *file)) else { continue };
@@ -245,6 +253,7 @@ impl SimulatedLog {
         // The same position may have been written several times.
         written.sort_by_key(|batch| batch.number);
         written.dedup_by_key(|batch| batch.number);
+
         let segments =
             numbered.into_iter().filter_map(|file| load_segment(&surviving, file)).collect();
         CrashImage { segments, written, last_random: journal.last_random }

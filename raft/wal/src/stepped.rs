@@ -34,6 +34,7 @@ impl SteppedLog {
     ) -> Result<(SteppedLog, Saved), OpenError> {
         let OpenLog { pool, writer, snapshots, saved, metadata, committed, .. } =
             open(&folder, identity, options)?;
+
         let (housekeeper, to_housekeeper) = mpsc::channel();
         let log = LogThread {
             writer,
@@ -45,6 +46,7 @@ impl SteppedLog {
             needs_marker: false,
             health: Ok(()),
         };
+
         let kept_snapshots = metadata.kept().clone();
         let reserve = options.reserve_bytes;
         let housekeeper = Housekeeper::new(
@@ -55,6 +57,7 @@ impl SteppedLog {
             reserve,
             snapshots.clone(),
         );
+
         let write_buffer = WriteBuffer::new(metadata, committed);
         Ok((SteppedLog { write_buffer, log, housekeeper, to_housekeeper, snapshots }, saved))
     }
@@ -108,8 +111,10 @@ impl SteppedLog {
                 .expect("the receiver exists");
             replies.push(reply);
         }
+
         drop(requests);
         self.log.run(&log_requests);
+
         replies
             .iter_mut()
             .map(|reply| reply.try_recv().expect("the loop replies to every sync"))

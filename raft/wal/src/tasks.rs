@@ -37,6 +37,7 @@ impl Tasks {
             housekeeper: housekeeper.into(),
             updates,
         });
+
         host.spawn(Box::pin(write_log(
             host.clone(),
             Rc::downgrade(&tasks),
@@ -73,8 +74,11 @@ async fn write_log(host: Rc<dyn Host>, tasks: Weak<Tasks>, has_request: Rc<Notif
                 () = host.sleep_until(host.now() + idle_timeout.unwrap_or_default()), if idle_timeout.is_some() => {}
             }
         }
+
+        // One step in 50 may be slow, as on a disk that stalls.
         let max_delay_us = if host.draw(0..=49) == 0 { 50_000 } else { 2_000 };
         host.sleep_until(host.now() + Duration::from_micros(host.draw(50..=max_delay_us))).await;
+
         let Some(tasks) = tasks.upgrade() else { return };
         let request = tasks.requests.borrow_mut().pop_front();
         tasks.log.borrow_mut().handle(request);
@@ -87,6 +91,7 @@ async fn maintain(host: Rc<dyn Host>, tasks: Weak<Tasks>) {
             host.now() + Duration::from_millis(host.draw(1..=CHECK_INTERVAL.as_millis() as u64)),
         )
         .await;
+
         let Some(tasks) = tasks.upgrade() else { return };
         let mut housekeeper = tasks.housekeeper.borrow_mut();
         if let Some(snapshots) = tasks.updates.try_iter().last() {

@@ -92,8 +92,10 @@ impl LogThread {
                 if self.health.is_ok() {
                     self.health = job.and_then(|job| self.write_job(job));
                 }
+
                 // The caller may have stopped waiting.
                 let _ = reply.send(clone_result(&self.health));
+
                 if self.health.is_ok() {
                     self.health = self.rotate();
                 }
@@ -123,17 +125,20 @@ impl LogThread {
 
     /// Writes the data for one sync.
     pub(crate) fn write_job(&mut self, mut job: Job) -> io::Result<()> {
+        // A restart needs the snapshot's file as soon as the log refers to it.
         if job.snapshot
             && let Some(newest) = &job.summary.kept.newest
         {
             self.snapshots.check_exists(newest)?;
         }
+
         if job.bytes.len() > BATCH_HEADER_BYTES {
             self.writer.append(&mut job.bytes, job.committed)?;
             self.needs_marker = true;
         }
         self.summary = job.summary;
         self.commit(job.committed);
+
         if job.snapshot {
             if !self.writer.fsync {
                 // The housekeeper is about to delete files that a restart would need if the last

@@ -98,10 +98,12 @@ impl Wal {
         if path.join("journal").exists() {
             return Err(OpenError::Journal(path.to_owned()));
         }
+
         create_folder(path).map_err(io_context("make", path))?;
         let lock = acquire_lock(path)?;
         let folder: Arc<dyn Folder> = Arc::new(RealFolder::new(path));
         let opened = open(&folder, identity, &options)?;
+
         let start = |Work { pool, log, housekeeper, updates }| {
             let (requests, log_requests) = mpsc::channel();
             let thread = |name: &str| std::thread::Builder::new().name(name.to_owned());
@@ -141,6 +143,7 @@ impl Wal {
         start_workers: impl FnOnce(Work) -> io::Result<Workers>,
     ) -> io::Result<Wal> {
         let OpenLog { pool, writer, snapshots, saved, metadata, incarnation, committed } = opened;
+
         let space_gauge = Arc::new(SpaceGauge::default());
         let shared_committed = Arc::new(AtomicU64::new(committed));
         let reader = DiskReader {
@@ -149,6 +152,7 @@ impl Wal {
             committed: shared_committed.clone(),
         };
         let first_segment = writer.file_name();
+
         let (housekeeper, updates) = mpsc::channel();
         let log = LogThread {
             writer,
@@ -162,6 +166,7 @@ impl Wal {
             needs_marker: false,
             health: Ok(()),
         };
+
         let kept_snapshots = metadata.kept().clone();
         let reserve = options.reserve_bytes;
         let housekeeper = Housekeeper::new(
@@ -172,7 +177,9 @@ impl Wal {
             reserve,
             snapshots.clone(),
         );
+        // Measure once now, so that `space` is accurate before the housekeeper's first run.
         housekeeper.measure_space()?;
+
         let inner = Rc::new(Inner {
             workers: start_workers(Work { pool, log, housekeeper, updates })?,
             write_buffer: RefCell::new(WriteBuffer::new(metadata, committed)),

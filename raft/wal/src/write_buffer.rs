@@ -60,6 +60,7 @@ impl WriteBuffer {
         if let Some(fault) = &self.fault {
             return Err(io::Error::other(fault.clone()));
         }
+
         // The next batch is probably about as large as this one.
         let next = Vec::with_capacity(MAX_RESERVED_BYTES.min(2 * self.bytes.len()));
         let bytes = std::mem::replace(&mut self.bytes, next);

@@ -55,6 +55,7 @@ impl Writer {
         for leftover in tail.leftovers.iter().rev() {
             segment.file.write_at(*leftover as u64, &[0; 8])?;
         }
+
         // After a failed sync, the operating system may consider these bytes written even though
         // they are not on disk. The only reliable fix is to write them again.
         let last_segment = tail.unproven.0;
@@ -67,6 +68,7 @@ impl Writer {
             rewrite_range(&*pool.open(last_segment)?, from, u64::MAX)?;
             segment.file.sync()?;
         }
+
         let mut writer = Writer {
             pool,
             segment,
@@ -75,6 +77,7 @@ impl Writer {
             durable: tail.next - 1,
             fsync,
         };
+
         writer.write_summary(summary, tail.committed)?;
         writer.segment.file.expect_small_writes();
         Ok(writer)
@@ -89,6 +92,7 @@ impl Writer {
     /// followed by the records.
     pub(crate) fn append(&mut self, bytes: &mut Vec<u8>, committed: u64) -> io::Result<()> {
         seal(bytes, self.segment.salt, self.next, self.durable, committed);
+
         let end = self.offset + bytes.len() as u64;
         let page_end = end.next_multiple_of(PAGE_BYTES);
         // The first write to a page fills it with zeros. Otherwise the operating system would first
@@ -96,11 +100,13 @@ impl Writer {
         if page_end - PAGE_BYTES >= self.offset && page_end <= self.pool.length() {
             bytes.resize((page_end - self.offset) as usize, 0);
         }
+
         self.segment.file.write_at(self.offset, bytes)?;
         if self.fsync {
             self.segment.file.sync()?;
             self.durable = self.next;
         }
+
         self.offset = end;
         self.next += 1;
         Ok(())
@@ -114,10 +120,13 @@ impl Writer {
     ) -> io::Result<()> {
         let mut bytes = vec![0; BATCH_HEADER_BYTES];
         write_records(&mut bytes);
+
+        // Sync the earlier batches first, so that this batch's header can record them as durable.
         if !self.fsync {
             self.segment.file.sync()?;
             self.durable = self.next - 1;
         }
+
         self.append(&mut bytes, committed)?;
         self.segment.file.sync()?;
         self.durable = self.next - 1;
@@ -141,15 +150,18 @@ impl Writer {
     /// Rotates to the next segment if this one is almost full. Returns whether it did.
     pub(crate) fn rotate(&mut self, summary: &Summary, committed: u64) -> io::Result<bool> {
         let length = self.pool.length();
+        // Rotate a little early, so that the last batches usually fit in the preallocated file.
         if self.offset < length - length / 64 {
             return Ok(false);
         }
+
         // The next segment must exist before a batch in this one refers to it.
         let next = match self.pool.take() {
             // The current segment can keep growing as long as the disk has any space left.
             Err(error) if is_full(&error) => return Ok(false),
             next => next?,
         };
+
         self.append_durably(|out| Record::Continues.encode(out), committed)?;
         self.segment = next;
         self.offset = HEAD as u64;
