@@ -38,6 +38,7 @@ pub fn pad(text: &str, width: usize) -> String {
 pub fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     let mut remaining_width = 0;
+
     for mut word in text.split_whitespace() {
         let size = self::width(word);
         let fits = remaining_width > size && !lines.is_empty();
@@ -47,6 +48,7 @@ pub fn wrap(text: &str, width: usize) -> Vec<String> {
             remaining_width -= size + 1;
             continue;
         }
+
         while !word.is_empty() {
             let (mut part, mut rest) = split(word, width);
             if part.is_empty() {
@@ -58,6 +60,7 @@ pub fn wrap(text: &str, width: usize) -> Vec<String> {
             word = rest;
         }
     }
+
     if lines.is_empty() {
         lines.push(String::new());
     }

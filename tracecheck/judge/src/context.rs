@@ -142,18 +142,21 @@ impl Context {
             }
             _ => self.records += 1,
         }
+
         if self.now.oddity.is_some() || self.now.missing.is_some() {
             self.note_missing_records(record.at);
         }
         if self.now.oddity == Some(StampError::Repeated) {
             return false;
         }
+
         self.clients.observe(record);
         self.shards.observe(record);
         if let Event::GroupFormed { group, servers } = &record.event {
             self.inactive_clusters.get_or_insert_with(*group, || InactiveCluster::new(servers));
         }
         self.select(self.shards.group_of(record));
+
         if let Some(server) = record.server() {
             let begins_step = self.update_server(server, record);
             self.update_replica(server, record, begins_step);
@@ -170,6 +173,7 @@ impl Context {
         if let Some(missing) = now.missing {
             ends.get_or_insert_with(missing.node, || format!("{missing}, the cause of {at}"));
         }
+
         match now.oddity {
             Some(StampError::MissingIncarnation { .. }) => {
                 ends.get_or_insert_with(at.node, || {
@@ -194,6 +198,7 @@ impl Context {
             *view = ServerView::default();
         }
         let begins_step = view.observe(record);
+
         match record.event {
             Event::VoteRequest { term, .. } => {
                 let request = VoteRequest { at: record.at, state: record.state };
@@ -207,6 +212,7 @@ impl Context {
             }
             _ => {}
         }
+
         begins_step
     }
 
@@ -214,6 +220,7 @@ impl Context {
     fn update_replica(&mut self, server: Server, record: &Record, begins_step: bool) {
         let at = record.at;
         let now = Moment { at, position: self.now.position };
+
         // The request's leaderCommit, and the term of the last entry being acknowledged.
         let (leader_commit, reported_term) = match record.event {
             Event::AppendConfirm { match_index: index, .. }
@@ -227,12 +234,14 @@ impl Context {
             }
             _ => (0, None),
         };
+
         self.members.observe(&record.event);
         let replica = self.replicas.get_mut(server);
         if begins_step || self.now.opens {
             replica.begin_step();
             self.members.begin_step(server);
         }
+
         if self.now.opens {
             let is_first = self.order.incarnations(at.node) == 1;
             let is_start = matches!(record.event, Event::ServerStart { .. });
@@ -243,6 +252,7 @@ impl Context {
                 is_first,
             );
         }
+
         match record.event {
             Event::Restored { term, voted_for, snap_index, snap_term, ref entries } => {
                 let image = Image::restored((term, voted_for), (snap_index, snap_term), entries);
@@ -295,6 +305,7 @@ impl Context {
             }
             _ => {}
         }
+
         let is_write = matches!(
             record.event,
             Event::Restored { .. }
@@ -302,6 +313,8 @@ impl Context {
                 | Event::SnapshotWrite { .. }
                 | Event::LogCompact { .. }
         );
+        // A server uses the latest configuration in its log, committed or not, so any change to the
+        // log can change it.
         if is_write || self.now.opens {
             let log = &self.replicas.get_mut(server).written.log;
             self.members.update_from_log(server, log);
@@ -436,5 +449,6 @@ impl Context {
 /// student's code cannot fake this.
 pub fn is_from_real_cluster(record: &Record) -> bool {
     const YEAR_2001_NS: u64 = 1_000_000_000_000_000_000;
+
     record.t_ns > YEAR_2001_NS
 }

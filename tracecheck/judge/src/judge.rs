@@ -189,6 +189,7 @@ fn verdict(cx: &Context, end: End, active: &ActiveRule) -> Verdict {
         1 => "1 obligation was met".to_owned(),
         met_count => format!("{} were met", pluralize(met_count, "obligation")),
     };
+
     if let Some(violation) = active.violation() {
         Verdict::Fail(violation)
     } else if end == End::Truncated {
@@ -216,6 +217,7 @@ fn index_by_action(active: &[ActiveRule]) -> Vec<Vec<u8>> {
             Wants::Everything => Action::ALL,
             Wants::Only(actions) => actions,
         };
+
         for action in actions {
             let row = &mut rows[*action as usize];
             // Output printed by student code never affects a verdict.
@@ -224,5 +226,6 @@ fn index_by_action(active: &[ActiveRule]) -> Vec<Vec<u8>> {
             }
         }
     }
+
     rows
 }

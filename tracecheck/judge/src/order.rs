@@ -141,6 +141,7 @@ impl Chain {
             let after = std::mem::replace(&mut current.last, at.seq);
             return (false, self.note_gap(at, after));
         }
+
         let base = current.map_or(0, |old| old.base.saturating_add(old.last));
         self.incarnations.push(Incarnation { number: at.inc, base, last: at.seq });
         let gap = self.note_gap(at, 0);
@@ -170,6 +171,7 @@ impl Chain {
                 self.incarnations[index]
             }
         };
+
         let is_missing = || {
             self.gaps
                 .iter()
@@ -259,9 +261,11 @@ impl Order {
                 slot
             }
         };
+
         let (opens, stamp_error) = self.chains[to].add(at);
         let position = self.chains[to].position(at).unwrap_or(at.seq);
         let admission = Admission { position, opens, oddity: stamp_error, missing };
+
         if let (Some(cause), None) = (cause, missing)
             && stamp_error != Some(StampError::Repeated)
         {
@@ -274,7 +278,9 @@ impl Order {
     fn merge(&mut self, to: usize, position: u64, cause: Stamp) {
         let Some(from) = self.slots.get(cause.node).filter(|from| *from != to) else { return };
         let Some(seen) = self.chains[from].position(cause) else { return };
+
         let mut now = std::mem::take(&mut self.chains[to].now);
+        // If this chain has already seen the cause, it has also seen all that preceded it.
         if raise(&mut now, from, seen) {
             for (slot, &count) in self.chains[from].clock_at(seen).iter().enumerate() {
                 if slot != to && slot != from {

@@ -129,6 +129,7 @@ impl Configuration {
                 half,
             })
         };
+
         if !self.is_joint() {
             return shortfall_of(&self.voters, None);
         }

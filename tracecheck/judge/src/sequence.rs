@@ -43,12 +43,15 @@ impl<T> Sequencer<T> {
     pub fn push(&mut self, tag: T, record: Record, mut release: impl FnMut(T, Record)) {
         let at = record.at;
         let blocked = self.blocked_by(&record);
+
         let stream = self.stream(at.node);
         let is_new_incarnation =
             !stream.received.contains_key(&at.inc) && !stream.received.is_empty();
         let last = stream.received.get_or_insert_with(at.inc, || 0);
         *last = at.seq.max(*last);
+
         if !stream.held.is_empty() {
+            // A node's records stay in order, so this one waits behind those already held.
             stream.held.push_back((tag, record));
         } else if let Some(cause) = blocked {
             stream.held.push_back((tag, record));
@@ -58,6 +61,7 @@ impl<T> Sequencer<T> {
             let mut released = self.mark_released(at);
             self.release_ready(&mut released, &mut release);
         }
+
         if is_new_incarnation {
             self.release_orphaned(at, &mut release);
         }
@@ -167,6 +171,7 @@ impl<T> Sequencer<T> {
         let range = Stamp { inc: 0, seq: 0, node }..Stamp { inc: opened.inc, seq: 0, node };
         let awaited_causes: Vec<Stamp> =
             self.waiting.range(range).map(|(cause, _)| *cause).collect();
+
         for cause in awaited_causes {
             if self.is_held(cause) {
                 continue;

@@ -79,6 +79,7 @@ pub fn contrast(a: &KvOutcome, b: &KvOutcome) -> (String, String) {
     /// The number of characters shown before the first difference, and the number shown from that
     /// point on.
     const DIFF_CONTEXT_CHARS: (usize, usize) = (12, 48);
+
     let (KvOutcome::Value { value: first }, KvOutcome::Value { value: second }) = (a, b) else {
         return (a.to_string(), b.to_string());
     };
@@ -87,9 +88,11 @@ pub fn contrast(a: &KvOutcome, b: &KvOutcome) -> (String, String) {
     {
         return (a.to_string(), b.to_string());
     }
+
     let common_len =
         first.chars().zip(second.chars()).take_while(|(first, second)| first == second).count();
     let start = common_len.saturating_sub(DIFF_CONTEXT_CHARS.0);
+
     let excerpt = |value: &str| {
         let excerpt: String =
             value.chars().skip(start).take(common_len - start + DIFF_CONTEXT_CHARS.1).collect();
@@ -98,5 +101,6 @@ pub fn contrast(a: &KvOutcome, b: &KvOutcome) -> (String, String) {
             if value.chars().count() > common_len + DIFF_CONTEXT_CHARS.1 { " …" } else { "" };
         format!("{before}{excerpt:?}{after}")
     };
+
     (excerpt(first), excerpt(second))
 }

@@ -24,6 +24,7 @@ impl CoresProcess {
     pub fn start(program: &Binary, workshop: &Workshop) -> Result<CoresProcess, CliError> {
         let folder = workshop.empty_folder("cores")?;
         let socket = folder.join("socket");
+
         let mut command = workshop.sandbox.command(&Job {
             program: program.path(),
             directory: &folder,
@@ -37,6 +38,7 @@ impl CoresProcess {
             .arg(&socket)
             .stdout(Stdio::null())
             .stderr(Stdio::null());
+
         let process = command
             .spawn()
             .with_context(|| format!("cannot start {}", program.path().display()))?;

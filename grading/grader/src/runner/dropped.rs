@@ -26,6 +26,7 @@ pub(super) fn notes(extracted: &ExtractedFiles, kit: &Kit) -> Vec<String> {
              the lab files are graded, so your code must work without these changes."
         )
     });
+
     let added = list(added).map(|paths| {
         format!(
             "Ignored files: {paths}. Only the lab files are graded, so move this code into one of \
@@ -84,6 +85,7 @@ impl Origin<'_> {
         if is_original(bytes) || self.kit.student_files.files().contains(path) {
             return false;
         }
+
         // Searching the history for all files of an old starter would take a minute.
         if recorded.is_none() && (current.is_none() || !self.is_compiled_with_lab_files(path)) {
             return false;
@@ -94,6 +96,7 @@ impl Origin<'_> {
         if is_original(text.as_bytes()) || in_course.as_deref() == Some(text.as_bytes()) {
             return false;
         }
+
         let history = self.history(path);
         if recorded.is_some() || in_course.as_ref() == current {
             let id = Git::at(&self.kit.root).run_with_input(&["hash-object", "--stdin"], &text);

@@ -47,6 +47,7 @@ impl<'a> Deadlines<'a> {
         let zone = self.rubric.time_zone();
         let last_day =
             if self.rubric.late.is_some() { MAX_LATE_DAYS } else { self.budget.min(MAX_LATE_DAYS) };
+
         let mut candidates = Vec::new();
         for due in &self.due {
             for end in (0..=last_day)
@@ -64,6 +65,7 @@ impl<'a> Deadlines<'a> {
                 candidates.extend(lines.iter().filter_map(last_version_in));
             }
         }
+
         candidates
             .sort_by(|left, right| (left.time, &left.commit).cmp(&(right.time, &right.commit)));
         candidates.dedup();
@@ -97,6 +99,8 @@ impl<'a> Deadlines<'a> {
                 .saturating_sub(free_days);
             self.rubric.late.map_or(points, |rule| rule.apply_days(points, max, days))
         };
+        // Compare this version under the most lenient terms with the earlier one under the
+        // strictest, so that no version that could count is skipped.
         let best_case = penalized_points(max, self.due.last(), time, self.budget);
         !is_unchanged
             && points < max

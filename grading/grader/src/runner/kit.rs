@@ -72,11 +72,13 @@ impl Kit {
             starter::generate(root, &Handout::default())
         };
         let starter = starter.map_err(CliError::usage)?;
+
         let cores = files::read(root, [CORES_PATH.to_owned()])?;
         let student_files =
             StudentFiles::load(if is_bundle { &bundled } else { root }).map_err(CliError::usage)?;
         let paths = student_files.files().into_iter().map(str::to_owned);
         let reference = files::read(root, paths)?;
+
         let version = version(root, &starter, &cores)?;
         Ok(Kit { root: root.to_owned(), starter, cores, student_files, reference, version })
     }
@@ -117,14 +119,17 @@ impl Kit {
         let is_raft = |file: &&str| file.starts_with(RAFT_DIR);
         let part_files = parts.last().into_iter().flat_map(files_of_part);
         let needs_only_raft = part_files.clone().all(|file| is_raft(&file));
+
         let is_prerequisite = |part: &&Part| {
             !OPTIONAL_PARTS.contains(&part.lab.as_str()) || lab_of(&part.lab) == lab_of(lab)
         };
+
         let mut required: Vec<&str> =
             parts.iter().filter(is_prerequisite).flat_map(files_of_part).collect();
         required.retain(|file| {
             (!needs_only_raft || is_raft(file)) && project_of_file(file) == self.project_of(lab)
         });
+
         required.sort_unstable();
         required.dedup();
         required
@@ -156,6 +161,7 @@ impl Kit {
             let submitted = strip_whitespace(&String::from_utf8_lossy(
                 files.get(path).map_or(&[], Vec::as_slice),
             ));
+
             let regions = mutants::regions::find(&solution).unwrap_or_default();
             let bodies = regions
                 .iter()

@@ -58,16 +58,19 @@ impl KitArtifacts {
         let folder = kit.root.join(KITS_DIR).join(&kit.version);
         let passed = folder.join(format!("{}-passed.json", hash(&kit.reference)));
         let judge = Binary::at(folder.join(JUDGE_FILE), folder.clone());
+
         let tests = std::fs::read(folder.join(TESTS_FILE))
             .ok()
             .and_then(|bytes| serde_json::from_slice(&bytes).ok());
         if let Some(listed_tests) = tests.filter(|_| judge.path().is_file()) {
             return Ok(KitArtifacts { record_path: passed, judge, listed_tests });
         }
+
         let write_error = |error: std::io::Error| {
             CliError::failed(format!("cannot write {}: {error}", folder.display()))
         };
         std::fs::create_dir_all(&folder).map_err(write_error)?;
+
         let mut listed_tests = Vec::new();
         // Building the service tests here saves time for the first submission.
         let projects = kit.projects().into_iter().map(Product::Project);
@@ -83,6 +86,7 @@ impl KitArtifacts {
                 }
             }
         }
+
         listed_tests.sort_by_key(|test: &Listed| {
             kit.student_files.position(&test.part).unwrap_or(usize::MAX)
         });

@@ -49,15 +49,19 @@ impl SeedsByPart {
     pub fn secret(kit: &Kit, store: &Store, count: u64) -> Result<SeedsByPart, CliError> {
         let mut secrets = read(store)?;
         let previous_count = secrets.len();
+
         for part in &kit.student_files.parts {
             // `RandomState` takes its keys from the operating system's random number generator.
             let random_first_seed = || RandomState::new().hash_one(&part.lab) % (MAX_SEED - count);
             let generate = || SecretSeeds { first: random_first_seed(), count, published: false };
+            // Existing seeds are kept, so that every run in this folder uses the same ones.
             secrets.entry(part.lab.clone()).or_insert_with(generate);
         }
+
         if secrets.len() > previous_count {
             store.write_json(&store.path.join(FILE), &secrets)?;
         }
+
         let to_seeds = |(part, secret): (String, SecretSeeds)| {
             (part, Seeds { first: secret.first, count: secret.count, secret: true })
         };
@@ -146,6 +150,7 @@ pub fn publish(store: &Store, prefixes: &[String]) -> Result<Vec<String>, CliErr
         results
             .any(|result| result.conditions.seeds.secret && result.conditions.seeds.first == first)
     };
+
     let mut parts = Vec::new();
     for (part, secret) in &mut secrets {
         if is_selected(part, prefixes) && was_run(part, secret.first) {
@@ -153,6 +158,7 @@ pub fn publish(store: &Store, prefixes: &[String]) -> Result<Vec<String>, CliErr
             parts.push(part.clone());
         }
     }
+
     if !parts.is_empty() {
         store.write_json(&store.path.join(FILE), &secrets)?;
     }

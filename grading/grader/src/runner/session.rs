@@ -52,11 +52,13 @@ impl Options {
             [] => !OPTIONAL_PARTS.contains(&part_name.as_str()),
             parts => parts.iter().any(|part| part_name.starts_with(part.as_str())),
         };
+
         let is_unknown =
             |prefix: &&String| !known_parts.iter().any(|part| part.starts_with(*prefix));
         if let Some(unknown) = self.parts.iter().find(is_unknown) {
             return Err(CliError::usage(suggest::unknown_prefix(unknown, &known_parts)));
         }
+
         kit.released_raft(self.solved.as_deref())?;
         let sandbox = self.sandbox.map_or_else(Sandbox::best, Sandbox::at).map_err(|error| {
             CliError::usage(format!(
@@ -64,6 +66,7 @@ impl Options {
                  grade doctor` for details, or grade without a sandbox with `--sandbox none`"
             ))
         })?;
+
         Ok((known_parts.iter().filter(is_selected).cloned().collect(), sandbox))
     }
 }
@@ -121,11 +124,13 @@ impl PreparedKit {
     /// Returns an error if an option is invalid, or if the kit or the machine is at fault.
     pub fn new(kit: Kit, options: Options) -> Result<PreparedKit, CliError> {
         let (parts, sandbox) = options.check(&kit)?;
+
         let style = ProgressStyle::with_template("{bar:30} {pos}/{len} tests  {msg}");
         let bar =
             ProgressBar::new(0).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
         bar.set_message("building the kit (this takes minutes the first time)");
         bar.enable_steady_tick(Duration::from_millis(500));
+
         let workshop = Workshop::acquire(&kit.root, &sandbox)?;
         let artifacts = KitArtifacts::load_or_build(&kit, &workshop)?;
         Ok(PreparedKit {
@@ -158,12 +163,14 @@ impl PreparedKit {
         let released = self
             .kit
             .inputs_of(part, &self.kit.released_raft(solved.as_deref()).unwrap_or_default());
+
         let setup = format!(
             "{} {} {}",
             self.workshop.toolchain.description,
             self.limits.memory,
             hash(&released)
         );
+
         GradingConditions {
             kit: self.kit.version.clone(),
             sandbox: self.workshop.sandbox.level().to_string(),
@@ -182,11 +189,13 @@ impl PreparedKit {
             self.parts.iter().map(|part| (part.clone(), self.conditions(part, &seeds))).collect();
         let PreparedKit { kit, artifacts, parts, limits, options, mut workshop, bar } = self;
         workshop.limits = limits;
+
         let mut tests = artifacts.tests();
         tests.retain(|test| parts.contains(&test.part));
         let sandbox = workshop.sandbox.clone();
         let grader =
             Grader { kit, artifacts, seeds, solved: options.solved, times: ReferenceTimes::new() };
+
         let mut session = Session {
             grader,
             sandbox,
@@ -200,12 +209,14 @@ impl PreparedKit {
             save_lock: Mutex::new(()),
             bar,
         };
+
         session.grader.times = session.grade_reference(&workshop)?;
         session.grade_all(
             workshop,
             work,
             options.jobs.map_or_else(default_jobs, NonZeroUsize::get),
         )?;
+
         session.bar.finish_and_clear();
         Ok(())
     }
@@ -222,9 +233,11 @@ impl Session<'_> {
             |test: &Test| (test.part.clone(), self.conditions[&test.part].clone(), limits);
         let mut conditions: Vec<PartConditions> = self.tests.iter().map(conditions).collect();
         conditions.dedup();
+
         if let Some(times) = self.grader.artifacts.reference_times(&conditions) {
             return Ok(times);
         }
+
         self.bar.set_message("grading the reference solution first");
         self.bar.set_length(self.tests.len() as u64);
         let approved = self.tests.iter().map(|test| test.part.clone()).collect();
@@ -233,9 +246,11 @@ impl Session<'_> {
             approved_parts: approved,
             ..SubmittedFiles::default()
         };
+
         let tests: Vec<&Test> = self.tests.iter().collect();
         let on_progress = |_: &TestResult| self.bar.inc(1);
         let results = self.grader.grade(workshop, &tests, &submission, on_progress)?;
+
         let Some(failure) = results.iter().find(|result| result.status != Status::Passed) else {
             let ms_per_run = |test: &Test, result: &TestResult| {
                 result.duration.as_secs_f64() * 1_000.0
@@ -249,6 +264,7 @@ impl Session<'_> {
             self.grader.artifacts.record_reference(&conditions, &times);
             return Ok(times);
         };
+
         Err(CliError::failed(format!(
             "no submission was graded, because the reference solution fails {} on this machine: \
              {}. The kit or the machine is at fault, not the students",
@@ -266,6 +282,7 @@ impl Session<'_> {
     ) -> Result<(), CliError> {
         self.bar.set_position(0);
         self.bar.set_length((queue.len() * self.tests.len()) as u64);
+
         let mut workshops = vec![first_workshop];
         for _ in 1..jobs.min(queue.len()) {
             let mut workshop = Workshop::acquire(&self.grader.kit.root, &self.sandbox)?;
@@ -273,6 +290,7 @@ impl Session<'_> {
             workshop.copy_build_from(&workshops[0]);
             workshops.push(workshop);
         }
+
         let remaining = Mutex::new(queue.iter());
         let run_worker = |workshop: Workshop| -> Result<(), CliError> {
             loop {
@@ -282,6 +300,7 @@ impl Session<'_> {
                 self.grade_one(&workshop, next)?;
             }
         };
+
         std::thread::scope(|scope| {
             let threads: Vec<_> = workshops
                 .into_iter()
@@ -299,6 +318,7 @@ impl Session<'_> {
             Work::New(submission) => {
                 let submitted_files = SubmittedFiles::extract(submission, &self.grader.kit);
                 let cached = [self.store.student(&submitted_files.id)?.unwrap_or_default()];
+
                 let mut parts = Vec::new();
                 for part in self.conditions.keys().cloned() {
                     let Some(version) = self.choices.version(&submission.id, &part) else {
@@ -309,6 +329,7 @@ impl Session<'_> {
                     self.bar.inc_length(self.tests.len() as u64);
                     self.save(&self.grade_parts(workshop, chosen, &[part], &cached)?, true)?;
                 }
+
                 let newest = self.grade_parts(workshop, submitted_files, &parts, &cached)?;
                 // First, because the time of the previous newest version would be lost if the run
                 // were interrupted.
@@ -332,6 +353,7 @@ impl Session<'_> {
     ) -> Result<Student, CliError> {
         let files = self.store.save_files(&submission.files)?;
         let mut student = Student { id: submission.id.clone(), ..Student::default() };
+
         for (part, result) in
             cached.iter().flat_map(|cached| &cached.parts).filter(|(part, _)| parts.contains(part))
         {
@@ -343,6 +365,7 @@ impl Session<'_> {
                 );
             }
         }
+
         let is_needed =
             |test: &&Test| parts.contains(&test.part) && !student.parts.contains_key(&test.part);
         let tests: Vec<&Test> = self.tests.iter().filter(is_needed).collect();
@@ -350,10 +373,12 @@ impl Session<'_> {
         if tests.is_empty() {
             return Ok(student);
         }
+
         self.bar.set_message(submission.id.clone());
         submission.approved_parts =
             self.decisions.approved_parts(&submission.id, parts.iter(), &files, &submission.notes);
         let results = self.grader.grade(workshop, &tests, &submission, |_| self.bar.inc(1))?;
+
         for tests in tests.chunk_by(|previous, next| previous.part == next.part) {
             let part = tests[0].part.clone();
             let is_in_part =
@@ -366,6 +391,7 @@ impl Session<'_> {
                 PartResult { conditions, files: files.clone(), notes, results, ceiling: None },
             );
         }
+
         Ok(student)
     }
 
@@ -390,6 +416,7 @@ impl Session<'_> {
     /// student's file.
     fn save(&self, new: &Student, is_newest: bool) -> Result<(), CliError> {
         let _save_guard = self.save_lock.lock().expect("no thread panics while it holds the lock");
+
         let mut attempts = self.store.attempts(&new.id)?;
         for (part, old) in attempts.iter_mut().flat_map(|attempt| &mut attempt.results.parts) {
             if let Some(result) = new.parts.get(part).filter(|result| result.files == old.files) {
@@ -397,9 +424,11 @@ impl Session<'_> {
             }
         }
         self.store.save_attempts(&new.id, &attempts)?;
+
         if !is_newest || new.parts.is_empty() {
             return Ok(());
         }
+
         let mut student = self.store.student(&new.id)?.unwrap_or_default();
         student.id.clone_from(&new.id);
         student.parts.extend(new.parts.clone());
@@ -417,12 +446,15 @@ impl Session<'_> {
         let id = &submission.id;
         let kit = &self.grader.kit;
         let mut stored = self.store.attempts(id)?;
+
+        // Keep the attempts at the parts that this run does not grade.
         let mut attempts = Vec::new();
         for attempt in &stored {
             let mut others = attempt.clone();
             others.results.parts.retain(|part, _| !newest.parts.contains_key(part));
             attempts.push(others);
         }
+
         let has_deadline = newest.parts.keys().any(|part| self.rubric.deadlines.contains_key(part));
         if let Some(submitted) = submission.submitted().filter(|_| has_deadline) {
             let files = newest.parts.values().next().map(|result| &result.files);
@@ -431,14 +463,17 @@ impl Session<'_> {
                     old.results.parts.values().any(|result| Some(&result.files) == files);
                 earlier::still_applies(old, &submitted, has_same_files)
             });
+
             let history = History::for_submission(submission, &kit.student_files);
             let mut lines = history.as_ref().map(History::lines).unwrap_or_default();
             for line in &mut lines {
                 line.extend(stored.iter().map(|old| old.submitted.clone()));
             }
+
             let mut cached: Vec<Student> =
                 stored.iter().map(|old| old.results.clone()).chain([newest.clone()]).collect();
             let newest = Attempt { submitted, results: newest.clone() };
+
             let grade = |version: &SubmissionTime, parts: &[String]| {
                 let old = stored.iter().find(|old| old.submitted == *version);
                 let old = old.and_then(|old| old.results.parts.values().next());
@@ -450,11 +485,13 @@ impl Session<'_> {
                     _ => None,
                 };
                 let Some(submission) = submission else { return Ok(None) };
+
                 self.bar.inc_length(self.tests.len() as u64);
                 let results = self.grade_parts(workshop, submission, parts, &cached)?;
                 cached.push(results.clone());
                 Ok::<_, CliError>(Some(results))
             };
+
             attempts.extend(earlier::grade_versions(
                 &self.rubric,
                 &self.members,
@@ -462,9 +499,11 @@ impl Session<'_> {
                 &lines,
                 grade,
             )?);
+
             // A later run may find a newer version, and this one no longer in the download.
             attempts.push(newest);
         }
+
         attempts.retain(|attempt| !attempt.results.parts.is_empty());
         attempts.sort_by_key(|attempt| attempt.submitted.time);
         self.store.save_attempts(id, &attempts)

@@ -61,6 +61,7 @@ impl SubmittedFiles {
         // The stored copy still lacks that file.
         let reason = result.results.first().and_then(|test| test.reason.clone());
         let review_reason = reason.filter(|reason| files.is_empty() || notes.contains(reason));
+
         Ok(SubmittedFiles {
             id: id.to_owned(),
             files,
@@ -90,6 +91,7 @@ impl SubmittedFiles {
         // If the kit lacks the submission's style, grading reports it.
         let dropped =
             kit.for_files(&extracted.files).map(|kit| super::dropped::notes(&extracted, &kit));
+
         let ExtractedFiles { files, missing, mut notes, review_reason, .. } = extracted;
         if !missing.is_empty() && review_reason.is_none() {
             notes.push(format!(
@@ -98,6 +100,7 @@ impl SubmittedFiles {
             ));
         }
         notes.extend(dropped.unwrap_or_default());
+
         SubmittedFiles {
             id: id.to_owned(),
             files,
@@ -159,6 +162,7 @@ impl Grader {
     ) -> Result<Vec<TestResult>, CliError> {
         let (approved, others): (Vec<&Test>, Vec<&Test>) =
             tests.iter().partition(|test| submission.approved_parts.contains(&test.part));
+
         let mut results = Vec::new();
         for (tests, is_approved) in [(approved, true), (others, false)] {
             if !tests.is_empty() {
@@ -171,6 +175,7 @@ impl Grader {
                 )?);
             }
         }
+
         results.sort_by_key(|result| tests.iter().position(|test| test.name == result.test));
         Ok(results)
     }
@@ -190,6 +195,7 @@ impl Grader {
                 |test: &&Test| TestResult::not_passed(test, Status::NotGraded, reason);
             return Ok(tests.iter().map(held_result).inspect(on_progress).collect());
         }
+
         let kit = self.kit.for_files(&submission.files)?;
         let seeded_tests: Vec<(&Test, Seeds)> =
             tests.iter().map(|test| (*test, self.seeds.for_part(&test.part))).collect();
@@ -199,6 +205,8 @@ impl Grader {
         };
         let context = &mut GradingContext { kit: &kit, workshop, budget };
         let mut results = Results { by_test: BTreeMap::new(), on_progress };
+
+        // Tests that need a held file are not graded, but the others still run.
         let (files, held_files) = if is_approved {
             (submission.files.clone(), BTreeMap::new())
         } else {
@@ -216,6 +224,7 @@ impl Grader {
                 None => tests.push(*test),
             }
         }
+
         for project in kit.projects() {
             let project_tests: Vec<&Test> =
                 tests.extract_if(.., |test| kit.project_of(&test.part) == Some(project)).collect();
@@ -228,12 +237,14 @@ impl Grader {
                 &mut on_result,
             )?;
         }
+
         let (raft_tests, service_tests): (Vec<&Test>, Vec<&Test>) =
             tests.iter().partition(|test| kit.needs_only_raft(&test.part));
         let mut on_result = |result| results.record(result);
         self.run(context, Product::Cores, &raft_tests, &submission.files, &mut on_result)?;
         self.run(context, SERVICE, &service_tests, &submission.files, &mut on_result)?;
         self.retry_with_reference(context, &service_tests, submission, &mut results)?;
+
         let result = |test: &&Test| {
             let missing_result =
                 || TestResult::not_passed(test, Status::NotGraded, "The test returned no result.");
@@ -255,6 +266,7 @@ impl Grader {
         if tests.is_empty() {
             return Ok(());
         }
+
         let BuildResult { programs, compile_errors, abort_reason } =
             workshop.build(kit, files, product)?;
         if let Some(reason) = abort_reason {
@@ -274,9 +286,11 @@ impl Grader {
         let Some(program) = programs.first().filter(|_| !runnable.is_empty()) else {
             return Ok(());
         };
+
         let folder = workshop.empty_folder("programs")?;
         let program = program.copy_to(&folder.join("program"))?;
         let (program, _cores) = start_judge(product, &program, &self.artifacts.judge, workshop)?;
+
         for tests in runnable.chunk_by(|previous, next| previous.part == next.part) {
             let seeds = self.seeds.for_part(&tests[0].part);
             test_runner::run(
@@ -288,6 +302,7 @@ impl Grader {
                 &mut *on_result,
             )?;
         }
+
         Ok(())
     }
 
@@ -308,6 +323,7 @@ impl Grader {
         let has_failed = |test: &&&Test| {
             results.by_test.get(&test.name).is_some_and(|result| result.status == Status::Failed)
         };
+
         let retries: Vec<&Test> =
             tests.iter().filter(needs_released_files).filter(has_failed).copied().collect();
         let is_same =
@@ -315,6 +331,7 @@ impl Grader {
         if retries.is_empty() || is_same {
             return Ok(());
         }
+
         let mut files = submission.files.clone();
         files.extend(released);
         self.run(context, SERVICE, &retries, &files, &mut |result| {

@@ -37,12 +37,14 @@ pub fn run(
             }
             break;
         }
+
         let request = Request {
             names: remaining.iter().map(|test| test.name.clone()).collect(),
             seeds: targets::Seeds::RangeUntilFailure(seeds.first, seeds.first + seeds.count),
             jobs: 1,
             traces: Traces::Never,
         };
+
         let mut last_lines: BTreeMap<String, RunLine> = BTreeMap::new();
         let mut durations: BTreeMap<String, Duration> = BTreeMap::new();
         let mut last_result_at = started_at;
@@ -54,6 +56,7 @@ pub fn run(
                 !budget.is_exhausted(started_at)
             })
         })?;
+
         // A test is complete if it failed or if a later test has a result.
         let is_complete = |position: usize, test: &Test| {
             let Some(line) = last_lines.get(&test.name) else { return false };
@@ -66,17 +69,21 @@ pub fn run(
             .enumerate()
             .take_while(|(position, test)| is_complete(*position, test))
             .count();
+
         for test in &remaining[..completed_count] {
             on_result(TestResult {
                 duration: durations[&test.name],
                 ..result_from_run(test, &last_lines[&test.name])
             });
         }
+
         budget.charge(started_at, &remaining[..remaining.len().min(completed_count + 1)], seeds);
         remaining = &remaining[completed_count..];
         if budget.is_exhausted(Instant::now()) {
+            // The check at the top of the loop reports the remaining tests as not graded.
             continue;
         }
+
         let Some(interrupted) = remaining.first() else { break };
         if interrupted.name == first.name && is_retry {
             on_result(aborted_result(interrupted, &termination, idle_timeout));
@@ -86,6 +93,7 @@ pub fn run(
             is_retry = true;
         }
     }
+
     Ok(())
 }
 
@@ -97,11 +105,13 @@ fn result_from_run(test: &Test, line: &RunLine) -> TestResult {
         (_, Some(CauseKind::Kit | CauseKind::Trace | CauseKind::NotJudged)) => Status::NotGraded,
         (RunVerdict::Fail | RunVerdict::NotReproducible, _) => Status::Failed,
     };
+
     let message = line.cause.as_ref().map_or("", |cause| &cause.sentence);
     let message = match line.cause.as_ref().map(|cause| cause.kind) {
         Some(CauseKind::NotImplemented) => format!("not implemented yet: {message}"),
         _ => message.to_owned(),
     };
+
     TestResult {
         seed: Some(line.seed),
         cause: line.key.clone(),

@@ -39,6 +39,7 @@ impl<'a> TimeBudget<'a> {
         // Without reference timings, only the course's own limit applies.
         let default_limit =
             (!reference.is_empty()).then(|| expected.mul_f64(MAX_SLOWDOWN).max(MIN_LIMIT));
+
         TimeBudget {
             reference,
             limit: limit.or(default_limit),

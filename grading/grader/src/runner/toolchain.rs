@@ -34,12 +34,14 @@ impl Toolchain {
         let sysroot = PathBuf::from(String::from_utf8_lossy(&output.stdout).trim());
         let home = std::env::var_os("CARGO_HOME").map(PathBuf::from);
         let home = home.or_else(|| Some(std::env::home_dir()?.join(".cargo"))).unwrap_or_default();
+
         if !sysroot.join("bin/cargo").is_file() {
             return Err(CliError::failed(format!(
                 "cargo not found in {}. Install Rust with rustup",
                 sysroot.display()
             )));
         }
+
         let version = Command::new(sysroot.join("bin/rustc"))
             .arg("-vV")
             .output()
@@ -68,6 +70,7 @@ impl Toolchain {
                 .chain(settings)
                 .filter(|path| path.exists())
                 .collect();
+
         let mut command = sandbox.command(&Job {
             program: &self.sysroot.join("bin/cargo"),
             directory,
@@ -76,6 +79,7 @@ impl Toolchain {
             limits: Limits { time: timeout, ..Limits::BUILD },
             purpose: Purpose::Build,
         });
+
         let search_path = std::env::join_paths([
             self.sysroot.join("bin"),
             "/usr/local/bin".into(),
@@ -87,6 +91,7 @@ impl Toolchain {
             .env("CARGO_HOME", &self.home)
             .env("HOME", workshop_dir)
             .envs(SETTINGS);
+
         // Honour any job limit that the user has set for a small machine.
         if let Some(jobs) = std::env::var_os("CARGO_BUILD_JOBS") {
             command.env("CARGO_BUILD_JOBS", jobs);

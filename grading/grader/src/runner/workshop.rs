@@ -179,8 +179,10 @@ impl Workshop {
                     folder.display()
                 ))
             };
+
             std::fs::create_dir_all(&folder).map_err(directory_error)?;
             let lock = File::create(folder.join("lock")).map_err(directory_error)?;
+
             match fs4::FileExt::try_lock(&lock) {
                 Ok(()) => {
                     let sandbox = sandbox.clone();
@@ -198,6 +200,7 @@ impl Workshop {
         if self.path.join("target").exists() {
             return;
         }
+
         // A partial copy would look like a finished build, and its errors would be blamed on
         // students. To avoid that, each copy is renamed into place only when it is complete. Cargo
         // needs the sources' times to reuse the build.
@@ -230,6 +233,7 @@ impl Workshop {
         let mut files = files.clone();
         let mut compile_errors = BTreeMap::new();
         let mut is_repaired = false;
+
         loop {
             let errors = match self.try_build(kit, &files, product)? {
                 CompileOutcome::Built(programs) => {
@@ -249,11 +253,15 @@ impl Workshop {
                 }
                 CompileOutcome::Errors(errors) => errors,
             };
+
             let culprits = errors_by_student_file(kit, &files, &errors);
             if culprits.is_empty() {
                 let first = errors.first().map(|(_, error)| error.full.clone()).unwrap_or_default();
                 return Err(CliError::failed(format!("the starter does not compile:\n{first}")));
             }
+
+            // Build again with the starter's version of these files, so that the tests that do not
+            // need them can still run.
             for (path, error) in culprits {
                 files.remove(&path);
                 compile_errors.insert(path, error);
@@ -286,6 +294,7 @@ impl Workshop {
             kit.cores.iter().chain(files).map(|(path, bytes)| (path.clone(), bytes.clone())),
         );
         labs::files::mirror(&tree, &root)?;
+
         // The first build in a workshop includes all dependencies, and so may that of a new kit.
         let marker = self.path.join(BUILT_MARKER);
         let time = if marker.exists() && !files.is_empty() {
@@ -293,6 +302,7 @@ impl Workshop {
         } else {
             FIRST_BUILD_TIMEOUT
         };
+
         let mut command = self.toolchain.cargo(&self.sandbox, &root, &self.path, time);
         command.env("CARGO_TARGET_DIR", self.path.join("target"));
         match product {
@@ -307,10 +317,12 @@ impl Workshop {
                 command.args(["build", "--package", "raft-explore", "--example", "cores"]);
             }
         }
+
         command.args(["--message-format=json", "--quiet"]);
         command.args(
             product.settings().iter().map(|setting| format!("--config=profile.dev.{setting}")),
         );
+
         let output = command
             .stdin(Stdio::null())
             .stderr(Stdio::piped())
@@ -322,6 +334,7 @@ impl Workshop {
             let _ = File::create(marker);
             return Ok(CompileOutcome::Built(programs(&messages)));
         }
+
         let errors = errors(&messages);
         let stderr = String::from_utf8_lossy(&output.stderr);
         Ok(match Outcome::from_status(output.status) {
@@ -389,6 +402,7 @@ fn errors_by_student_file(
     if !culprits.is_empty() {
         return culprits;
     }
+
     // The error is in a kit file, because a student's file lacks an item that the kit uses.
     for (path, bytes) in files {
         if let Some(message) = kit.missing_item(path, &String::from_utf8_lossy(bytes)) {
@@ -398,11 +412,13 @@ fn errors_by_student_file(
             culprits.insert(path.clone(), CompileError { full: message.clone(), summary: message });
         }
     }
+
     if culprits.is_empty()
         && let (Some(path), Some((_, error))) = (last_file(kit, files), errors.first())
     {
         culprits.insert(path, error.clone());
     }
+
     culprits
 }
 

@@ -38,6 +38,7 @@ impl Commits {
         if is_duplicate {
             return;
         }
+
         match self.first_commits.entry(commit.index) {
             Entry::Vacant(slot) => {
                 slot.insert(commit);

@@ -104,10 +104,12 @@ impl Links {
         while link.unsent.front().is_some_and(|first| first.term < term) {
             link.unsent.pop_front();
         }
+
         if link.unsent.front().is_none_or(|first| first.term != term) {
             return;
         }
         let Some(request) = link.unsent.pop_front() else { return };
+
         link.sent.push_back(((at.inc, at.seq), request));
         if link.sent.len() > MAX_SENT_PER_LINK {
             link.sent.pop_front();

@@ -173,6 +173,7 @@ impl Log {
             let count = usize::try_from(prev_index - self.base).unwrap_or(usize::MAX);
             replaced = self.slots.split_off(count.min(self.slots.len()));
         }
+
         self.slots.extend_from_slice(entries);
         replaced
     }

@@ -71,6 +71,7 @@ impl Members {
         if self.entries.is_empty() {
             return;
         }
+
         let find_in_snapshot = || {
             let from_snapshot =
                 self.entries.get(&log.snapshot).map(|members| (log.snapshot.0, members));
@@ -80,6 +81,7 @@ impl Members {
                     .and_then(|(index, term)| Some((*index, self.entries.get(&(*index, *term))?)))
             })
         };
+
         let now = log
             .latest(&self.entries)
             .or_else(find_in_snapshot)

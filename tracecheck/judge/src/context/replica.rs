@@ -192,6 +192,7 @@ impl Replica {
         let pending = std::mem::take(&mut self.pending);
         let old_disk = OldDisk { image, at: self.disk_at, pending, is_known: self.is_disk_known };
         self.old_disk = (!is_first).then(|| Box::new(old_disk));
+
         self.written = state.map_or_else(Image::default, |state| Image {
             vote: (state.term, state.voted_for),
             log: Log::unknown(state.last_index, state.last_term),
@@ -199,6 +200,7 @@ impl Replica {
         (self.has_real_disk, self.is_disk_known, self.disk_at) =
             (real_disks, state.is_some(), Some(at));
         self.disk = if real_disks { self.written.clone() } else { Image::default() };
+
         self.replaced = None;
         self.unsent_confirms.clear();
         self.leader_updates = LeaderUpdates::default();
@@ -221,12 +223,14 @@ impl Replica {
         if let Write::Snapshot { index, term } = write {
             self.snapshot_fits = Some((index, self.term_before_step(index) == Some(term)));
         }
+
         let slots = self.written.apply(&write);
         if let Write::Entries { from, .. } = write
             && !slots.is_empty()
         {
             self.replaced = Some(ReplacedEntries { at: now.at, from, slots });
         }
+
         if self.has_real_disk {
             self.pending.push_back(Pending { write, at: now.at, after: self.written.summary() });
         } else {
@@ -263,14 +267,18 @@ impl Replica {
             position.map(|index| index + 1).or_else(|| predicate(&self.disk.summary()).then_some(0))
         };
         let exact_match = count(&|after| after.vote == vote && after.has_same_log(&summary));
+
         self.disk_at = Some(now.at);
+        // Fall back to matching the log alone. The vote is taken from the record either way.
         let Some(count) = exact_match.or_else(|| count(&|after| after.has_same_log(&summary)))
         else {
+            // No prefix explains the record, so only the vote and the end of the log are known.
             self.pending.clear();
             self.disk = Image { vote, log: Log::unknown(last.0, last.1) };
             self.is_disk_known = false;
             return;
         };
+
         for _ in 0..count {
             if let Some(Pending { write, .. }) = self.pending.pop_front() {
                 self.disk.apply(&write);
@@ -338,8 +346,10 @@ impl Replica {
         if self.leader_updates.term != term {
             self.leader_updates = LeaderUpdates { term, ..LeaderUpdates::default() };
         }
+
         self.leader_updates.match_index = self.leader_updates.match_index.max(index);
         self.leader_updates.commit = self.leader_updates.commit.max(commit);
+
         if index > 0 {
             let entry_term = reported_term.or_else(|| self.written.log.term_at(index));
             self.unsent_confirms.push_back(UnsentConfirmation { to, term, index, entry_term });

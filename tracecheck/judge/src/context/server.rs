@@ -64,6 +64,7 @@ impl ServerView {
         let begins_step = self.begin_step(record);
         let at = record.at;
         self.answered = self.answered.filter(|_| !begins_step);
+
         match record.event {
             Event::ServerStart { .. } => {
                 self.disk = record.state.map(|state| {
@@ -96,6 +97,7 @@ impl ServerView {
             | Event::SnapshotTaken { index, .. } => self.applied = self.applied.max(index),
             _ => {}
         }
+
         begins_step
     }
 
@@ -113,13 +115,16 @@ impl ServerView {
                 _ => None,
             },
         };
+
         if let Some(trigger) = trigger {
             self.step = Step { trigger, before: self.state, synced: self.synced };
         }
+
         if let Some(state) = record.state {
             self.state = Some((state, record.at));
             self.synced = false;
         }
+
         trigger.is_some()
     }
 }

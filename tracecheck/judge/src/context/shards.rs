@@ -142,6 +142,7 @@ impl Shards {
                     outcome: outcome.clone(),
                     earlier,
                 };
+
                 if self.begin_entry(server, group, *index, kind)
                     && outcome.is_ok()
                     && !call.is_get()
@@ -209,6 +210,7 @@ impl Shards {
         let Some(versions) = self.groups.get_or_default(group).versions.get_mut(shard) else {
             return;
         };
+
         let before = versions.last().copied();
         if before.is_none_or(|before| before.holding != holding) {
             let same_status = before.filter(|before| before.holding.status == holding.status);
@@ -219,6 +221,7 @@ impl Shards {
                 since: same_status.map_or(at, |before| before.since),
             });
         }
+
         self.transitions.push(Transition { group, shard, before, after: holding });
     }
 

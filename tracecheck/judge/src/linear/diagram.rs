@@ -29,11 +29,13 @@ impl Explanation {
         let hidden = operations.len().saturating_sub(MAX_ROWS);
         operations.drain(..hidden);
         needed.drain(..hidden);
+
         let cells: Vec<[String; 4]> = operations.iter().map(|operation| cells(operation)).collect();
         let max_width_of =
             |column: usize| cells.iter().map(|row| cells::width(&row[column])).max().unwrap_or(0);
         let widths: Vec<usize> = (0..4).map(max_width_of).collect();
         let padding = widths.iter().filter(|size| **size > 0).count() * 2 + 2;
+
         // If the lines are too long, the call and the result share the space left by the other
         // columns.
         let available =
@@ -42,8 +44,10 @@ impl Explanation {
         let call_width = widths[1].min(available.saturating_sub(answer_width));
         let used = widths[0] + widths[3] + answer_width + call_width + padding;
         let scale = Scale::new(&operations, width.saturating_sub(used).clamp(MIN_BAR_WIDTH, 60));
+
         let mut text =
             if hidden > 0 { format!("  ({hidden} earlier operations)\n") } else { String::new() };
+
         for ((operation, row), needed) in operations.iter().zip(&cells).zip(needed) {
             let mut line = String::from(if needed { "> " } else { "  " });
             for (cell, size) in row.iter().zip([widths[0], call_width, answer_width, widths[3]]) {
@@ -55,6 +59,7 @@ impl Explanation {
             text += line.trim_end();
             text.push('\n');
         }
+
         text
     }
 
@@ -70,6 +75,7 @@ impl Explanation {
                 text += &format!("{}{part}\n", if index == 0 { head } else { &blank });
             }
         };
+
         let left: Vec<String> =
             self.left_out.iter().map(|index| operation_name(&self.operations[*index])).collect();
         match (&self.order[..], &left[..]) {
@@ -79,6 +85,7 @@ impl Explanation {
             }
             _ => add("", &format!("The closest valid order does not include {}:", join_and(&left))),
         }
+
         let hidden = self.order.len().saturating_sub(MAX_COMPLETE_ROWS);
         if hidden > 1 {
             add("     ", &format!("({hidden} operations)"));
@@ -87,12 +94,14 @@ impl Explanation {
             let [client, call, answer, _] = cells(&self.operations[*index]);
             add(&format!("{number:>3}. "), &format!("{client} {call}: {answer}"));
         }
+
         let values: Vec<String> =
             self.could_find.iter().take(4).map(|value| quote(value)).collect();
         if let ([_], 1..=3, false) = (&left[..], self.could_find.len(), self.order.is_empty()) {
             let values = join_or(&values);
             add("", &format!("To fit into this order, it would have had to observe {values}."));
         }
+
         if self.others > 0 {
             let others = match self.others {
                 1 => {
@@ -104,12 +113,14 @@ impl Explanation {
             };
             add("", &format!("{others} does not resolve the contradiction."));
         }
+
         if self.is_last_part {
             add(
                 "",
                 "The contradiction exists regardless of what happened before these operations.",
             );
         }
+
         if !self.minimal {
             add(
                 "",
@@ -117,6 +128,7 @@ impl Explanation {
                  limit.",
             );
         }
+
         text
     }
 }

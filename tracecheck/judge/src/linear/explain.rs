@@ -60,6 +60,7 @@ pub(super) fn explain(
     let is_short = steps > 0 && core.needed.len() <= MAX_NEEDED;
     let (left_out, order) =
         if is_short { closest_order(history, &shrinker, &core) } else { (vec![], vec![]) };
+
     let mut relevant: Vec<u32> = core.needed.iter().chain(&order).copied().collect();
     if core.forgotten.len() <= MAX_WRITES {
         relevant.extend(&core.forgotten);
@@ -69,6 +70,7 @@ pub(super) fn explain(
         relevant.extend(find_late_write(history, operations, &core.needed));
         relevant = distinct(relevant);
     }
+
     let get = |index: &u32| history.get(*index as usize);
     let hidden: Vec<Operation> = core
         .forgotten
@@ -76,6 +78,7 @@ pub(super) fn explain(
         .filter(|index| relevant.binary_search(index).is_err())
         .filter_map(get)
         .collect();
+
     let invoked_at = |index: u32| history.operations[index as usize].invoked;
     sort_indexes(&mut relevant, &|left, right| invoked_at(left).cmp(&invoked_at(right)));
     let position_of = |index: &u32| relevant.iter().position(|other| other == index);
@@ -83,8 +86,10 @@ pub(super) fn explain(
     let sorted_needed = distinct(core.needed.clone());
     let needed: Vec<bool> =
         relevant.iter().map(|index| sorted_needed.binary_search(index).is_ok()).collect();
+
     let left: Vec<usize> = left_out.iter().filter_map(position_of).collect();
     let could_find = valid_results(history, &mut shrinker, &core, (&operations, &hidden), &left);
+
     let case = Case {
         key: &escape_control(history.key(key)),
         initial: history.value(history.initial),
@@ -93,6 +98,7 @@ pub(super) fn explain(
         left_out: left.first().copied(),
         possible_values: &could_find,
     };
+
     Explanation {
         key: history.key(key).to_owned(),
         sentence: summarize(&case),
@@ -126,6 +132,7 @@ fn valid_results(
             let first = shrinker.initial_values().into_iter();
             let first =
                 first.map(|first| first.map_or(UNOBSERVED_VALUE, |number| history.value(number)));
+
             let values = distinct(
                 first
                     .flat_map(|first| possible_values::values(&operations, *only_operation, first))
@@ -174,17 +181,20 @@ fn closest_order(
             _ => Err(Vec::new()),
         }
     };
+
     let first_values = shrinker.initial_values();
     let order = |subset: &[u32]| {
         let mut orders = first_values.iter().rev().map(|first| search_from(*first, subset));
         orders.find(Result::is_ok).unwrap_or_else(|| search_from(first_values[0], subset))
     };
+
     let mut candidates = core.needed.clone();
     candidates.reverse();
     // Try reads first, because a bad read result is a more likely culprit than a bad write.
     let is_write =
         |index: u32| history.get(index as usize).is_some_and(|operation| !observes(&operation));
     sort_indexes(&mut candidates, &|left, right| is_write(left).cmp(&is_write(right)));
+
     // If possible, the order should include the outcomes of all writes that are shown.
     let listed_writes: &[u32] =
         if core.forgotten.len() <= MAX_WRITES { &core.forgotten } else { &[] };
@@ -198,6 +208,7 @@ fn closest_order(
             }
         }
     }
+
     let order = order(&core.needed).unwrap_or_else(|order| order);
     (core.needed.iter().copied().filter(|index| !order.contains(index)).collect(), order)
 }

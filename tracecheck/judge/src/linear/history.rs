@@ -272,6 +272,7 @@ impl History {
         let operation = self.operations.get(index)?;
         let key = self.key(operation.key).to_owned();
         let value_of = |number: u32| self.value(number).to_owned();
+
         let call = match operation.kind {
             Kind::Get => KvCall::Get { key },
             Kind::Put => KvCall::Put { key, value: value_of(operation.written) },
@@ -283,6 +284,7 @@ impl History {
             },
             Kind::Delete => KvCall::Delete { key },
         };
+
         let outcome = match (operation.outcome_kind, operation.kind) {
             (OutcomeKind::Done, Kind::Get) => {
                 KvOutcome::Value { value: value_of(operation.observed) }
@@ -293,6 +295,7 @@ impl History {
             (OutcomeKind::Failed, _) => KvOutcome::Failed {},
             (OutcomeKind::Unknown, _) => KvOutcome::Unknown {},
         };
+
         let returned = (operation.returned != u64::MAX).then_some(operation.returned);
         let InternedOperation { client, invoked, invoked_at, returned_at, .. } = *operation;
         Some(Operation { client, call, outcome, invoked, returned, invoked_at, returned_at })
@@ -324,6 +327,7 @@ impl History {
             KvCall::Cas { from, to, .. } => (Kind::Cas, intern(from), intern(to)),
             KvCall::Delete { .. } => (Kind::Delete, EMPTY, EMPTY),
         };
+
         let returned = u64::MAX;
         let ended = u64::MAX;
         let returned_at = 0;
@@ -366,6 +370,7 @@ impl History {
                 return Err(HistoryError::Mismatch { call, outcome });
             }
         };
+
         (operation.ended, operation.returned_at) = (now, at);
         // An operation with an unknown outcome may take effect after its return.
         if operation.outcome_kind != OutcomeKind::Unknown {

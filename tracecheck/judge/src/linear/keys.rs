@@ -30,9 +30,12 @@ impl KeyOperation {
                 (Action::Nothing, EMPTY)
             }
             (Kind::Get, _) => (Action::Get, operation.observed),
+            // The zone algorithm needs a single writer per value, and the initial value counts as
+            // already written.
             (Kind::Put, _) if operation.written != initial => (Action::Put, operation.written),
             _ => (Action::Other, EMPTY),
         };
+
         KeyOperation {
             invoked: operation.invoked,
             returned: operation.returned,
@@ -56,12 +59,14 @@ impl Keys {
         for operation in &history.operations {
             end_offsets[operation.key as usize] += 1;
         }
+
         // The write position for each key. It starts at the beginning of the key's range and
         // finishes at the end.
         let mut start = 0;
         for end in &mut end_offsets {
             (start, *end) = (start + *end, start);
         }
+
         let placeholder = KeyOperation {
             invoked: 0,
             returned: 0,
@@ -75,6 +80,7 @@ impl Keys {
             operations[*next] = KeyOperation::new(index, operation, history.initial);
             *next += 1;
         }
+
         Keys { operations, end_offsets }
     }
 

@@ -83,12 +83,14 @@ pub fn check(history: &History, budget: Budget) -> Verdict {
     let mut zones = Zones::default();
     let mut by_zones = 0;
     let mut unknown_reason = None;
+
     for (key, operations) in (0_u32..).zip(keys.iter()) {
         let zone_verdict = zones.judge(history, operations);
         if zone_verdict == ZoneVerdict::Linearizable {
             by_zones += 1;
             continue;
         }
+
         let indexes: Vec<u32> = operations.iter().map(|operation| operation.index).collect();
         let to_violation = |witnesses: &[u32]| {
             let explanation =
@@ -98,6 +100,7 @@ pub fn check(history: &History, budget: Budget) -> Verdict {
         if let ZoneVerdict::Violation(witnesses) = zone_verdict {
             return to_violation(&witnesses);
         }
+
         let problem = Problem::new(history, indexes.iter().map(|index| (*index, Mode::AsRecorded)));
         let strategy = budget.depth_first.map_or(Strategy::Breadth, Strategy::Both);
         let name = escape_control(history.key(key));
@@ -116,8 +119,10 @@ pub fn check(history: &History, budget: Budget) -> Verdict {
                  search; spread them across more keys"
             ),
         };
+        // Continue with the other keys: a violation on any of them takes precedence.
         unknown_reason.get_or_insert(reason);
     }
+
     match unknown_reason {
         Some(reason) => Verdict::Unknown(reason),
         None => Verdict::Linearizable { operations: history.len(), keys: keys.len(), by_zones },

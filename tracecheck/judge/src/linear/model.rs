@@ -53,6 +53,7 @@ impl<'a> Problem<'a> {
                 operations.push((index, operation));
             }
         }
+
         let has_appends = operations.iter().any(|(_, operation)| operation.kind == Kind::Append);
         let has_failed_cas = operations
             .iter()
@@ -72,6 +73,9 @@ impl<'a> Problem<'a> {
         if let Some(initial_value) = initial_value {
             values.add_written(initial_value);
         }
+
+        // A write that need not take effect is irrelevant if its value cannot be observed. A failed
+        // cas is the exception: any other value can explain it.
         operations.retain(|(_, operation)| {
             let is_useless = operation.kind != Kind::Append
                 && !has_failed_cas
@@ -79,8 +83,10 @@ impl<'a> Problem<'a> {
                 && values.symbol(operation.written) == UNOBSERVABLE;
             !is_useless
         });
+
         let mut steps = steps(&operations, &values);
         values.prepare(&steps);
+
         // A write with an unknown outcome is also irrelevant if its value was only observed before
         // the write was invoked.
         steps.retain(|step| match step.effect {
@@ -89,6 +95,7 @@ impl<'a> Problem<'a> {
             }
             _ => true,
         });
+
         Problem { steps, values, has_failed_cas }
     }
 }
@@ -129,6 +136,7 @@ fn steps(operations: &[(u32, InternedOperation)], values: &Values<'_>) -> Vec<St
         }
     }
     events.sort_unstable();
+
     let mut steps: Vec<Step> = operations
         .iter()
         .map(|(index, operation)| Step {
@@ -138,10 +146,12 @@ fn steps(operations: &[(u32, InternedOperation)], values: &Values<'_>) -> Vec<St
             index: *index,
         })
         .collect();
+
     for (rank, (_, is_return, position)) in (1_u32..).zip(events) {
         let step = &mut steps[position];
         *if is_return { &mut step.returned } else { &mut step.invoked } = rank;
     }
+
     steps.sort_unstable_by_key(|step| step.invoked);
     steps
 }

@@ -44,20 +44,25 @@ impl Orders<'_> {
     fn can_complete(&mut self, done: u32, value: &str) -> bool {
         let count = self.operations.len();
         let is_done = |index: usize| done >> index & 1 == 1;
+
         if let Some(cached) = self.memo.get(&(done, value.to_owned())) {
             return *cached;
         }
         if self.memo.len() >= MAX_STATES {
             return false;
         }
+
         let is_required = |index: usize| index == self.target || self.end(index) != u64::MAX;
         let mut is_possible = (0..count).all(|index| is_done(index) || !is_required(index));
+
+        // Try every operation even after a success, to collect all of the target's values.
         for next in 0..count {
             let invoked = self.operations[next].invoked;
             if is_done(next) || (0..count).any(|other| !is_done(other) && self.end(other) < invoked)
             {
                 continue;
             }
+
             let after = if next == self.target {
                 Some(value_after(self.operations[next], value))
             } else {
@@ -72,6 +77,7 @@ impl Orders<'_> {
                 }
             }
         }
+
         self.memo.insert((done, value.to_owned()), is_possible);
         is_possible
     }

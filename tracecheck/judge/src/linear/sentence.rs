@@ -81,9 +81,11 @@ pub(super) fn summarize(case: &Case<'_>) -> String {
         pluralize(case.needed().count() as u64, "operation"),
         case.key
     );
+
     let Some(left_out) = case.left_out.map(|index| case.operations[index].0) else {
         return general_message;
     };
+
     let observed = describe_result(case, left_out);
     let reason = impossible_result(case, left_out)
         .or_else(|| diverging_appends(case))
@@ -113,6 +115,7 @@ pub(super) fn summarize(case: &Case<'_>) -> String {
 fn describe_result(case: &Case<'_>, operation: &Operation) -> String {
     let key = case.key;
     let client = operation.client;
+
     match (&operation.call, &operation.outcome) {
         (KvCall::Get { .. }, KvOutcome::Value { value }) if value.is_empty() => {
             format!("c{client}'s get of {key} found no value")
@@ -182,6 +185,7 @@ fn diverging_appends(case: &Case<'_>) -> Option<String> {
     {
         return None;
     }
+
     let first_claim = describe_result(case, first);
     let subject = operation_name(second);
     if !a.starts_with(b)
@@ -194,6 +198,7 @@ fn diverging_appends(case: &Case<'_>) -> Option<String> {
              the two values must be a prefix of the other."
         ));
     }
+
     (a.starts_with(b) && a != b && precedes(first, second)).then(|| {
         let a = quote(a);
         let claim = describe_result(case, second);
@@ -209,10 +214,12 @@ fn diverging_appends(case: &Case<'_>) -> Option<String> {
 fn stale_read(case: &Case<'_>, operation: &Operation) -> Option<String> {
     let value = observed_value(operation)?;
     let claim = describe_result(case, operation);
+
     let appends_suffix = |other: &Operation| matches!(&other.call, KvCall::Append { value: text, .. } if value.ends_with(text.as_str()));
     let has_append = case.all().any(appends_suffix);
     let writers: Vec<&Operation> =
         case.all().filter(|other| written_value(other) == Some(value)).collect();
+
     let overwriter = case.needed().find(|other| {
         let replaces = written_value(other).is_some_and(|left| left != value);
         replaces
@@ -228,6 +235,7 @@ fn stale_read(case: &Case<'_>, operation: &Operation) -> Option<String> {
             operation_name(overwriter)
         ));
     }
+
     // The time of the overwrite is unknown, but another operation had already observed a newer
     // value.
     let newer_read = case.needed().find(|other| {
@@ -240,6 +248,7 @@ fn stale_read(case: &Case<'_>, operation: &Operation) -> Option<String> {
             && precedes(other, operation)
             && is_value_older()
     })?;
+
     let was_overwritten = !case.possible_values.is_empty()
         && case.possible_values.iter().all(|possible_text| possible_text != value);
     (was_overwritten && writers.len() <= 1 && !has_append).then(|| {
@@ -258,6 +267,7 @@ fn lost_append(case: &Case<'_>, operation: &Operation) -> Option<String> {
     if case.all().any(|other| written_value(other).is_some()) {
         return None;
     }
+
     let append = case.needed().find_map(|other| match &other.call {
         KvCall::Append { value: text, .. }
             if precedes(other, operation) && !value.contains(text.as_str()) =>
@@ -266,6 +276,7 @@ fn lost_append(case: &Case<'_>, operation: &Operation) -> Option<String> {
         }
         _ => None,
     });
+
     append.map(|(append, text)| {
         let claim = describe_result(case, operation);
         let subject = operation_name(append);
@@ -285,12 +296,14 @@ fn double_swap(case: &Case<'_>, operation: &Operation) -> Option<String> {
         }
         _ => None,
     };
+
     let value = swapped_from(operation)?;
     let swaps: Vec<&Operation> =
         case.needed().filter(|other| swapped_from(other).as_ref() == Some(&value)).collect();
     let writers = case.all().filter(|other| written_value(other) == Some(value.as_str())).count();
     let has_appends = case.all().any(|other| matches!(other.call, KvCall::Append { .. }));
     let [first, second] = swaps[..] else { return None };
+
     (writers + usize::from(value == case.initial) == 1 && !has_appends).then(|| {
         format!(
             "{} and {} both found {} in {}, but the key held that value only once, and whichever \

@@ -79,6 +79,7 @@ impl<'a> Shrinker<'a> {
         let mut sorted = subset.to_vec();
         sorted.sort_unstable();
         let end = subset.iter().map(|index| self.operation(*index).returned).max().unwrap_or(0);
+
         let is_relevant = |index: &&u32| {
             let operation = self.operation(**index);
             operation.returned > self.cutoff && operation.invoked <= end
@@ -90,6 +91,7 @@ impl<'a> Shrinker<'a> {
                 Mode::OutcomeForgotten
             }
         };
+
         let selected = self.all.iter().filter(is_relevant).map(|index| (*index, mode_of(index)));
         Problem::with_initial_value(self.history, first, selected)
     }
@@ -122,6 +124,7 @@ impl<'a> Shrinker<'a> {
         let problem = self.problem(subset, first);
         let (returned, open): (Vec<&Step>, Vec<&Step>) =
             problem.steps.iter().partition(|step| step.returns());
+
         // Each step checks all open operations, and creating the problem also takes time.
         let weight = 1 + open.len() as u64 / 8;
         let allowed =
@@ -130,6 +133,7 @@ impl<'a> Shrinker<'a> {
         let outcome = search(problem, Strategy::Both(500), &mut steps);
         let cost = (allowed - steps) * weight + self.all.len() as u64 / 8;
         self.steps = self.steps.saturating_sub(cost);
+
         self.is_inconclusive |= matches!(outcome, Outcome::OutOfSteps | Outcome::TooWide(_));
         if let Outcome::NoOrder(_, stuck) = outcome {
             self.stuck_operation = stuck;
@@ -146,6 +150,7 @@ impl<'a> Shrinker<'a> {
         else {
             return Vec::new();
         };
+
         let mut values: Vec<u32> = vec![self.history.initial];
         for operation in prefix.iter().map(|index| operation(*index)) {
             match operation.kind {
@@ -159,6 +164,7 @@ impl<'a> Shrinker<'a> {
         if values.len() > MAX_VALUES {
             return Vec::new();
         }
+
         let mut changed = self.history.clone();
         values.retain(|value| {
             changed.operations[last as usize].observed = *value;
@@ -181,6 +187,7 @@ impl<'a> Shrinker<'a> {
         let mut needed: Vec<u32> =
             from.iter().copied().filter(|index| return_key(index).0 != u64::MAX).collect();
         sort_indexes(&mut needed, &|left, right| return_key(&left).cmp(&return_key(&right)));
+
         if self.steps == 0 {
             return ConflictSet {
                 needed,
@@ -189,6 +196,7 @@ impl<'a> Shrinker<'a> {
                 prefix: Vec::new(),
             };
         }
+
         // Remove trailing operations first (in return order), then leading ones, then long runs,
         // and finally single operations.
         needed.truncate(self.shortest_prefix(&needed));
@@ -196,22 +204,28 @@ impl<'a> Shrinker<'a> {
         if let Some(last) = self.find_invalid_suffix(&needed) {
             needed = last;
         }
+
         let last =
             self.min_invalid_count(needed.len(), |count| needed[needed.len() - count..].to_vec());
         needed.drain(..needed.len() - last);
+
         let mut size = needed.len() / 2;
         while size > 1 {
             needed = self.remove_unneeded(needed, size, false);
             size = (size / 2).min(needed.len() / 2);
         }
+
+        // Only the final pass, over single operations, decides whether the set is minimal.
         self.is_inconclusive = false;
         let needed = if needed.len() <= SMALL_SET_SIZE {
+            // The result depends on the order of removal, so try both directions.
             let first = self.remove_unneeded(needed.clone(), 1, false);
             let second = self.remove_unneeded(needed, 1, true);
             if second.len() < first.len() { second } else { first }
         } else {
             self.remove_unneeded(needed, 1, false)
         };
+
         let steps = self.problem(&needed, None).steps;
         let forgotten =
             steps.iter().filter(|step| !step.returns()).map(|step| step.index).collect();
@@ -224,6 +238,7 @@ impl<'a> Shrinker<'a> {
         let mut low = 0;
         let mut high = returned.len();
         let mut probe_len = high;
+
         while low + 1 < high {
             if self.has_no_order(&returned[..probe_len]) {
                 high = probe_len;
@@ -253,6 +268,7 @@ impl<'a> Shrinker<'a> {
         if returned.len() <= SMALL_SET_SIZE || has_appends() {
             return None;
         }
+
         let mut count = SMALL_SET_SIZE / 2;
         while count < returned.len() {
             let (before, last) = returned.split_at(returned.len() - count);
@@ -264,6 +280,7 @@ impl<'a> Shrinker<'a> {
             }
             count *= 2;
         }
+
         self.cutoff = 0;
         None
     }

@@ -74,10 +74,12 @@ impl<'a> Values<'a> {
         observed.sort_unstable();
         observed.dedup();
         if has_appends {
+            // In text order, all values with a given prefix form a contiguous range.
             sort_indexes(&mut observed, &|left, right| {
                 history.value(left).cmp(history.value(right))
             });
         }
+
         let positions =
             (0..).zip(&observed).map(|(position, number)| (*number, position)).collect();
         let mut values = Values {
@@ -94,6 +96,7 @@ impl<'a> Values<'a> {
             append_lengths: Vec::new(),
             before_append: FxHashMap::default(),
         };
+
         for position in 0..values.len() {
             let text = values.text(position);
             let range = if has_appends {
@@ -103,6 +106,7 @@ impl<'a> Values<'a> {
             };
             values.prefix_symbol(range, text.len());
         }
+
         values
     }
 
@@ -193,6 +197,7 @@ impl<'a> Values<'a> {
                 self.appends.entry(text).or_insert(number);
                 self.append_lengths.push(text.len());
             }
+
             if let Effect::Read(symbol) | Effect::ReadOther(symbol) | Effect::Swap(symbol, _) =
                 step.effect
                 && let Some(position) = self.position(symbol)
@@ -201,8 +206,10 @@ impl<'a> Values<'a> {
                 *until = step.returned.max(*until);
             }
         }
+
         self.append_lengths.sort_unstable();
         self.append_lengths.dedup();
+
         for symbol in 1..self.prefixes.len() {
             let Prefix { from, to, .. } = self.prefixes[symbol];
             self.prefixes[symbol].until = self.last_observation(from, to);
@@ -213,6 +220,7 @@ impl<'a> Values<'a> {
         if let Some(cached) = self.before_append.get(&symbol) {
             return *cached;
         }
+
         let Prefix { from, to, length, .. } = self.prefixes[symbol as usize];
         let mut result = BeforeAppend::NotAppended;
         if from < to {
@@ -231,6 +239,7 @@ impl<'a> Values<'a> {
                 _ => BeforeAppend::Ambiguous,
             };
         }
+
         self.before_append.insert(symbol, result);
         result
     }
@@ -242,6 +251,7 @@ impl<'a> Values<'a> {
         if size * self.append_lengths.len() > MAX_SEARCHED_BYTES {
             return None;
         }
+
         let mut until: FxHashMap<u32, u32> =
             self.appends.values().map(|number| (*number, 0)).collect();
         for (position, last) in (0..).zip(&self.until) {
@@ -255,6 +265,7 @@ impl<'a> Values<'a> {
                 }
             }
         }
+
         Some(until)
     }
 

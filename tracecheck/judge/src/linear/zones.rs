@@ -75,6 +75,7 @@ impl Zones {
         self.cluster_by_value.resize(history.value_count(), (0, 0));
         self.round += 1;
         self.clusters.clear();
+
         // The initial value exists before all operations.
         self.cluster(history.initial).first_return = (0, NONE);
         for operation in operations {
@@ -82,6 +83,7 @@ impl Zones {
                 return ZoneVerdict::Inapplicable;
             }
         }
+
         if let Some(conflict) = self.find_get_before_put() {
             return ZoneVerdict::Violation(conflict);
         }
@@ -94,6 +96,7 @@ impl Zones {
         if action == Action::Other {
             return false;
         }
+
         let cluster = self.cluster(value);
         if action == Action::Get {
             cluster.get = index;
@@ -102,6 +105,7 @@ impl Zones {
         } else {
             return false;
         }
+
         cluster.first_return = cluster.first_return.min((returned, index));
         cluster.last_invocation = cluster.last_invocation.max((invoked, index));
         true
@@ -128,12 +132,15 @@ impl Zones {
             }
         }
         self.forward_zones.sort_unstable();
+
         let conflict_between = |a: u32, b: u32| Some(self.witnesses(&[a, b]));
+        // The zones are sorted by start, so if any two overlap, two adjacent ones do.
         for pair in self.forward_zones.windows(2) {
             if pair[1].0 < pair[0].1 {
                 return conflict_between(pair[0].2, pair[1].2);
             }
         }
+
         for (number, cluster) in (0_u32..).zip(&self.clusters) {
             let (first, last) = (cluster.first_return.0, cluster.last_invocation.0);
             // A put that never returned and whose value was never read may not have happened.
@@ -142,6 +149,7 @@ impl Zones {
             if first < last || is_unused {
                 continue;
             }
+
             // The forward zones do not overlap, so of those that start before this zone, the last
             // to start is also the last to end.
             let before = self.forward_zones.partition_point(|(from, _, _)| *from < last);
@@ -153,6 +161,7 @@ impl Zones {
                 return conflict_between(other, number);
             }
         }
+
         None
     }
 

@@ -59,6 +59,7 @@ fn explain_uncommitted(cx: &Context, entries: &[(Index, u64)]) -> (String, Optio
     let commit = entries.iter().find_map(|(index, operation)| {
         cx.commits.at(*index).find(|commit| commit.operation == *operation)
     });
+
     let reason = match (commit, entries.first()) {
         (Some(commit), _) => {
             format!(
@@ -140,6 +141,7 @@ impl SafeResponses {
         } else {
             self.reads.judge(cx, response.server, invocation.at, response.at)
         };
+
         match failure {
             None => {
                 self.get_responses
@@ -165,10 +167,12 @@ impl SafeResponses {
                     .to_owned()
             });
         }
+
         // A scripted coordinator records nothing.
         if is_complete && cx.has_scripted_server() {
             return;
         }
+
         tally.fail_unless_missing(
             cx.missing(),
             "the commit or leadership confirmation that justifies a response",
@@ -190,11 +194,13 @@ impl Rule for SafeResponses {
             }
             _ => return self.reads.observe(cx, server, record),
         };
+
         // Without Raft there are no commits. K5 judges what an unreplicated service executes.
         let replicated = cx.server(server).is_some_and(|view| view.state.is_some());
         if !outcome.is_ok() || !replicated {
             return;
         }
+
         let response = Response { server, at, op, outcome };
         if !cx.is_judged(server) {
             self.get_responses.entry(op).or_default().push((at, outcome.clone()));

@@ -62,9 +62,11 @@ impl Rule for ClientStarts {
             Event::KvslibStart { .. } => true,
             _ => false,
         };
+
         if !matches!(node, Node::Client(_)) {
             return;
         }
+
         let first = *self.first_records.get_or_insert_with(node, || at);
         match (starts, first == at) {
             (true, true) => tally.met(),
@@ -134,9 +136,11 @@ impl Rule for ClientStops {
             Event::KvRecv { kind: KvKind::Reply, .. } => return,
             _ => false,
         };
+
         if !matches!(node, Node::Client(_)) {
             return;
         }
+
         let (last, stopped) = self.clients.get_or_insert_with(node, || (at, None));
         *last = at;
         let Some(first) = *stopped else {
@@ -146,6 +150,7 @@ impl Rule for ClientStops {
             }
             return;
         };
+
         let action = record.event.action().name();
         let message = match stops {
             true => format!("{node} recorded KvslibStop twice."),
@@ -161,11 +166,13 @@ impl Rule for ClientStops {
         if end != End::Complete {
             return;
         }
+
         for (node, (last, _)) in self.clients.iter().filter(|(_, (_, stopped))| stopped.is_none()) {
             if cx.lost_tails && cx.describe_missing_from(*node).is_none() {
                 return tally
                     .unknown(|| format!("the last records of {node} may not have been written"));
             }
+
             let failure = Failure::new(
                 format!("The run completed, but {node} did not record KvslibStop."),
                 format!("{node} should have recorded KvslibStop when it was stopped."),

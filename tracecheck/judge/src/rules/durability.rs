@@ -58,10 +58,12 @@ impl SyncBeforeSend {
         let Event::Send { kind, term, votes_for, match_index, .. } = record.event else {
             return None;
         };
+
         let replica = cx.replica(server);
         let find_pending = |is_match: &dyn Fn(&Write) -> bool| {
             replica.and_then(|replica| replica.pending_write(is_match))
         };
+
         // A pre-vote is not binding. A granted pre-vote carries the candidate's term, which the
         // voter does not adopt.
         if disk.term < term && kind != Kind::PreVoteReply {
@@ -75,11 +77,13 @@ impl SyncBeforeSend {
             );
             return Some(UnsyncedData { text, required: format!("term {term}"), write });
         }
+
         // The disk already has a later term. A vote in the earlier term cannot be repeated, and
         // entries acknowledged in that term may have been replaced since.
         if disk.term != term {
             return None;
         }
+
         let vote = votes_for.or((kind == Kind::VoteRequest).then_some(server));
         if let Some(candidate) = vote.filter(|candidate| disk.voted_for != Some(*candidate)) {
             let on_disk = match disk.voted_for {
@@ -101,6 +105,7 @@ impl SyncBeforeSend {
                 write,
             });
         }
+
         let find_covering_write = |upto: Index| {
             find_pending(&|write| match write {
                 Write::Entries { from, slots } => {
@@ -110,6 +115,7 @@ impl SyncBeforeSend {
                 Write::Vote(_) | Write::Compact { .. } => false,
             })
         };
+
         if let Some(upto) = snapshot.filter(|upto| disk.last_index < *upto) {
             let text = format!(
                 "acknowledged the snapshot up to entry {upto} while its disk had entries only up \
@@ -122,6 +128,7 @@ impl SyncBeforeSend {
                 write: find_covering_write(upto),
             });
         }
+
         let matched = match_index.filter(|_| kind.is_reply())?;
         if disk.last_index < matched {
             let text = format!(
@@ -134,6 +141,7 @@ impl SyncBeforeSend {
                 write: find_covering_write(matched),
             });
         }
+
         // The disk has enough entries, but the entry at this index must be the acknowledged one,
         // not an older one that it replaced.
         let replica = replica.filter(|replica| replica.is_known())?;
@@ -143,6 +151,7 @@ impl SyncBeforeSend {
             .log
             .term_at(matched)
             .filter(|durable_term| *durable_term != confirmed)?;
+
         let text = format!(
             "acknowledged entries up to {matched} while entry {matched} on its disk had term \
              {durable_term}"
@@ -183,17 +192,20 @@ impl Rule for SyncBeforeSend {
         if kind == Kind::PreVoteRequest {
             return;
         }
+
         let view = cx.server(server);
         let Some(disk) = view.and_then(|view| view.disk) else {
             return tally.unknown(|| {
                 format!("the trace does not show what {server} had on its disk when it started")
             });
         };
+
         let Some(UnsyncedData { text, required, write }) =
             Self::find_unsynced(cx, server, record, &disk, snapshot)
         else {
             return tally.met();
         };
+
         let answered = view.and_then(|view| view.answered).filter(|_| kind.is_reply());
         let late_write = write.filter(|write| answered.is_some_and(|answered| *write > answered));
         let expected = match (write, late_write) {
@@ -213,6 +225,7 @@ impl Rule for SyncBeforeSend {
                 )
             }
         };
+
         let failure = Failure::new(format!("{server} {text}."), expected)
             .shown_by(disk.at, "the last known state of its disk")
             .shown_by_all(late_write.map(|at| (at, "written after the reply")))

@@ -78,10 +78,12 @@ fn check_apply_order(
     (index, operation): (Index, u64),
 ) -> Option<Failure> {
     cx.server(server).and_then(|view| view.state)?;
+
     let first = progress.pending.front().copied();
     if first.is_some_and(|(applied, _, _)| applied <= index) {
         progress.pending.pop_front();
     }
+
     match first {
         Some((applied, digest, _)) if (applied, digest) == (index, operation) => None,
         Some((applied, _, at)) if applied == index => {
@@ -104,6 +106,7 @@ fn check_apply_order(
             );
             Some(failure.shown_by(at, format!("applied but not executed: entry {applied}")))
         }
+        // The matching Apply may have been dropped from the queue.
         _ if progress.overflowed => None,
         _ => Some(Failure::new(
             format!("{server} executed entry {index} without a matching Apply from Raft."),
@@ -132,6 +135,7 @@ impl Execution<'_> {
         if (entry.operation, entry.op, &entry.call) == (operation, op, call) {
             return None;
         }
+
         let failure = Failure::new(
             format!(
                 "{server} executed {op} (`{call}`) as entry {index}, but {} had executed {} (`{}`) \
@@ -149,6 +153,7 @@ impl Execution<'_> {
     /// Reports a wrong result.
     fn check_result(&self, entry: &Entry, replay: &Replay) -> Option<Failure> {
         let Execution { server, index, op, call, outcome, restored, .. } = *self;
+
         let (actual, expected) = match &entry.answer {
             answer if answer.accepts(outcome) => return None,
             ExpectedOutcome::Any => return None,
@@ -166,9 +171,11 @@ impl Execution<'_> {
                 )
             }
         };
+
         let call_text = format_call(call);
         let action =
             format!("{server} executed entry {index}, {op} (`{call_text}`), and returned {actual}");
+
         if entry.first != index && !call.is_get() {
             let first = entry.first;
             let after =
@@ -191,6 +198,7 @@ impl Execution<'_> {
             let has_effect = *outcome == (KvOutcome::Swapped { swapped: true });
             return Some(failure.shown_by_all(first).with_data_loss(has_effect));
         }
+
         if let Some(repeated_at) = replay.find_reexecuted_write(index - 1, call, outcome) {
             let consequence =
                 format!("{op} (`{call_text}`) then returned {actual} instead of {expected}");
@@ -202,6 +210,7 @@ impl Execution<'_> {
                 &consequence,
             ));
         }
+
         let message =
             format!("{action}, but the correct result at that point in the log is {expected}.");
         let failure = Failure::new(message, format!("{server} should have returned {expected}."));
@@ -236,6 +245,7 @@ fn repeated_write_failure(
     let restored = restored
         .filter(|(upto, _)| first.is_some_and(|(first, _)| (first..repeated_at).contains(upto)));
     let (since, reason) = restored.map(describe_restore).unwrap_or_default();
+
     let message = match first {
         Some((first, _)) if restored.is_some() => format!(
             "{server} executed {op} (`{call}`) again{since}, as entry {repeated_at}, even though \
@@ -252,6 +262,7 @@ fn repeated_write_failure(
              from the same client: {consequence}."
         ),
     };
+
     let expected = match newer_op {
         Some(newer_op) if restored.is_none() => format!(
             "{server} should have changed nothing at entry {repeated_at}: it had already executed \
@@ -262,6 +273,7 @@ fn repeated_write_failure(
              changing any data{reason}."
         ),
     };
+
     // Whatever overwrote the client's session was executed in between.
     let gap_indexes =
         first.filter(|_| restored.is_none()).map_or(0..0, |(first, _)| first + 1..repeated_at);
@@ -276,6 +288,7 @@ fn repeated_write_failure(
             };
             (entry.at, format!("in between: `{}` from {client}", format_call(&entry.call)))
         });
+
     Failure::new(message, expected)
         .shown_by_all(first.map(|(_, at)| (at, format!("{op} is first executed"))))
         .shown_by_all(suspect)
@@ -292,6 +305,7 @@ impl Executions {
             execution.server,
             (execution.index, execution.operation),
         );
+
         self.has_service = true;
         let index = execution.index;
         if failure.is_none() && self.replay.entry(index).is_none() {
@@ -306,6 +320,7 @@ impl Executions {
                     format!("the trace does not show what was executed before entry {index}")
                 });
             }
+
             self.replay.replay_entry(
                 index,
                 execution.operation,
@@ -315,6 +330,7 @@ impl Executions {
                 execution.at,
             );
         }
+
         let entry = self.replay.entry(index);
         let failure = failure.or_else(|| execution.check_same_operation(entry?));
         let failure = failure.or_else(|| execution.check_result(entry?, &self.replay));
@@ -340,6 +356,7 @@ impl Executions {
         let &mut Progress { inc, last_executed, restored, .. } = self.servers.get_mut(server);
         let Some(invoked) = cx.clients.invocation(op) else { return };
         let call = &invoked.call;
+
         // Without execution records, there is nothing to compare against.
         if !self.has_service
             || self.replay.ever_had_value(call.key(), value)
@@ -347,11 +364,13 @@ impl Executions {
         {
             return;
         }
+
         let outcome = KvOutcome::Value { value: value.to_owned() };
         let expected = KvOutcome::Value { value: self.replay.value(call.key()).to_owned() };
         let (actual, expected) = contrast(&outcome, &expected);
         let call_text = format_call(call);
         let restored = restored.map(|index| (index, inc));
+
         let failure = match self.replay.find_reexecuted_write(self.replay.upto(), call, &outcome) {
             Some(repeated_at) => {
                 let consequence =
@@ -388,6 +407,7 @@ impl Executions {
         if !self.replay.catch_up_to(cx, index.max(last_executed)) {
             return report_unknown_history(index, tally);
         }
+
         let failure = (self.replay.digest(index) != digest).then(|| {
             let candidates = [last_executed, index + 1, index.saturating_sub(1)];
             let actual_index = candidates
@@ -400,6 +420,7 @@ impl Executions {
                 }
                 None => format!("but its data is not the state after entry {index}"),
             };
+
             let expected = match actual_index {
                 Some(other) => {
                     format!(
@@ -411,12 +432,14 @@ impl Executions {
                     format!("Restoring the snapshot should yield the state after entry {index}.")
                 }
             };
+
             Failure::new(
                 format!("{server} created a snapshot with index {index}, {contents_text}."),
                 expected,
             )
             .shown_by(at, format!("a snapshot with index {index}"))
         });
+
         report(cx, server, failure, tally);
     }
 
@@ -435,9 +458,11 @@ impl Executions {
         while progress.pending.front().is_some_and(|(applied, _, _)| *applied <= index) {
             progress.pending.pop_front();
         }
+
         if !self.replay.catch_up_to(cx, index) {
             return report_unknown_history(index, tally);
         }
+
         let failure = (self.replay.digest(index) != digest).then(|| {
             let failure = Failure::new(
                 format!(
@@ -448,6 +473,7 @@ impl Executions {
             );
             failure.shown_by(at, "restored")
         });
+
         report(cx, server, failure, tally);
     }
 }
@@ -470,10 +496,12 @@ impl Rule for Executions {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
         let at = record.at;
+
         let progress = self.servers.get_mut(server);
         if progress.inc != at.inc {
             *progress = Progress { inc: at.inc, ..Progress::default() };
         }
+
         match &record.event {
             Event::Apply { index, operation } => {
                 progress.pending.push_back((*index, *operation, at));

@@ -60,6 +60,7 @@ impl FailedWrites {
         let reporter = record.at.node;
         let at = (self.record_count, record.at);
         let op = op_of(&record.event)?;
+
         if let Event::Invoke { call, .. } = &record.event {
             if !call.is_get() {
                 let call = KvCall::clone(call);
@@ -76,11 +77,13 @@ impl FailedWrites {
             }
             return None;
         }
+
         let write = self.open_writes.get_mut(&op)?;
         let state = reporter.server().and_then(|server| cx.server(server)?.state);
         if state.is_some_and(|(state, _)| state.role == Role::Leader) {
             write.coordinators.push(reporter);
         }
+
         let requests = &mut write.requests;
         match &record.event {
             Event::Return { outcome, .. } if *outcome != (KvOutcome::Failed {}) => {
@@ -102,6 +105,7 @@ impl FailedWrites {
                 }));
             }
             Event::Executed { index, outcome, .. } => {
+                // A cas that did not swap had no effect, so reporting it as failed is harmless.
                 if outcome.is_ok() && *outcome != (KvOutcome::Swapped { swapped: false }) {
                     write.executed.get_or_insert((*index, at));
                 }
@@ -133,6 +137,7 @@ impl FailedWrites {
             }
             _ => return None,
         }
+
         write.judge(op)
     }
 }
@@ -141,6 +146,7 @@ impl Write {
     fn judge(&self, op: Op) -> Option<Failure> {
         let (index, executed) = self.executed?;
         let returned = self.reports.iter().find(|report| is_client(report.reporter, op))?;
+
         // Check the client first: regardless of what the servers reported, the client must not
         // report a failure if any server may have accepted the operation.
         let failure_reports =
@@ -159,6 +165,7 @@ impl Write {
             .or_else(find_coordinator_report)
             .or_else(find_server_report)
             .unwrap_or((returned, None));
+
         let reason = match request {
             Some(SentRequest { to, answered: true, .. }) => {
                 format!("{to} had responded that the outcome is unknown")
@@ -172,6 +179,7 @@ impl Write {
             }
             None => "a server had accepted the operation".to_owned(),
         };
+
         let reporter = report.reporter;
         let call = ellipsize(&self.call.to_string(), 60);
         let executor =
@@ -183,6 +191,7 @@ impl Write {
             ),
             format!("{reporter} should have reported that the outcome is unknown: {reason}."),
         );
+
         let mut witnesses = vec![(report.at, "\"failed\""), (executed, "executed nevertheless")];
         witnesses.extend(request.map(|request| (request.at, "the request")));
         sort_short(&mut witnesses);

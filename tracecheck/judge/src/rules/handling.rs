@@ -118,6 +118,7 @@ impl Step<'_> {
         if requests.recorded <= requests.arrived {
             return None;
         }
+
         let message = match requests.arrived {
             0 => format!(
                 "{server} recorded {action} for {op}, but no request for it had arrived from \
@@ -130,6 +131,7 @@ impl Step<'_> {
                 pluralize(u64::from(arrived), "request")
             ),
         };
+
         let expected =
             format!("{server} should record {action} once for each request that arrives.");
         let last = requests.last_arrival.map(|at| (at, "the last request that arrived"));
@@ -142,6 +144,7 @@ impl Step<'_> {
         let requests = state.requests(to);
         requests.answered += 1;
         let arrival = requests.last_arrival.map(|at| (at, "the request arrives"));
+
         if requests.answered > requests.recorded {
             let receive_suffix = if to.server().is_some() { "FwdRecvd" } else { "Recvd" };
             let suffix = if requests.recorded == 0 { "" } else { " again" };
@@ -156,6 +159,7 @@ impl Step<'_> {
             );
             return Some(failure.shown_by_all(arrival));
         }
+
         self.check_result_recorded(state, to)
     }
 
@@ -216,6 +220,7 @@ impl RequestHandling {
         if incarnation.number != record.at.inc {
             *incarnation = Incarnation { number: record.at.inc, operations: FxHashMap::default() };
         }
+
         let state = incarnation.operations.entry(op).or_default();
         let failure = match record.event {
             Event::KvRecv { kind: KvKind::Request | KvKind::Forward, from, .. } => {
@@ -253,6 +258,7 @@ impl RequestHandling {
             }
             _ => return (false, None),
         };
+
         (true, failure.filter(|_| !self.only_results))
     }
 
@@ -280,9 +286,11 @@ impl RequestHandling {
         if !outcome.is_ok() || cx.has_scripted_server() {
             return;
         }
+
         if answers.iter().any(|(_, answer)| answer == outcome) {
             return tally.met();
         }
+
         let (client, server) = (at.node, recorded.node);
         let (actual, other) = contrast(outcome, other);
         let failure = Failure::new(
@@ -327,6 +335,7 @@ impl Rule for RequestHandling {
             }
             _ => {}
         }
+
         let (Some(server), Some(op)) = (cx.judged(record), op_of(&record.event)) else { return };
         let invocation = cx.clients.invocation(op);
         let is_get = invocation.map(|invocation| invocation.call.is_get());
@@ -337,8 +346,10 @@ impl Rule for RequestHandling {
             None => "Put/Get",
         };
         let action = record.event.action().name();
+
         let (is_applicable, mut problem) =
             self.judge_step(&Step { server, op, action, name, record });
+
         let is_misnamed =
             named_get.zip(is_get).is_some_and(|(is_named_get, is_get)| is_named_get != is_get);
         if let Some(invocation) = invocation.filter(|_| is_misnamed) {
@@ -350,6 +361,7 @@ impl Rule for RequestHandling {
             );
             problem = Some(failure.shown_by(invocation.at, "the operation is invoked"));
         }
+
         match problem {
             Some(failure) => {
                 let failure = failure.shown_by(record.at, format!("the record for {op}"));

@@ -59,6 +59,7 @@ impl OperationIds {
             );
             return tally.fail(failure.shown_by(at, "another client's operation"));
         }
+
         match self.last.insert(op.client_id, (op, at)) {
             Some((last, invoked_at)) if last >= op => {
                 let message = if last == op {
@@ -90,6 +91,7 @@ fn judge_client(
     let node = record.at.node;
     let at = record.at;
     let last_op = cx.clients.last_operation(client);
+
     // The context already includes the Return that is being judged.
     let is_in_progress = |last_op: &LastOperation| {
         last_op.op == op && last_op.returned.is_none_or(|returned| returned == at)
@@ -97,6 +99,7 @@ fn judge_client(
     if last_op.as_ref().is_some_and(is_in_progress) {
         return tally.met();
     }
+
     let expected_message = |op: Op| {
         format!("{node} should not have sent anything more for {op} after the operation returned.")
     };
@@ -124,6 +127,7 @@ fn judge_client(
         )
         .shown_by(invoked_at, format!("{now} is invoked")),
     };
+
     let failure = failure.shown_by(at, format!("the record for {op}"));
     tally.fail_unless_missing(
         cx.describe_missing_from(node),
@@ -142,6 +146,7 @@ fn judge_reference(
 ) {
     let node = record.at.node;
     let at = record.at;
+
     let Some(invocation) = cx.clients.invocation(op) else {
         // A scripted peer can refer to any operation, and other servers will pass it on. Programs
         // that use a real cluster are not required to write a trace.
@@ -150,12 +155,14 @@ fn judge_reference(
         if cx.has_scripted_server() || is_untraced {
             return;
         }
+
         let client = Node::Client(op.client_id);
         if cx.lost_tails && cx.describe_missing_from(client).is_none() {
             return tally.unknown(|| {
                 format!("{client} may have lost records, possibly including the Invoke of {op}")
             });
         }
+
         let action = record.event.action().name();
         let failure = Failure::new(
             format!(
@@ -174,6 +181,7 @@ fn judge_reference(
             failure,
         );
     };
+
     if let Some(call) = executed.filter(|call| **call != invocation.call) {
         let failure = Failure::new(
             format!(
@@ -186,6 +194,7 @@ fn judge_reference(
             failure.shown_by(invocation.at, "the operation is invoked").shown_by(at, "executed"),
         );
     }
+
     tally.met();
 }
 
@@ -195,6 +204,7 @@ impl Rule for OperationIds {
             return;
         }
         let Some(op) = op_of(&record.event) else { return };
+
         match (&record.event, record.at.node) {
             (Event::Invoke { .. }, _) => self.judge_invoke(op, record, tally),
             (Event::Return { .. }, Node::Client(client)) => {

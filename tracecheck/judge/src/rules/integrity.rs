@@ -60,6 +60,7 @@ impl Rule for SequenceNumbers {
                 )
             }
         };
+
         tally.fail(Failure::new(message, EXPECTED).shown_by(at, "out of sequence"));
     }
 
@@ -70,11 +71,13 @@ impl Rule for SequenceNumbers {
         if end == End::Truncated || declared_count == cx.records || cx.lost_tails {
             return;
         }
+
         let message = format!(
             "The run counted {}, but the trace contains {}.",
             pluralize(declared_count, "record"),
             cx.records
         );
+
         let killed =
             cx.order.nodes().into_iter().any(|node| cx.was_killed(Stamp { node, inc: 1, seq: 1 }));
         if declared_count > cx.records && killed {
@@ -191,6 +194,7 @@ impl Rule for Clocks {
         if *recorded == computed_clock {
             return tally.met();
         }
+
         let clock_entry = |clock: &[(Node, u64)], node: Node| {
             clock.iter().find(|(other, _)| *other == node).map_or(0, |(_, count)| *count)
         };
@@ -202,6 +206,7 @@ impl Rule for Clocks {
         };
         let recorded_count = clock_entry(recorded, node);
         let computed_count = clock_entry(&computed_clock, node);
+
         if let Some(missing) = cx.missing() {
             return tally.unknown(|| {
                 format!(
@@ -214,6 +219,7 @@ impl Rule for Clocks {
         if recorded_count > computed_count && cx.order.incarnations(node) > 1 {
             return tally.unknown(|| format!("{} may have lost records when it was killed", node));
         }
+
         let note =
             if cx.order.last(node).is_none() { ", which had no earlier records" } else { "" };
         let message = format!(

@@ -90,12 +90,14 @@ impl Rule for Linearizability {
                 failure,
             );
         }
+
         let (Event::Invoke { op, .. } | Event::Return { op, .. }) = record.event else { return };
         if !is_client(record.at.node, op) {
             return tally.unknown(|| {
                 format!("{} recorded another client's operation, {op}", record.at.node)
             });
         }
+
         self.records.push(record.at);
         self.clients.insert(op.client_id);
         match self.history.observe(&record.event, self.records.len() as u64) {
@@ -118,6 +120,7 @@ impl Rule for Linearizability {
         if self.history.is_empty() || tally.unknown.is_some() {
             return;
         }
+
         if cx.lost_tails && self.clients.len() > 1 {
             // Records from different processes are ordered only by messages, and clients do not
             // exchange messages.
@@ -125,6 +128,7 @@ impl Rule for Linearizability {
                 "several processes wrote this trace, so it has no common real-time order".to_owned()
             });
         }
+
         match linear::check(&self.history, Budget::default()) {
             linear::Verdict::Linearizable { operations, .. } => tally.met = operations as u64,
             linear::Verdict::Unknown(reason) => tally.unknown(|| reason),

@@ -54,8 +54,10 @@ fn appended_configuration<'a>(
     else {
         return None;
     };
+
     // Followers merely copy these entries, and a server that is starting up merely reads them.
     let state = record.state.filter(|state| state.role == Role::Leader)?;
+
     // A leader may rewrite entries that are already in its log, and each rewrite is recorded again.
     let log = cx.log(leader)?;
     match log.at(index) {
@@ -65,6 +67,7 @@ fn appended_configuration<'a>(
         EntryLookup::Covered | EntryLookup::Unknown => return None,
         EntryLookup::Entry(_) | EntryLookup::PastEnd => {}
     }
+
     let new = Configuration::from_sets(voters, voters_outgoing, learners);
     let (before, old) = cx.members.configuration_of(leader);
     Some(AppendedConfiguration { leader, state, log, index, new, old_index: before, old })
@@ -82,6 +85,7 @@ impl Rule for SafeTransitions {
         else {
             return;
         };
+
         let allowed = match (old.is_joint(), new.is_joint()) {
             (false, true) => new.outgoing == old.voters,
             // Switching to either set is safe: a majority of either set overlaps every joint
@@ -93,6 +97,7 @@ impl Rule for SafeTransitions {
         if allowed {
             return tally.met();
         }
+
         let (from, to) = (format_servers(&old.voters), format_servers(&new.voters));
         let failure = if new.is_joint() {
             Failure::new(
@@ -110,6 +115,7 @@ impl Rule for SafeTransitions {
                  sets.",
             )
         };
+
         let failure = failure.shown_by(record.at, format!("entry {index}: the voters are {to}"));
         tally.fail_unless_missing(cx.describe_missing_from(server), "a configuration", failure);
     }
@@ -142,6 +148,7 @@ impl Rule for OneChangeAtATime {
         else {
             return;
         };
+
         let committed = state.commit_index;
         let term = state.term;
         let own_term = cx.log(server).and_then(|log| log.term_at(committed));
@@ -167,6 +174,7 @@ impl Rule for OneChangeAtATime {
         } else {
             return tally.met();
         };
+
         let note =
             format!("entry {index} changes the configuration; the commit index is {committed}");
         tally.fail_unless_missing(
@@ -221,10 +229,12 @@ struct ReportedConfiguration {
 impl Rule for UsesLatestConfiguration {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
+
         let reported = self.servers.get_mut(server);
         if cx.now.opens {
             *reported = ReportedConfiguration::default();
         }
+
         let is_config_change = match &record.event {
             Event::ServerStart { .. } => return,
             Event::ConfigChange { voters, voters_outgoing, learners } => {
@@ -237,9 +247,11 @@ impl Rule for UsesLatestConfiguration {
             _ if !std::mem::replace(&mut reported.has_completed_step, true) => return,
             _ => false,
         };
+
         if !cx.members.ever_changed() {
             return;
         }
+
         let (index, latest) = cx.members.configuration_of(server);
         let active =
             reported.last.as_ref().map_or(cx.members.initial(), |(configuration, _)| configuration);
@@ -250,6 +262,7 @@ impl Rule for UsesLatestConfiguration {
             }
             return;
         }
+
         // If the voters are the same, the configurations differ in some other way.
         let has_other_voters = active.voters != latest.voters;
         let describe =
@@ -271,6 +284,7 @@ impl Rule for UsesLatestConfiguration {
                     )
                 }
             };
+
         let origin =
             if index == 0 { "the initial one".to_owned() } else { format!("entry {index}") };
         let expected = match reported.last {
@@ -284,6 +298,7 @@ impl Rule for UsesLatestConfiguration {
                  or not."
             ),
         };
+
         let failure = Failure::new(
             format!(
                 "{server} uses a configuration with the voters {}, but the latest one in its log \
@@ -365,6 +380,7 @@ impl LogEnd {
             EntryLookup::Covered | EntryLookup::Unknown => true,
             EntryLookup::PastEnd => false,
         };
+
         // The two logs may match up to `index` and differ after it.
         is_same_entry
             || now.is_some_and(|now| match now.at(index) {
@@ -394,6 +410,7 @@ impl LearnersCatchUp {
             }
             _ => return,
         };
+
         let term = cx.log(server).and_then(|log| log.term_at(index));
         let log_ends = self.servers.get_mut(server);
         if index == 0
@@ -401,6 +418,7 @@ impl LearnersCatchUp {
         {
             return;
         }
+
         if log_ends.len() == MAX_ACKS_PER_SERVER {
             log_ends.pop_front();
         }
@@ -413,12 +431,14 @@ impl Rule for LearnersCatchUp {
         if let Some(server) = record.server() {
             self.note_log_end(cx, server, record);
         }
+
         let Some(AppendedConfiguration { leader, state, log, index, new, old, .. }) =
             appended_configuration(cx, record)
         else {
             return;
         };
         self.committed.insert((index, state.term), state.commit_index.min(index.saturating_sub(1)));
+
         // A voter that is becoming a learner still votes while the configuration is joint, and the
         // change can be undone.
         let is_learner =
@@ -438,13 +458,16 @@ impl Rule for LearnersCatchUp {
                 }
                 continue;
             };
+
             let seen = cx.order.seen(record.at, promoted.into());
             let log_ends = self.servers.get_mut(promoted);
             if log_ends.len() == MAX_ACKS_PER_SERVER
                 && log_ends.front().is_some_and(|first| first.position > seen)
             {
+                // The acknowledgement that the leader relied on may have been evicted.
                 continue;
             }
+
             let now = cx.log(promoted);
             let log_ends = log_ends.iter().filter(|log_end| {
                 log_end.position <= seen && log_end.matches_leader(log, now, before)
@@ -455,11 +478,13 @@ impl Rule for LearnersCatchUp {
                 tally.met();
                 continue;
             }
+
             let actual = if upto == 0 {
                 "none of the leader's entries".to_owned()
             } else {
                 format!("entries up to {upto}")
             };
+
             let failure = Failure::new(
                 format!(
                     "{leader} promoted {promoted} to voter when {promoted} was known to have \

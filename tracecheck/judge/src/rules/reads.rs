@@ -101,6 +101,7 @@ impl Reads {
                 else {
                     return;
                 };
+
                 let coordinator = self.servers.get_mut(server);
                 let replies = if coordinator.now == (record.at.inc, term) {
                     coordinator.replies.clone()
@@ -135,6 +136,7 @@ impl Reads {
         let position_of =
             |server: Server| Some((server, cx.order.first_after(invoked_at, server.into())?));
         let invoked = InvokePositions(cx.servers_seen().filter_map(position_of).collect());
+
         let mut closest_attempt: Option<(u32, UnsafeRead)> = None;
         for coordinator in cx.servers_seen() {
             let Some(history) = self.servers.get(coordinator) else { continue };
@@ -146,6 +148,7 @@ impl Reads {
             for point in
                 history.points[..count].iter().rev().take_while(|point| point.position >= first)
             {
+                // `?` returns early because one ReadPoint that meets every condition is enough.
                 let (conditions, unsafe_read) =
                     history.judge(cx, coordinator, point, &invoked, (server, seen))?;
                 if closest_attempt.as_ref().is_none_or(|(best, _)| *best < conditions) {
@@ -153,6 +156,7 @@ impl Reads {
                 }
             }
         }
+
         let no_quorum_violation = || UnsafeRead::Violation {
             reason: "but no entry containing this operation was committed, and no quorum had \
                      confirmed the coordinator's leadership since the get was invoked"
@@ -199,9 +203,11 @@ impl Coordinator {
                     UnsafeRead::Violation { reason, witness: Some((point.at, note)), expected },
                 ))
             };
+
         if let Some((reason, expected)) = explain_unconfirmed(cx, me, point, invoked) {
             return unmet_condition(1, reason, "treats its leadership as confirmed", expected);
         }
+
         let own_commit = self
             .first_own_commits
             .iter()
@@ -220,6 +226,7 @@ impl Coordinator {
             );
             return unmet_condition(2, reason, "confirms the read too early", expected);
         };
+
         let first = invoked.position(me).unwrap_or(0);
         let before = self.commits.partition_point(|(position, _)| *position < first);
         let committed =
@@ -233,6 +240,7 @@ impl Coordinator {
             let expected = format!("{me} should have confirmed the read up to entry {committed}.");
             return unmet_condition(3, reason, "confirms the read for an older index", expected);
         }
+
         match applied_index(cx, server, point.index) {
             Some(applied) if applied >= point.index => None,
             Some(applied) => {
@@ -274,9 +282,11 @@ fn explain_unconfirmed(
     for from in confirming_servers() {
         followers.insert(from);
     }
+
     // A confirmation stays valid if the members change before the response.
     point.configuration.as_deref().unwrap_or(cx.members.initial()).shortfall(&followers)?;
     let shortfall = cx.members.shortfall(me, &followers)?;
+
     let names: Vec<String> = std::iter::once(me)
         .chain(confirming_servers())
         .filter(|from| shortfall.counts(*from))

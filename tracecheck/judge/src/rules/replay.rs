@@ -179,6 +179,7 @@ impl Replay {
     ) {
         let last_write = self.sessions.get(&op.client_id).map_or(0, |session| session.last_write);
         let is_new_write = !call.is_get() && op.op_id > last_write;
+
         let (answer, first) =
             match self.sessions.get(&op.client_id).filter(|_| !(is_new_write && has_result)) {
                 Some(session) if session.op_id > op.op_id => (ExpectedOutcome::Any, session.index),
@@ -199,6 +200,7 @@ impl Replay {
                     (ExpectedOutcome::Exactly(answer), index)
                 }
             };
+
         self.upto = index;
         self.entries.insert(index, Entry { operation, op, call: call.clone(), at, answer, first });
     }
@@ -209,9 +211,12 @@ impl Replay {
         if let Some(digest) = self.digests.get(&index) {
             return *digest;
         }
+
+        // The checkpoint only moves forward, so an earlier index is replayed from the start.
         if self.checkpoint.0 > index {
             self.checkpoint = (0, BTreeMap::new());
         }
+
         let from = self.checkpoint.0.saturating_add(1);
         let keys = &mut self.checkpoint.1;
         if from <= index {
@@ -221,6 +226,7 @@ impl Replay {
                 perform(keys, &entry.call);
             }
         }
+
         self.checkpoint.0 = index;
         let digest = state_digest(&self.checkpoint.1);
         self.digests.insert(index, digest);

@@ -48,6 +48,7 @@ fn difference(before: &Image, actual: &Image) -> Option<(String, String)> {
         };
         return Some((describe_vote(before), describe_vote(actual)));
     }
+
     if before.log.snapshot != actual.log.snapshot {
         let describe_snapshot = |image: &Image| match image.log.snapshot {
             (0, _) => "no snapshot".to_owned(),
@@ -55,6 +56,7 @@ fn difference(before: &Image, actual: &Image) -> Option<(String, String)> {
         };
         return Some((describe_snapshot(before), describe_snapshot(actual)));
     }
+
     let from = before.log.base().max(before.log.snapshot.0);
     let actual_from = actual.log.base().max(actual.log.snapshot.0);
     let old = before.log.after(from);
@@ -63,6 +65,7 @@ fn difference(before: &Image, actual: &Image) -> Option<(String, String)> {
     if old == new && (from == actual_from || old.is_empty()) {
         return None;
     }
+
     let common_len =
         old.iter().zip(new).take_while(|(a, b)| a == b && from == actual_from).count() as Index;
     let index = from.min(actual_from).saturating_add(common_len).saturating_add(1);
@@ -102,6 +105,7 @@ impl Restarts {
         let Some(old) = cx.replica(server).and_then(|replica| replica.old_disk.as_deref()) else {
             return;
         };
+
         if !old.is_known || old.image.log.unknown_upto() > 0 {
             return tally.unknown(|| {
                 let missing = old.image.log.describe_missing();
@@ -111,6 +115,7 @@ impl Restarts {
                 )
             });
         }
+
         if let Err((before, actual)) = compare(old, restored) {
             if cx.lost_tails && cx.describe_missing_from(server).is_none() {
                 return tally.unknown(|| {
@@ -119,6 +124,7 @@ impl Restarts {
                     )
                 });
             }
+
             let failure = Failure::new(
                 format!(
                     "{server} restarted with {actual} on its disk, but the disk had contained \
@@ -143,6 +149,7 @@ impl Restarts {
                 failure,
             );
         }
+
         let Some(state) = state else {
             return tally.unknown(|| format!("{start} (ServerStart) has no state"));
         };
@@ -153,6 +160,7 @@ impl Restarts {
         if actual == on_disk {
             return tally.met();
         }
+
         let describe = |(term, vote, last, last_term)| {
             let log = if last == 0 {
                 "an empty log".to_owned()
@@ -176,6 +184,7 @@ impl Rule for Restarts {
         let Some(server) = cx.judged(record).filter(|_| cx.real_disks && record.at.inc > 1) else {
             return;
         };
+
         match &record.event {
             Event::ServerStart { .. } => {
                 *self.started.get_mut(server) = Some((record.at, record.state));
@@ -188,6 +197,7 @@ impl Rule for Restarts {
                     Image::restored((*term, *voted_for), (*snap_index, *snap_term), entries);
                 self.judge_restore(cx, server, &restored, record.at, tally);
             }
+            // No Restored record followed the start, so the disk counts as empty.
             _ if self.started.get_mut(server).is_some_and(|(at, _)| at.inc == record.at.inc) => {
                 self.judge_restore(cx, server, &Image::default(), record.at, tally);
             }

@@ -26,8 +26,10 @@ impl Rule for ServerStarts {
         if started == cx.now.opens && !started {
             return;
         }
+
         let Some(server) = cx.judged(record) else { return };
         let inc = record.at.inc;
+
         if started && cx.now.opens {
             tally.met();
         } else if started {
@@ -80,10 +82,12 @@ impl Rule for ServerJoins {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
         let joined = matches!(record.event, Event::ServerJoined { .. });
+
         let seen = self.seen.get_mut(server);
         for stamp in seen.iter_mut() {
             *stamp = stamp.filter(|at| at.inc == record.at.inc);
         }
+
         let inc = record.at.inc;
         if let Some(first) = seen[usize::from(joined)] {
             let action = record.event.action().name();
@@ -93,10 +97,12 @@ impl Rule for ServerJoins {
             );
             return tally.fail(failure.shown_by(first, "first").shown_by(record.at, "second"));
         }
+
         seen[usize::from(joined)] = Some(record.at);
         if !joined || seen[0].is_some() {
             return tally.met();
         }
+
         let failure = Failure::new(
             format!(
                 "{server} recorded ServerJoined in incarnation {inc} without a preceding \
@@ -145,9 +151,11 @@ impl Candidacies {
         if !cx.members.is_voter(server, server) {
             return;
         }
+
         let pending = self.pending.get_mut(server);
         let before = pending.replace((record.at, record.state.map(|state| state.term)));
         let Some((first, _)) = before.filter(|(at, _)| at.inc == record.at.inc) else { return };
+
         let failure = Failure::new(
             format!(
                 "{server} had two election timeouts in a row without starting an election in \
@@ -174,16 +182,19 @@ impl Rule for Candidacies {
             *self.pending.get_mut(server_id) = None;
             return;
         }
+
         let Some(server) = cx.judged(record) else { return };
         if let Event::CoordFail { .. } = record.event {
             return self.judge_timeout(cx, server, record, tally);
         }
+
         let pending = self.pending.get_mut(server);
         let Some((at, timeout_term)) = *pending else { return };
         if at.inc != record.at.inc {
             *pending = None;
             return;
         }
+
         let own_term = record.state.map(|state| state.term);
         let done = match record.event {
             Event::PreVoteRequest { .. } | Event::Proposal { .. } => true,
@@ -195,6 +206,7 @@ impl Rule for Candidacies {
                 .is_none_or(|fired_term| own_term.is_none_or(|own_term| own_term > fired_term)),
             _ => false,
         };
+
         if done {
             *pending = None;
             tally.met();

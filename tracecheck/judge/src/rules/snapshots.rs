@@ -70,6 +70,7 @@ impl ValidSnapshots {
         {
             return None;
         }
+
         let failure = Failure::new(
             format!(
                 "{server} has a snapshot up to entry {index}, but no leader had committed entry \
@@ -98,6 +99,7 @@ impl ValidSnapshots {
         if cx.replica(server)?.snapshot_fits != Some((index, true)) {
             return None;
         }
+
         let from = after.last_index.max(index) + 1;
         let last = before.last_index;
         let failure = Failure::new(
@@ -134,6 +136,7 @@ impl ValidSnapshots {
         if written.is_some_and(|(index, _)| upto <= index) || upto == 0 {
             return None;
         }
+
         let actual = match written {
             Some((index, _)) => format!("its last snapshot ends at entry {index}"),
             None => "it had not written a snapshot".to_owned(),
@@ -153,9 +156,11 @@ impl Rule for ValidSnapshots {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
         let at = record.at;
+
         if cx.now.opens {
             *self.servers.get_mut(server) = SnapshotProgress::default();
         }
+
         let failure = match record.event {
             Event::ServerStart { .. } if at.inc == 1 => {
                 self.initial_commit_index = self
@@ -204,6 +209,7 @@ impl Rule for ValidSnapshots {
             Event::LogCompact { upto } => self.check_compaction(server, upto, at),
             _ => return,
         };
+
         let Some(failure) = failure else { return tally.met() };
         tally.fail_unless_missing(
             cx.missing(),
@@ -259,6 +265,7 @@ impl IdenticalSnapshots {
             .get(&digest)
             .filter(|(snapshot_index, _)| *snapshot_index != index)
             .copied();
+
         let wrong_term_failure = |message: String, expected_term: Term, at: Stamp, note: String| {
             let expected = format!(
                 "{server} should have used term {expected_term}, the term of entry {index}, for \
@@ -266,6 +273,7 @@ impl IdenticalSnapshots {
             );
             Some(Failure::new(message, expected).shown_by(at, note))
         };
+
         match self.snapshots.get(&index) {
             Some(&(_, first_digest, at)) if first_digest != digest => Some(match origin {
                 Some(origin) => wrong_index_failure(server, index, origin),
@@ -290,9 +298,12 @@ impl IdenticalSnapshots {
             Some(_) => None,
             None => {
                 let is_newly_taken = matches!(record.event, Event::SnapshotTaken { .. });
+                // A service can reach the same state at two indexes, so a new snapshot may repeat
+                // earlier data.
                 if let Some(origin) = origin.filter(|_| !is_newly_taken) {
                     return Some(wrong_index_failure(server, index, origin));
                 }
+
                 let commit = cx.commits.at(index).find(|commit| commit.entry_term != term)?;
                 let expected = commit.entry_term;
                 let message = format!(
@@ -334,6 +345,7 @@ impl Rule for IdenticalSnapshots {
         if cx.judged(record).is_none() {
             return;
         }
+
         let (index, term, digest) = match record.event {
             Event::SnapshotTaken { index, term, digest }
             | Event::SnapshotWrite { index, term, digest }
@@ -343,6 +355,7 @@ impl Rule for IdenticalSnapshots {
                 if term == entry_term {
                     return;
                 }
+
                 let failure = Failure::new(
                     format!(
                         "{} committed entry {index} with term {entry_term}, but {} has a snapshot \
@@ -360,10 +373,12 @@ impl Rule for IdenticalSnapshots {
             }
             _ => return,
         };
+
         if let Some(failure) = self.check_snapshot(cx, index, term, digest, record) {
             let note = format!("a snapshot with index {index} and term {term}");
             return tally.fail(failure.shown_by(record.at, note));
         }
+
         self.snapshots.entry(index).or_insert((term, digest, record.at));
         if matches!(record.event, Event::SnapshotTaken { .. }) {
             self.snapshots_by_digest.entry(digest).or_insert((index, record.at));

@@ -55,6 +55,7 @@ impl Readiness {
             let started = self.started.get(*server).is_some_and(|started| *started);
             cx.is_judged(*server) && (started || cx.members.is_voter(*server, *server))
         };
+
         for server in cx.all_servers.iter().copied().filter(is_required) {
             let joined = self.joined.get(server).copied().flatten();
             let Some(report) = self.join_reports.get(server).copied().flatten() else {
@@ -67,6 +68,7 @@ impl Readiness {
                     failure.shown_by_all(joined.map(|at| (at, "not reported to the controller"))),
                 );
             };
+
             if joined.is_none_or(|joined| !cx.order.happens_before(joined, report)) {
                 let message = format!(
                     "The controller recorded SystemReady, but {server} had reported joining before \
@@ -75,6 +77,7 @@ impl Readiness {
                 return Some(Failure::new(message, expected).shown_by(report, "the report"));
             }
         }
+
         None
     }
 
@@ -87,6 +90,7 @@ impl Readiness {
                 "Only the run's controller should record SystemReady.",
             ));
         }
+
         if let Some(first) = self.ready {
             let expected = "The controller should have recorded it only once.";
             return Some(
@@ -94,6 +98,7 @@ impl Readiness {
                     .shown_by(first, "first"),
             );
         }
+
         // If several processes wrote the trace, their records are ordered only by messages.
         if let Some(early_invoke) = self
             .early_invoke
@@ -106,14 +111,17 @@ impl Readiness {
                 Failure::new(message, expected).shown_by(early_invoke, "the operation is invoked"),
             );
         }
+
         if let Some(failure) = self.check_all_joined(cx) {
             return Some(failure);
         }
+
         if cx.has_scripted_server()
             || self.elected.values().any(|elected| cx.order.happens_before(*elected, at))
         {
             return None;
         }
+
         let first = self.elected.values().next().copied();
         let message = match first {
             None => "The controller recorded SystemReady, but no coordinator had been elected.",
@@ -183,12 +191,14 @@ impl Rule for ReportsFailures {
         if record.server().is_some_and(|server| !cx.is_judged(server)) {
             return;
         }
+
         let actual = match (record.server(), record.state) {
             (None, _) => "not a server".to_owned(),
             (Some(_), None) => return tally.unknown(|| stateless(record)),
             (Some(_), Some(state)) if state.role == Role::Leader => return tally.met(),
             (Some(_), Some(state)) => format!("a {} in term {}", role_name(state.role), state.term),
         };
+
         let failure = Failure::new(
             format!("{node} declared that {server_id} had failed, but {node} was {actual}."),
             format!("{node} should have left this decision to the coordinator."),

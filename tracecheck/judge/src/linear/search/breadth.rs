@@ -18,11 +18,13 @@ pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u6
         Arrival::Goal => return Outcome::Found(None),
         Arrival::AtReturn(first) => first,
     };
+
     let mut moves = Moves::new(timeline);
     let mut candidates = Vec::new();
     let mut levels: SortedMap<u32, Level<W>> = SortedMap::default();
     add(&mut levels, timeline.closed, first);
     let mut max_level = first.level;
+
     while let Some((number, mut level)) = levels.pop_first() {
         max_level = number;
         let mut next = 0;
@@ -31,12 +33,14 @@ pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u6
             if level.seen.is_dominated(&current) {
                 continue;
             }
+
             moves.candidates(timeline, &current, &mut candidates);
             let Some(remaining) = steps.checked_sub(1 + candidates.len() as u64) else {
                 *steps = 0;
                 return Outcome::OutOfSteps;
             };
             *steps = remaining;
+
             for step in &candidates {
                 let Some(to) = apply(timeline, &current, *step, drop) else { continue };
                 match advance(timeline, to, drop) {
@@ -51,6 +55,7 @@ pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u6
             }
         }
     }
+
     Outcome::NoOrder(None, timeline.returning_operation(max_level))
 }
 

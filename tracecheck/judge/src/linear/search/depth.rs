@@ -19,6 +19,7 @@ pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u6
         Arrival::Goal => return Outcome::Found(Some(replay::<W>(timeline, &[]))),
         Arrival::AtReturn(first) => first,
     };
+
     let mut seen = VisitedSet::new(timeline.closed);
     seen.insert(&first);
     let mut moves = Moves::new(timeline);
@@ -26,17 +27,21 @@ pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u6
     let mut stack = vec![0_u32];
     let mut nodes = vec![SearchNode { configuration: first, parent: ROOT, step: ROOT }];
     let mut deepest_node = 0;
+
     while let Some(current) = stack.pop() {
         let at = nodes[current as usize].configuration;
         if at.level > nodes[deepest_node as usize].configuration.level {
             deepest_node = current;
         }
+
         moves.candidates(timeline, &at, &mut candidates);
         let Some(remaining) = steps.checked_sub(1 + candidates.len() as u64) else {
             *steps = 0;
             return Outcome::OutOfSteps;
         };
         *steps = remaining;
+
+        // Push in reverse, so that the first candidate is explored first.
         for step in candidates.iter().rev() {
             let Some(to) = apply(timeline, &at, *step, drop) else { continue };
             match advance(timeline, to, drop) {
@@ -55,6 +60,7 @@ pub(super) fn search<const W: usize>(timeline: &mut Timeline<'_>, steps: &mut u6
             }
         }
     }
+
     let path = path_to(&nodes, deepest_node);
     let stuck_operation =
         timeline.returning_operation(nodes[deepest_node as usize].configuration.level);
@@ -84,6 +90,7 @@ fn replay<const W: usize>(timeline: &mut Timeline<'_>, path: &[u32]) -> Vec<u32>
         let Some(to) = apply(timeline, &at, *step, |step| order.push(step)) else { break };
         arrival = advance(timeline, to, |step| order.push(step));
     }
+
     if matches!(arrival, Arrival::Goal) {
         let mut done = vec![false; timeline.problem.steps.len()];
         for step in &order {
@@ -93,5 +100,6 @@ fn replay<const W: usize>(timeline: &mut Timeline<'_>, path: &[u32]) -> Vec<u32>
         order
             .extend(remaining_steps.map(|(index, _)| index).filter(|index| !done[*index as usize]));
     }
+
     order
 }

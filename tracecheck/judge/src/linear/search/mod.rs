@@ -73,6 +73,7 @@ fn search_with_mask<const W: usize>(
             extra_steps.saturating_add(2 * timeline.problem.steps.len() as u64)
         }
     };
+
     // With many pending operations, breadth-first search can exhaust its budget on a single return
     // where depth-first search quickly finds a path. On other histories, depth-first search is
     // hopeless, so the two alternate, with a larger budget each round.
@@ -82,11 +83,13 @@ fn search_with_mask<const W: usize>(
         if outcome != Outcome::OutOfSteps {
             return outcome;
         }
+
         let outcome =
             run_with_budget(share, steps, |budget| breadth::search::<W>(&mut timeline, budget));
         if outcome != Outcome::OutOfSteps {
             return outcome;
         }
+
         share = share.saturating_mul(4);
     }
     Outcome::OutOfSteps

@@ -44,6 +44,7 @@ impl Moves {
     ) {
         self.round += 1;
         out.clear();
+
         let closed = timeline.pending(from.level).len();
         for index in 0..closed + timeline.open(from.level).len() {
             let step = if index < closed {
@@ -51,11 +52,14 @@ impl Moves {
             } else {
                 timeline.open(from.level)[index - closed]
             };
+
             if from.mask.contains(timeline.slots[step as usize])
                 || matches!(timeline.step(step).effect, Effect::Read(_) | Effect::ReadOther(_))
             {
                 continue;
             }
+
+            // Steps in a class have the same effect, so only the first one is tried.
             let round = &mut self.rounds[timeline.classes[step as usize] as usize];
             if *round != self.round {
                 *round = self.round;
@@ -83,10 +87,12 @@ pub(super) fn advance<const W: usize>(
         let Some(returning_step) = timeline.order.get(at.level as usize) else {
             return Arrival::Goal;
         };
+
         let time = timeline.step(*returning_step).returned;
         at.state = value_at(timeline, at.state, time);
         let is_unconstrained = at.state == UNOBSERVABLE && !timeline.problem.has_failed_cas;
         let mut has_observer = time < timeline.upcoming.last_observer;
+
         for step in timeline.pending(at.level) {
             let slot = timeline.slots[*step as usize];
             if at.mask.contains(slot) {
@@ -108,9 +114,11 @@ pub(super) fn advance<const W: usize>(
                 has_observer |= !matches!(effect, Effect::Write(_) | Effect::Append(_));
             }
         }
+
         if !has_observer {
             return Arrival::Goal;
         }
+
         let slot = timeline.slots[*returning_step as usize];
         if !at.mask.contains(slot) {
             return Arrival::AtReturn(at);
@@ -147,6 +155,7 @@ pub(super) fn apply<const W: usize>(
     let state = value_after(timeline, from.state, effect)?;
     let mut to = Configuration { state, ..*from };
     to.mask.set(timeline.slots[step as usize]);
+
     let time = timeline.time(from.level);
     if let (Effect::Write(_), false) = (effect, timeline.problem.has_failed_cas) {
         // Unobservable writes can take effect immediately before this step.
@@ -161,6 +170,7 @@ pub(super) fn apply<const W: usize>(
         }
     }
     on_step(step);
+
     let is_hopeless = (from.state != state && has_too_few_writers(timeline, &to, from.state))
         || has_too_few_writers(timeline, &to, state)
         || (matches!(effect, Effect::Append(_)) && has_diverged(timeline, &to))
@@ -200,6 +210,7 @@ fn has_too_few_writers<const W: usize>(
 ) -> bool {
     let values = &timeline.problem.values;
     let Some(position) = values.position(value) else { return false };
+
     let mut count = timeline.upcoming.uses_later(position, timeline.time(at.level));
     for (effect, is_required) in remaining(timeline, at) {
         let UseCounts { reads, swaps, writers } = &mut count;
@@ -214,6 +225,7 @@ fn has_too_few_writers<const W: usize>(
             _ => {}
         }
     }
+
     let needed = count.swaps.max(usize::from(count.reads > 0));
     needed > count.writers + usize::from(at.state == value)
 }
@@ -228,6 +240,7 @@ fn has_diverged<const W: usize>(timeline: &Timeline<'_>, at: &Configuration<W>) 
     {
         return false;
     }
+
     let (from, to) = timeline.problem.values.extensions(at.state);
     let is_in_range = |low: u32, high: u32| from <= low && high < to;
     let is_reachable =
@@ -250,6 +263,7 @@ fn is_missing_appends<const W: usize>(timeline: &mut Timeline<'_>, at: &Configur
     if !timeline.upcoming.has_appends() {
         return false;
     }
+
     let mut appends = Vec::new();
     let mut writes = Vec::new();
     let mut needed = Vec::new();
@@ -265,16 +279,19 @@ fn is_missing_appends<const W: usize>(timeline: &mut Timeline<'_>, at: &Configur
             Effect::ReadOther(_) => {}
         }
     }
+
     if timeline.upcoming.last_overwriter < time && writes.is_empty() {
         // Only appends remain, which `has_diverged` handles.
         return false;
     }
+
     needed.extend(timeline.upcoming.next_observed(time));
     let can_be_written = |timeline: &Timeline<'_>, symbol: Symbol| {
         symbol == at.state
             || writes.contains(&symbol)
             || timeline.upcoming.writes_later(symbol, time)
     };
+
     needed.into_iter().any(|mut symbol| {
         let mut used: Vec<u32> = Vec::new();
         while !can_be_written(timeline, symbol) {
@@ -282,6 +299,7 @@ fn is_missing_appends<const W: usize>(timeline: &mut Timeline<'_>, at: &Configur
             else {
                 return timeline.problem.values.before_append(symbol) == BeforeAppend::NotAppended;
             };
+
             used.push(text);
             let count = |list: &[u32]| list.iter().filter(|other| **other == text).count();
             if count(&used) > count(&appends) + timeline.upcoming.appends_later(text, time) {
@@ -310,6 +328,7 @@ fn is_needed<const W: usize>(
     if state == from.state {
         return false;
     }
+
     let slot = timeline.slots[step as usize];
     let mut others = Vec::new();
     for other in timeline.pending(from.level).iter().chain(timeline.open(from.level)) {
@@ -318,6 +337,7 @@ fn is_needed<const W: usize>(
             others.push(timeline.step(*other).effect);
         }
     }
+
     let has_failed_cas = timeline.problem.has_failed_cas;
     others.into_iter().any(|other| match other {
         Effect::Read(symbol) | Effect::Swap(symbol, _) => symbol == state,

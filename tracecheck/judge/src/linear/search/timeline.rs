@@ -42,16 +42,19 @@ impl<'a> Timeline<'a> {
         sort_indexes(&mut order, &|left, right| {
             steps[left as usize].returned.cmp(&steps[right as usize].returned)
         });
+
         let (mut slots, closed) = assign_slots(steps, &order);
         for (slot, step) in (closed..).zip(&open) {
             slots[*step as usize] = slot;
         }
+
         let (pending, level_offsets) = pending(steps, &order);
         let count_invoked_before = |step: &u32| {
             let time = steps[*step as usize].returned;
             open.partition_point(|other| steps[*other as usize].invoked < time) as u32
         };
         let open_counts = order.iter().map(count_invoked_before).collect();
+
         let mut ids: FxHashMap<Effect, u32> = FxHashMap::default();
         let mut class_of = |step: &Step| {
             let next = ids.len() as u32;
@@ -59,6 +62,7 @@ impl<'a> Timeline<'a> {
         };
         let classes = steps.iter().map(&mut class_of).collect();
         let class_count = ids.len();
+
         let upcoming = Upcoming::new(&problem);
         Timeline {
             problem,
@@ -130,10 +134,12 @@ fn pending(steps: &[Step], order: &[u32]) -> (Vec<u32>, Vec<usize>) {
     let closed: Vec<u32> =
         (0_u32..).zip(steps).filter(|(_, step)| step.returns()).map(|(index, _)| index).collect();
     let returned_at = |step: u32| steps[step as usize].returned;
+
     let mut pending = Vec::with_capacity(steps.len() * 2);
     let mut level_offsets = vec![0];
     let mut now: Vec<u32> = Vec::new();
     let mut invoked: usize = 0;
+
     for step in order {
         while closed
             .get(invoked)
@@ -144,10 +150,12 @@ fn pending(steps: &[Step], order: &[u32]) -> (Vec<u32>, Vec<usize>) {
             now.insert(index, new);
             invoked += 1;
         }
+
         pending.extend_from_slice(&now);
         level_offsets.push(pending.len());
         // The first element is the step that returns at this level.
         now.remove(0);
     }
+
     (pending, level_offsets)
 }

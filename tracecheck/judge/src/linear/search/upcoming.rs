@@ -75,6 +75,7 @@ impl Upcoming {
             appends: FxHashMap::default(),
             appended_until: values.appended_until(),
         };
+
         let mut by_text: FxHashMap<&str, Vec<u32>> = FxHashMap::default();
         for step in &problem.steps {
             let invoked = step.invoked;
@@ -98,6 +99,7 @@ impl Upcoming {
                 }
                 _ => {}
             }
+
             if let Effect::Write(value) | Effect::Swap(_, value) = step.effect {
                 upcoming.last_overwriter = invoked;
                 upcoming.writes.entry(value).or_default().push(invoked);
@@ -106,12 +108,16 @@ impl Upcoming {
                 }
             }
         }
+
         add_appends(problem, &mut upcoming.uses, &by_text);
+
+        // Widen each observer's range of positions to include those of all later observers.
         for index in (1..upcoming.observers.len()).rev() {
             let (low, high) = upcoming.observers[index].positions;
             let before = &mut upcoming.observers[index - 1].positions;
             *before = (before.0.min(low), before.1.max(high));
         }
+
         upcoming
     }
 

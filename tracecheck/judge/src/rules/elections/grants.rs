@@ -59,17 +59,20 @@ impl Rule for UpToDate {
         if candidate == voter {
             return;
         }
+
         let (Some(state), Some((before, _))) = (record.state, cx.step(voter).before) else {
             return tally.unknown(|| match record.state {
                 None => stateless(record),
                 Some(_) => format!("no record before {} shows the state of {voter}", record.at),
             });
         };
+
         // The first reply may have been lost, so a vote can be repeated regardless of what the logs
         // now contain.
         if before.term == term && before.voted_for == Some(candidate) {
             return;
         }
+
         let Some((candidate_state, requested_at)) =
             candidate_log(cx, voter, term, candidate, tally)
         else {
@@ -78,6 +81,7 @@ impl Rule for UpToDate {
         if has_recent_enough_log(&candidate_state, &state) {
             return tally.met();
         }
+
         let message = format!(
             "{voter} voted for {candidate} in term {term}, even though {candidate}'s log was less \
              up to date: it {}, but {voter}'s log {}.",
@@ -91,6 +95,7 @@ impl Rule for UpToDate {
              regardless of length"
         };
         let expected = format!("{voter} should have refused to vote for {candidate}: {reason}.");
+
         let failure = Failure::new(message, expected)
             .shown_by(
                 requested_at,
@@ -152,6 +157,7 @@ impl RefusedVote<'_> {
             .before
             .map(|(state, _)| state)
             .filter(|state| state.term < self.term);
+
         let earlier_vote = self.voter_state.voted_for.or(before.and_then(|state| state.voted_for));
         let vote = match earlier_vote.filter(|to| *to != self.candidate) {
             Some(to) => {
@@ -159,6 +165,7 @@ impl RefusedVote<'_> {
             }
             None => "it had not voted in that term".to_owned(),
         };
+
         self.invalid_reason(format_args!(
             "{vote}, and {}'s log is at least as up to date as its own",
             self.candidate
@@ -176,12 +183,14 @@ impl RefusedVote<'_> {
 
     fn check_other_vote(&self) -> Option<Failure> {
         let mut votes = self.cx.voted_for(self.term, self.voter);
+        // A vote from an earlier incarnation may appear only in the restored state.
         let restored = self.cx.server(self.voter).and_then(|view| view.restored_vote);
         let voted_for_other = votes.any(|(to, _)| to != self.candidate)
             || restored.is_some_and(|(term, to)| term == self.term && to != self.candidate);
         if voted_for_other {
             return None;
         }
+
         let own_vote = self.cx.voted_for(self.term, self.voter).next();
         let before = self.cx.step(self.voter).before.map(|(state, _)| state);
         let stale_vote =
@@ -193,6 +202,7 @@ impl RefusedVote<'_> {
             }
             (None, None) => "it had not voted in that term".to_owned(),
         };
+
         let failure = self.invalid_reason(format_args!(
             "the recorded reason is a vote for another candidate in that term, but {detail}"
         ));
@@ -203,6 +213,7 @@ impl RefusedVote<'_> {
         if !has_recent_enough_log(&candidate_state, &self.voter_state) {
             return None;
         }
+
         let candidate = self.candidate;
         let voter = self.voter;
         let failure = self.invalid_reason(format_args!(
@@ -219,6 +230,7 @@ impl RefusedVote<'_> {
 
     fn check_live_leader(&self) -> Option<Failure> {
         let view = self.cx.server(self.voter)?;
+
         // After TimeoutNow, a server becomes a candidate although its leader is still alive.
         let is_current = |term: Term| {
             term == self.voter_state.term
@@ -229,6 +241,7 @@ impl RefusedVote<'_> {
         if self.voter_state.role == Role::Leader || has_live_leader {
             return None;
         }
+
         let since =
             if view.timeout.is_some() { "since its election timeout" } else { "since it started" };
         let leader =
@@ -260,6 +273,7 @@ impl Rule for ValidRefusals {
             return;
         };
         let Some(state) = record.state else { return tally.unknown(|| stateless(record)) };
+
         let refusal = RefusedVote { cx, voter, candidate, term, voter_state: state };
         let invalid_reason = match reason {
             None => Some(refusal.missing_reason_failure()),
@@ -273,6 +287,7 @@ impl Rule for ValidRefusals {
             Some(RejectReason::LiveLeader) => refusal.check_live_leader(),
             Some(RejectReason::NotVoter) => refusal.check_not_voter(),
         };
+
         let Some(failure) = invalid_reason else { return tally.met() };
         let failure = failure.shown_by(record.at, "the refusal");
         tally.fail_unless_missing(

@@ -63,6 +63,7 @@ impl IgnoresStaleMessages {
 impl Rule for IgnoresStaleMessages {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         self.match_vote_reply(record);
+
         let Some(server) = cx.judged(record) else { return };
         let Event::Recv { kind, from, term, armed, .. } = &record.event else { return };
         // A granted pre-vote carries the term that the candidate wants to campaign in, which no
@@ -70,8 +71,10 @@ impl Rule for IgnoresStaleMessages {
         if *kind == Kind::PreVoteReply {
             return;
         }
+
         let request_term = record.cause.and_then(|cause| self.answers.get(&cause));
         let term = request_term.filter(|_| *kind == Kind::VoteReply).unwrap_or(term);
+
         let step = cx.step(server);
         let (Some((before, at)), Some(after)) = (step.before, record.state) else {
             return tally.unknown(|| match record.state {
@@ -82,12 +85,14 @@ impl Rule for IgnoresStaleMessages {
         if *term >= before.term {
             return;
         }
+
         let mut changes = describe_changes(&step, &before, &after);
         // Resetting a timer, following the wrong leader or abandoning a candidacy only wastes time;
         // it loses no data.
         let role = if after.role == Role::Leader { after.role } else { before.role };
         let normalized_state = State { leader_id: before.leader_id, role, ..after };
         let loses_data = !describe_changes(&step, &before, &normalized_state).is_empty();
+
         let timers: Vec<String> = armed.iter().map(|timer| timer_name(*timer).to_owned()).collect();
         if !timers.is_empty() {
             changes.push(format!("reset its {}", join_and(&timers)));
@@ -95,6 +100,7 @@ impl Rule for IgnoresStaleMessages {
         if changes.is_empty() {
             return tally.met();
         }
+
         let message = format!(
             "{server} received {} with stale term {term} while it was in term {}, and {}.",
             message_name(*kind),
@@ -110,10 +116,12 @@ impl Rule for IgnoresStaleMessages {
                 before.term
             )
         };
+
         let failure = Failure::new(message, expected)
             .with_data_loss(loses_data)
             .shown_by(at, format!("{server} is in term {}", before.term))
             .shown_by(record.at, format!("a message with term {term}"));
+
         // Only the sender's records show which request a vote reply answers.
         let sender_gap = || cx.describe_missing_from(*from).filter(|_| *kind == Kind::VoteReply);
         let missing = cx.describe_missing_from(server).or_else(sender_gap);
@@ -133,6 +141,7 @@ fn describe_changes(step: &Step, before: &State, after: &State) -> Vec<String> {
             changes.push(text());
         }
     };
+
     add_change(before.term != after.term, &|| format!("changed its term to {}", after.term));
     add_change(before.role != after.role, &|| {
         format!("changed its role from {} to {}", role_name(before.role), role_name(after.role))
@@ -144,6 +153,7 @@ fn describe_changes(step: &Step, before: &State, after: &State) -> Vec<String> {
             server_or_none(after.voted_for)
         )
     });
+
     // A new role or term implies a new leader, so that change is not listed separately.
     let is_same_role = (before.term, before.role) == (after.term, after.role);
     add_change(before.leader_id != after.leader_id && is_same_role, &|| {
@@ -153,6 +163,7 @@ fn describe_changes(step: &Step, before: &State, after: &State) -> Vec<String> {
             server_or_none(after.leader_id)
         )
     });
+
     // A leader may advance its commit index when its own write completes, but no record shows its
     // state at that point.
     let own_write =
@@ -160,6 +171,7 @@ fn describe_changes(step: &Step, before: &State, after: &State) -> Vec<String> {
     add_change(before.commit_index != after.commit_index && !own_write, &|| {
         format!("moved its commit index from {} to {}", before.commit_index, after.commit_index)
     });
+
     // A leader may append its own entries at any time, for example the second step of a membership
     // change.
     let own_entry = [before.role, after.role] == [Role::Leader; 2]
@@ -171,5 +183,6 @@ fn describe_changes(step: &Step, before: &State, after: &State) -> Vec<String> {
             format!("changed its last log index from {} to {}", before.last_index, after.last_index)
         },
     );
+
     changes
 }

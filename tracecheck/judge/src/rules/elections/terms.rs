@@ -47,9 +47,13 @@ impl Rule for MonotonicTerms {
         if (record.state.is_none() && !durable) || !cx.is_judged(server) {
             return;
         }
+
         let server_state = self.servers.get_mut(server);
+        // A crash can lose a term that was not on disk yet. Across restarts, only the persistent
+        // term is compared.
         server_state.last.take_if(|(_, at)| at.inc != record.at.inc);
         server_state.proposed.take_if(|(_, at)| at.inc != record.at.inc);
+
         if let Some(state) = record.state {
             if let Some((last, at)) = server_state.last.filter(|(last, _)| *last > state.term) {
                 let failure = Failure::new(
@@ -64,6 +68,7 @@ impl Rule for MonotonicTerms {
                 tally.met();
             }
         }
+
         server_state.check_persistent_term(cx, server, record, tally);
         match record.event {
             Event::Proposal { term, .. } => {
@@ -94,6 +99,7 @@ impl ServerTerms {
             (_, Some(state)) if restored || !cx.real_disks => state.term,
             _ => return,
         };
+
         if let Some((highest, at)) = self.persistent.filter(|(highest, _)| *highest > term) {
             let message = if restored && cx.real_disks {
                 format!(
@@ -108,11 +114,13 @@ impl ServerTerms {
             } else {
                 format!("{server} wrote term {term} to its disk, which already had term {highest}.")
             };
+
             let failure =
                 Failure::new(message, format!("{server} should have kept term {highest}."));
             let failure = failure.shown_by(at, format!("term {highest}"));
             return tally.fail(failure.shown_by(record.at, "a lower term"));
         }
+
         if self.persistent.is_none_or(|(highest, _)| highest < term) {
             self.persistent = Some((term, record.at));
         }
@@ -130,6 +138,7 @@ impl ServerTerms {
         if self.proposed.is_some_and(|(proposed, _)| proposed == term) {
             return;
         }
+
         let failure = Failure::new(
             format!(
                 "{server} requested votes in term {term} without starting a new term for the \
@@ -154,6 +163,7 @@ impl ServerTerms {
         tally: &mut Tally,
     ) {
         let step = cx.step(server);
+
         let evidence = match (step.trigger, step.before, self.proposed) {
             (_, _, Some((old, at))) if old >= term => {
                 Some((at, "had been a candidate in this or a later term"))
@@ -170,6 +180,7 @@ impl ServerTerms {
             _ => None,
         };
         let Some((at, note)) = evidence else { return tally.met() };
+
         let failure = Failure::new(
             format!("{server} became a candidate in term {term}, which was not a new term for it."),
             format!("{server} should have incremented the highest term it had seen."),
@@ -248,6 +259,7 @@ fn check_stepped_down(
         Role::Candidate => "candidate",
         Role::Follower | Role::PreCandidate => return None,
     };
+
     (now.term == term && now.role == before.role).then(|| {
         Failure::new(
             format!(
@@ -268,6 +280,7 @@ impl Rule for AdoptsHigherTerms {
             *self.ignored.get_mut(server_id) = None;
             return;
         }
+
         let Some(server) = cx.judged(record) else { return };
         let ignored = self.ignored.get_mut(server);
         if let Event::VoteReject { candidate_server_id, term, reason, .. } = record.event {
@@ -279,6 +292,7 @@ impl Rule for AdoptsHigherTerms {
             }
             return;
         }
+
         // The step that handled the request has ended without a live-leader refusal.
         if let Some(message) = ignored.take().filter(|message| message.at.inc == record.at.inc) {
             tally.fail_unless_missing(
@@ -287,10 +301,13 @@ impl Rule for AdoptsHigherTerms {
                 message.failure(),
             );
         }
+
         let Event::Recv { kind, from, term, .. } = record.event else { return };
+        // A pre-vote can carry a term that no server has entered, so it need not be adopted.
         if matches!(kind, Kind::PreVoteRequest | Kind::PreVoteReply) {
             return;
         }
+
         let Some(state) = record.state else { return tally.unknown(|| stateless(record)) };
         if state.term >= term {
             return match check_stepped_down(cx, server, from, term, state) {
@@ -300,8 +317,10 @@ impl Rule for AdoptsHigherTerms {
                 None => tally.met(),
             };
         }
+
         let message = IgnoredTerm { server, kind, from, term, own_term: state.term, at: record.at };
         if kind == Kind::VoteRequest {
+            // A server with a live leader may ignore the term, so wait for its reply.
             *ignored = Some(message);
         } else {
             tally.fail(message.failure());

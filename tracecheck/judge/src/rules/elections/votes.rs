@@ -34,10 +34,12 @@ impl Rule for RequestedVotes {
         if candidate == voter {
             return;
         }
+
         let request = cx.first_request(term, candidate);
         if request.is_some_and(|request| cx.order.happens_before(request.at, record.at)) {
             return tally.met();
         }
+
         let message = match request {
             Some(_) => format!(
                 "{voter} answered a RequestVote from {candidate} for term {term} before it \
@@ -52,6 +54,7 @@ impl Rule for RequestedVotes {
             "{voter} should answer only requests that it has received, with the term of the \
              request."
         );
+
         let failure = Failure::new(message, expected)
             .shown_by_all(request.map(|request| {
                 (request.at, format!("a request that {voter} had not received yet"))
@@ -161,6 +164,7 @@ impl OneVote {
         let reported = self.state_votes.get_mut(server);
         let same_term =
             reported.filter(|(term, _, at)| *term == state.term && at.inc == record.at.inc);
+
         if let (Some((term, to, at)), None) = (same_term, state.voted_for) {
             let failure = Failure::new(
                 format!(
@@ -178,6 +182,7 @@ impl OneVote {
                     .shown_by(record.at, "the same term without the vote"),
             );
         }
+
         if let Some(to) = state.voted_for {
             let since =
                 same_term.filter(|(_, before, _)| *before == to).map_or(record.at, |(.., at)| at);
@@ -194,6 +199,7 @@ impl Rule for OneVote {
         {
             return tally.fail(failure);
         }
+
         let Some((candidate, term, evidence)) = binding_vote(cx, record) else {
             let is_start =
                 matches!(record.event, Event::ServerStart { .. }) && !cx.is_outside_groups();
@@ -202,17 +208,20 @@ impl Rule for OneVote {
             }
             return;
         };
+
         let Some(voter) = cx.judged(record) else { return };
         let last = self.last.get_mut(voter);
         if *last == Some((term, candidate)) {
             return;
         }
+
         let &mut (first, at, first_evidence) =
             self.votes.get_or_insert_with((voter, term), || (candidate, record.at, evidence));
         if first == candidate {
             *last = Some((term, candidate));
             return tally.met();
         }
+
         let (a, b) = (candidate_name(voter, first), candidate_name(voter, candidate));
         let message = format!("{voter} voted twice in term {term}: first for {a}, then for {b}.");
         let expected = if voter == candidate {
@@ -223,6 +232,7 @@ impl Rule for OneVote {
         } else {
             format!("{voter} should have refused to vote for {candidate}.")
         };
+
         let failure = Failure::new(message, expected)
             .shown_by(at, first_evidence.note("first", voter, first))
             .shown_by(record.at, evidence.note("second", voter, candidate));

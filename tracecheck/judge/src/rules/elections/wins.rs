@@ -32,6 +32,7 @@ impl Rule for WinsWithQuorum {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
         let Event::ProposalAccepted { term, .. } = record.event else { return };
+
         let mut granted = ServerSet::default();
         let mut responders = Vec::new();
         let mut notes = Vec::new();
@@ -48,9 +49,11 @@ impl Rule for WinsWithQuorum {
             };
             notes.push((vote.at, note));
         }
+
         let Some(shortfall) = cx.members.shortfall(server, &granted) else {
             return tally.met();
         };
+
         let Shortfall { actual, required, .. } = shortfall;
         let name_of = |voter: &Server| {
             if *voter == server { "its own".to_owned() } else { voter.to_string() }
@@ -68,6 +71,7 @@ impl Rule for WinsWithQuorum {
         } else {
             format!("{} more votes", required - actual)
         };
+
         let failure = Failure::new(
             format!(
                 "{server} declared itself the winner of term {term} with {votes}{voter_list}, but \
@@ -114,9 +118,11 @@ impl Rule for BecomesLeader {
             *self.pending.get_mut(server_id) = None;
             return;
         }
+
         let Some(server) = cx.judged(record) else { return };
         let pending = self.pending.get_mut(server);
         let before = pending.filter(|(_, at)| at.inc == record.at.inc);
+
         let action = match record.event {
             Event::ProposalAccepted { term, .. } => {
                 *pending = Some((term, record.at));
@@ -138,8 +144,10 @@ impl Rule for BecomesLeader {
             Event::CoordFail { .. } => "had an election timeout".to_owned(),
             _ => "became a candidate again".to_owned(),
         };
+
         *pending = None;
         let Some((term, at)) = before else { return };
+
         let failure = Failure::new(
             format!(
                 "{server} won the election for term {term}, but did not become the leader; \
@@ -196,6 +204,7 @@ fn check_sender_is_leader(
     if !cx.is_judged(server) || is_leader(record.state) || is_leader(before) {
         return;
     }
+
     if let Some(timeout) = step_down_timeout {
         let failure = Failure::new(
             format!(
@@ -207,6 +216,7 @@ fn check_sender_is_leader(
         let failure = failure.shown_by(timeout, "the leader's own timer");
         return tally.fail(failure.shown_by(record.at, "sent by a non-leader"));
     }
+
     let failure = Failure::new(
         format!(
             "{server} sent {to} an AppendEntries RPC in term {term}, even though it was not the \
@@ -223,6 +233,7 @@ fn check_sender_is_leader(
 impl Rule for OneLeader {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = record.server() else { return };
+
         let term = match record.event {
             Event::CoordElected { term, .. } => term,
             Event::AppendEntry { to, term, .. } => {
@@ -250,6 +261,8 @@ impl Rule for OneLeader {
             }
             _ => return,
         };
+
+        // Record a scripted server's election too: it can conflict with a judged server's.
         let &mut (first, at) = self.elected.get_or_insert_with(term, || (server, record.at));
         if !cx.is_judged(server) {
             return;
@@ -257,6 +270,7 @@ impl Rule for OneLeader {
         if at == record.at {
             return tally.met();
         }
+
         let failure = if first == server {
             Failure::new(
                 format!("{server} was elected twice in term {term}."),

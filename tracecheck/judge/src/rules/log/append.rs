@@ -51,18 +51,22 @@ impl Rule for AppendOnly {
         else {
             return;
         };
+        // A write from index 0 stores only the term and the vote.
         if *from == 0 {
             return;
         }
+
         let Some(state) = record.state else { return tally.unknown(|| stateless(record)) };
         if state.role != Role::Leader {
             return;
         }
+
         let Some(replaced) = replaced_entries(cx, server, record) else { return tally.met() };
         let unchanged = count_unchanged(replaced, entries);
         if unchanged == replaced.slots.len() {
             return tally.met();
         }
+
         let first = from + unchanged as Index;
         let last = from + replaced.slots.len() as Index - 1;
         let range = format_range(first, last);
@@ -120,6 +124,7 @@ fn leader_entry(
         None if unchanged > 0 => LeaderEntry::Nothing,
         None => LeaderEntry::Undecided,
     };
+
     match cx.current_request(server) {
         Some((_, RequestLookup::Request(request))) => match request.term_at(from) {
             Some(term) => LeaderEntry::Term(term, Some(request.at)),
@@ -139,21 +144,26 @@ impl Rule for ReplacesOnConflict {
         else {
             return;
         };
+
         let Some(replaced) = replaced_entries(cx, server, record) else { return };
         let Some(state) = record.state else { return tally.unknown(|| stateless(record)) };
+
         // L1 judges a leader's writes, and L10 judges entries replaced by a snapshot.
         let is_install =
             matches!(cx.step(server).trigger, Trigger::Message { kind: Kind::InstallRequest, .. });
         if state.role == Role::Leader || is_install {
             return;
         }
+
         // A server may rewrite all entries in a message, including those that it already has.
         let unchanged = count_unchanged(replaced, entries);
         let Some(old) = replaced.slots.get(unchanged) else { return tally.met() };
+
         let entries = &entries[unchanged..];
         let last = *from + replaced.slots.len() as Index - 1;
         let from = *from + unchanged as Index;
         let range = format_range(from, last);
+
         let (reason, request) = match leader_entry(cx, server, from, entries, unchanged) {
             LeaderEntry::Term(term, _) if term != old.term => return tally.met(),
             // The same term with a different operation is also a conflict. L5 reports it.
@@ -183,6 +193,7 @@ impl Rule for ReplacesOnConflict {
                 });
             }
         };
+
         let verb = if entries.is_empty() { "removed" } else { "replaced" };
         let failure = Failure::new(
             format!("{server} {verb} {range} {reason}."),

@@ -76,6 +76,7 @@ impl Progress {
     fn check_commit_index(&mut self, server: Server, record: &Record, tally: &mut Tally) {
         let Some(state) = record.state else { return };
         let commit_index = state.commit_index;
+
         match self.committed {
             Some((old, at)) if old > commit_index => {
                 let failure = Failure::new(
@@ -103,16 +104,20 @@ impl Progress {
         else {
             return;
         };
+
         let mut unapplied = self.drained_upto.max(self.applied) + 1..=committed.min(log.last());
+        // A no-op (operation 0) is never applied, so it cannot be overdue.
         let is_operation = |at| matches!(at, EntryLookup::Entry(slot) if slot.operation != 0);
         let Some(index) = unapplied.find(|index| is_operation(log.at(*index))) else {
             self.drained_upto = committed;
             return;
         };
+
         self.heartbeats_waited += 1;
         if self.heartbeats_waited < MAX_LAG_HEARTBEATS {
             return;
         }
+
         let failure = Failure::new(
             format!(
                 "{server} has known for {MAX_LAG_HEARTBEATS} heartbeats that entry {index} is \
@@ -141,12 +146,14 @@ impl Progress {
         tally: &mut Tally,
     ) {
         let Some(state) = record.state else { return tally.unknown(|| stateless(record)) };
+
         let applied = self.applied;
         let last = self.last;
         let later = self.internal_entries.split_off(&index.saturating_add(1));
         let internal_entries = std::mem::replace(&mut self.internal_entries, later);
         (self.applied, self.last, self.heartbeats_waited) =
             (index.max(applied), Some(record.at), 0);
+
         let next = applied.saturating_add(1);
         let failure = if index <= applied {
             Failure::new(
@@ -193,6 +200,7 @@ impl Progress {
         } else {
             return tally.met();
         };
+
         let failure = failure
             .shown_by_all(
                 last.filter(|_| applied > 0).map(|at| (at, format!("applied up to {applied}"))),
@@ -228,9 +236,11 @@ impl Rule for AppliesInOrder {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
         let progress = self.servers.get_mut(server);
+
         if cx.now.opens {
             *progress = Progress::default();
         }
+
         progress.check_commit_index(server, record, tally);
         match record.event {
             Event::LogWrite { from, ref entries, .. } if from > 0 => {
@@ -245,6 +255,7 @@ impl Rule for AppliesInOrder {
             Event::Recv { kind: Kind::AppendRequest, .. } => {
                 progress.count_heartbeat(cx, server, record, tally)
             }
+            // A leader receives no heartbeats, so count the ones that it sends.
             Event::AppendEntry { ref entries, .. } if entries.is_empty() => {
                 progress.count_heartbeat(cx, server, record, tally);
             }

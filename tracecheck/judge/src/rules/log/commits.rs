@@ -43,6 +43,7 @@ fn find_copies(cx: &Context, at: Stamp, server: Server, term: Term, index: Index
     let mut servers = vec![];
     let mut witnesses = vec![];
     let mut unknown_voter = None;
+
     for voter in cx.servers_seen().filter(|voter| cx.members.is_voter(server, *voter)) {
         let Some(replica) = cx.replica(voter) else { continue };
         let Some(copy) = replica.first_copy(term, index) else {
@@ -51,6 +52,7 @@ fn find_copies(cx: &Context, at: Stamp, server: Server, term: Term, index: Index
             }
             continue;
         };
+
         let note = if copy.since.position > cx.order.seen(at, voter.into()) {
             format!("entry {}, which {server} could not have known about", copy.index)
         } else {
@@ -59,6 +61,7 @@ fn find_copies(cx: &Context, at: Stamp, server: Server, term: Term, index: Index
         };
         witnesses.push((copy.since.at, note));
     }
+
     Copies { servers, witnesses, unknown_voter }
 }
 
@@ -66,6 +69,7 @@ impl Rule for LeaderCommits {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
         let Event::CoordCommit { term, index, entry_term, .. } = record.event else { return };
+
         let has_copy = |voter: &Server| {
             let copy = cx.replica(*voter).and_then(|replica| replica.first_copy(term, index));
             copy.is_some_and(|copy| {
@@ -76,9 +80,11 @@ impl Rule for LeaderCommits {
         for voter in cx.servers_seen().filter(has_copy) {
             holders.insert(voter);
         }
+
         let Some(shortfall) = cx.members.shortfall(server, &holders) else {
             return tally.met();
         };
+
         let required = shortfall.required;
         let Copies { servers, witnesses, unknown_voter } =
             find_copies(cx, record.at, server, term, index);
@@ -90,6 +96,7 @@ impl Rule for LeaderCommits {
                 format!("the trace does not show what {unknown_voter} had on its disk: {missing}")
             });
         }
+
         let names: Vec<String> = servers
             .iter()
             .filter(|voter| shortfall.counts(**voter))
@@ -98,6 +105,7 @@ impl Rule for LeaderCommits {
         let voter_list =
             if names.is_empty() { String::new() } else { format!(" ({})", join_and(&names)) };
         let holders = shortfall.format_count("server", "servers");
+
         let failure = if entry_term == term {
             Failure::new(
                 format!(
@@ -121,6 +129,7 @@ impl Rule for LeaderCommits {
                 ),
             )
         };
+
         let failure = failure.shown_by_all(witnesses).shown_by(record.at, "committed");
         tally.fail_unless_missing(cx.missing(), format_args!("replicas of entry {index}"), failure);
     }
@@ -171,8 +180,10 @@ impl Rule for FollowerCommits {
             }
             _ => return,
         };
+
         let Some(server) = cx.judged(record) else { return };
         let commit_record = FollowerCommit { server, term, index, entry_term, at: record.at };
+
         let earlier =
             cx.commits.at(index).filter(|commit| cx.order.happens_before(commit.at, record.at));
         let mut other = None;
@@ -182,6 +193,7 @@ impl Rule for FollowerCommits {
             }
             other = Some(commit);
         }
+
         if other.is_none() && cx.commits.committed_before(index, record.at, &cx.order) {
             return tally.met();
         }
@@ -189,6 +201,7 @@ impl Rule for FollowerCommits {
         if other.is_none() && (cx.has_scripted_server() || index <= self.initial_commit_index) {
             return commit_record.judge_by_message(cx, tally);
         }
+
         let failure = commit_record.failure(cx, other, cx.commits.at(index).next());
         tally.fail_unless_missing(
             cx.missing(),
@@ -220,6 +233,7 @@ impl FollowerCommit {
         if updates.term != term {
             return;
         }
+
         let problem = if index > updates.commit {
             format!(
                 "but the highest leaderCommit that it had received from {from} was {}",
@@ -233,6 +247,7 @@ impl FollowerCommit {
         } else {
             return tally.met();
         };
+
         let message = format!("{server} treated entry {index} as committed, {problem}.");
         let details = format!("entries up to {}, leaderCommit {}", request.last(), request.commit);
         let failure = Failure::new(message, self.expected(cx)).shown_by(request.at, details);
@@ -243,6 +258,7 @@ impl FollowerCommit {
     /// `unknown` is a commit that the server could not have known about.
     fn failure(&self, cx: &Context, other: Option<&Commit>, unknown: Option<&Commit>) -> Failure {
         let FollowerCommit { server, term, index, entry_term, at } = *self;
+
         let (message, note) = match (other, unknown) {
             (Some(commit), _) => {
                 let message = format!(
@@ -268,6 +284,7 @@ impl FollowerCommit {
                 (message, String::new())
             }
         };
+
         Failure::new(message, self.expected(cx))
             .shown_by_all(other.or(unknown).map(|commit| (commit.at, note)))
             .shown_by(at, format!("treats entry {index} as committed"))
@@ -281,6 +298,7 @@ impl FollowerCommit {
             .replica(server)
             .map(|replica| replica.leader_updates)
             .filter(|updates| updates.term == term);
+
         match updates {
             Some(updates) => format!(
                 "{server} should have advanced its commit index to {} at most: the minimum of \

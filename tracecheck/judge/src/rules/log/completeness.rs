@@ -60,6 +60,7 @@ impl LeaderCompleteness {
         let prev_index = from.saturating_sub(1);
         let CheckedPrefix { checked, unchanged_upto } = self.servers.get_mut(server);
         *checked = prev_index.min(*checked);
+
         if *unchanged_upto > prev_index {
             *unchanged_upto = prev_index;
             for elected in self
@@ -84,10 +85,13 @@ impl LeaderCompleteness {
         let Some(log) = cx.log(server) else { return };
         let last = log.last();
         let prefix = self.servers.get_mut(server);
+
         let start = prefix.checked.max(log.snapshot.0).saturating_add(1);
         let mut is_certain = true;
         for commit in cx.commits.starting_at(start) {
             if commit.term >= term {
+                // This leader need not have the entry, but a later one does, so it must not be
+                // marked as checked.
                 is_certain = false;
                 continue;
             }
@@ -106,6 +110,7 @@ impl LeaderCompleteness {
                 }
             }
         }
+
         if is_certain {
             prefix.checked = cx.commits.last();
         }
@@ -116,6 +121,7 @@ impl LeaderCompleteness {
             last,
             unchanged_upto: last,
         });
+
         // Before the first commit there is nothing to compare.
         if cx.commits.last() > 0 {
             tally.met();
@@ -127,11 +133,14 @@ impl LeaderCompleteness {
     fn judge_late_commit(&self, cx: &Context, commit: &Commit, tally: &mut Tally) {
         for &(term, ref elected) in self.elected.range(commit.term.saturating_add(1)..) {
             for ElectedLeader { server, at, last, unchanged_upto } in elected {
+                // If the leader's entry has changed since the election, its current log does not
+                // show what it was elected with.
                 if !cx.is_judged(*server)
                     || (commit.index > *unchanged_upto && commit.index <= *last)
                 {
                     continue;
                 }
+
                 let Some(log) = cx.log(*server) else { continue };
                 let has_entry = commit.index <= *last;
                 match log.at(commit.index).holds(commit.entry_term, commit.operation) {
@@ -161,6 +170,7 @@ fn report_missing_entry(
     tally: &mut Tally,
 ) {
     let Commit { index, entry_term, .. } = *commit;
+
     let actual = match cx.log(server).map_or(EntryLookup::PastEnd, |log| log.at(index)) {
         EntryLookup::Entry(slot) if slot.term != entry_term => {
             format!("its entry {index} has term {}", slot.term)
@@ -168,6 +178,7 @@ fn report_missing_entry(
         EntryLookup::PastEnd => format!("its log has no entry {index}"),
         _ => "it has a different operation there".to_owned(),
     };
+
     let failure = Failure::new(
         format!(
             "{server} was elected leader of term {term} without entry {index} of term \
@@ -180,6 +191,7 @@ fn report_missing_entry(
             commit.server
         ),
     );
+
     let committed = (commit.at, format!("commits entry {index} of term {entry_term}"));
     let elected = (elected, "elected without it".to_owned());
     let (first, last) = if late { (elected, committed) } else { (committed, elected) };
@@ -194,6 +206,7 @@ fn report_missing_entry(
 impl Rule for LeaderCompleteness {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = record.server() else { return };
+
         match &record.event {
             // The log is compared again after a restart. L9 judges whether it was restored
             // correctly.

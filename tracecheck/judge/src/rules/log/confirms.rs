@@ -32,6 +32,7 @@ impl Rule for ValidConfirms {
         if matched == 0 {
             return;
         }
+
         let request = match cx.current_request(server) {
             Some((from, RequestLookup::Request(request))) if from == to => request,
             // A scripted server might not record what it sends.
@@ -46,6 +47,7 @@ impl Rule for ValidConfirms {
                     .unknown(|| format!("the request that {} answers is missing", record.at));
             }
         };
+
         let last = request.last();
         let leader_term = request.term_at(matched);
         let own_entry = cx.log(server).map_or(EntryLookup::PastEnd, |log| log.at(matched));
@@ -59,6 +61,7 @@ impl Rule for ValidConfirms {
             // case.
             return;
         }
+
         // The log in memory ends with the right entry, so only the write is missing.
         let is_late_write = cx.real_disks
             && matched <= last
@@ -91,6 +94,7 @@ impl Rule for ValidConfirms {
             }
             _ => return tally.met(),
         };
+
         let expected = if matched > last {
             format!("{server} should have acknowledged entries only up to {last}.")
         } else if is_late_write {
@@ -101,6 +105,7 @@ impl Rule for ValidConfirms {
         } else {
             format!("{server} should have acknowledged only entries that match {to}'s log.")
         };
+
         let failure = Failure::new(
             format!("{server} acknowledged entries up to {matched}, {problem}."),
             expected,

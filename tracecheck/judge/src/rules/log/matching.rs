@@ -61,6 +61,7 @@ impl LogMatching {
             }
             Entry::Occupied(slot) => slot.into_mut(),
         };
+
         if existing.operation != operation {
             let failure = if existing.at.node == server.into() {
                 Failure::new(
@@ -85,8 +86,10 @@ impl LogMatching {
             };
             return Some(failure.shown_by(existing.at, "the first record of the entry"));
         }
+
         let (first, seen) = *existing.predecessor.get_or_insert((prev_term?, at));
         let prev_term = prev_term.filter(|prev_term| *prev_term != first)?;
+
         let describe_term = |term: Term| {
             if term == 0 { "no entry".to_owned() } else { format!("an entry of term {term}") }
         };
@@ -128,6 +131,7 @@ fn check_prev_entry(cx: &Context, server: Server, record: &Record) -> Option<Fai
         return None;
     };
     let log = cx.log(server).filter(|log| prev_index >= log.base())?;
+
     let matches_sent = |slots: &[Slot]| {
         slots.len() >= entries.len()
             && entries.iter().zip(slots).all(|(entry, slot)| Slot::from(entry) == *slot)
@@ -150,6 +154,7 @@ fn check_prev_entry(cx: &Context, server: Server, record: &Record) -> Option<Fai
             ),
         ));
     }
+
     let term = log.term_at(prev_index).filter(|term| *term != prev_term)?;
     let (problem, detail) = match prev_index {
         0 => (
@@ -161,6 +166,7 @@ fn check_prev_entry(cx: &Context, server: Server, record: &Record) -> Option<Fai
             "the term of the entry at prevLogIndex",
         ),
     };
+
     Some(Failure::new(
         format!(
             "{server} sent {to} prevLogIndex {prev_index} and prevLogTerm {prev_term}, but \
@@ -173,13 +179,16 @@ fn check_prev_entry(cx: &Context, server: Server, record: &Record) -> Option<Fai
 impl Rule for LogMatching {
     fn observe(&mut self, cx: &Context, record: &Record, tally: &mut Tally) {
         let Some(server) = cx.judged(record) else { return };
+
         if let Some(failure) = check_prev_entry(cx, server, record) {
             return tally.fail(failure.shown_by(record.at, "the message"));
         }
+
         let Some((entries, mut before)) = entries_in(cx, record) else { return };
         if entries.is_empty() {
             return;
         }
+
         for entry in entries {
             if let Some(failure) = self.compare(server, *entry, before, record.at) {
                 let EntryId(index, term, _) = *entry;
@@ -227,11 +236,13 @@ impl Rule for StateMachineSafety {
             Event::ServerCommit { index, operation, .. } => (index, operation, "committed"),
             _ => return,
         };
+
         let &mut (first, at, first_action) =
             self.operations.entry(index).or_insert((operation, record.at, action));
         if first == operation {
             return tally.met();
         }
+
         let subject = if at.node == record.at.node { "it".to_owned() } else { at.node.to_string() };
         // A leader's no-op has an index, but is never passed to the service.
         let failure = if first == 0 && action == "applied" {
@@ -254,6 +265,7 @@ impl Rule for StateMachineSafety {
                 format!("{server} should have {action} the same operation as {}.", at.node),
             )
         };
+
         let failure = failure.shown_by(at, format!("{first_action} first"));
         tally.fail(failure.shown_by(record.at, format!("{action}: a different operation")));
     }

@@ -32,6 +32,7 @@ impl Replay {
         let writes: Vec<Write<'_>> = before
             .filter(|(_, entry)| !entry.call.is_get() && entry.call.key() == call.key())
             .collect();
+
         match (answer, call) {
             (KvOutcome::Value { value }, _) => explain_value(&writes, value),
             (KvOutcome::Swapped { swapped: true }, KvCall::Cas { from, .. }) => {
@@ -61,6 +62,7 @@ fn explain_value<'a>(writes: &[Write<'a>], value: &str) -> Option<Write<'a>> {
             }
             continue;
         };
+
         let remaining = remaining - 1;
         let repeated = is_repeated(write);
         let executed = if repeated { Some(write) } else { repeated_write };
@@ -68,6 +70,7 @@ fn explain_value<'a>(writes: &[Write<'a>], value: &str) -> Option<Write<'a>> {
             write.1.answer,
             ExpectedOutcome::Exactly(KvOutcome::Swapped { swapped: true })
         );
+
         match &write.1.call {
             KvCall::Append { value: end, .. } => {
                 stack.extend(
@@ -89,7 +92,9 @@ fn explain_value<'a>(writes: &[Write<'a>], value: &str) -> Option<Write<'a>> {
                 stack.push((remaining, value, repeated_write))
             }
         }
+
         if repeated {
+            // The server may also have recognized the retry and skipped it.
             stack.push((remaining, value, repeated_write));
         }
     }
@@ -109,6 +114,7 @@ fn explain_result<'a>(
         }
         perform(&mut keys, call) == *answer
     };
+
     writes
         .iter()
         .copied()

@@ -68,11 +68,13 @@ impl Model {
     /// Judges a write that had already been executed.
     fn check_retry(&self, operation: &Operation<'_>, earlier: &Execution) -> Option<Failure> {
         let Transition { group, shard, after, .. } = *operation.change;
+        // Only the result of the client's latest write matters: it no longer waits for older ones.
         let is_awaited = self.sessions.get(&operation.op.client_id) == Some(&operation.op.op_id);
         let has_effect = after.digest != state_digest(&self.keys);
         if !has_effect && (!is_awaited || *operation.outcome == earlier.outcome) {
             return None;
         }
+
         let (actual, first) = contrast(operation.outcome, &earlier.outcome);
         let result = if has_effect {
             String::new()
@@ -80,6 +82,7 @@ impl Model {
             format!(" and returned {actual} instead of {first}")
         };
         let description = describe_operation(operation.op, operation.call);
+
         let failure = if earlier.group == group {
             Failure::new(
                 format!("{group} executed {description} a second time{result}."),
@@ -100,6 +103,7 @@ impl Model {
                 ),
             )
         };
+
         Some(
             failure
                 .shown_by(earlier.at, "the first execution")
@@ -117,6 +121,7 @@ impl Model {
         if may_skip && after.digest == before {
             return None;
         }
+
         if !operation.call.is_get() {
             *last = operation.op.op_id.max(*last);
         }
@@ -131,6 +136,7 @@ impl Model {
                 at: operation.at,
             });
         }
+
         let (actual, expected) = contrast(operation.outcome, &expected_outcome);
         let failure = if *operation.outcome != expected_outcome {
             Failure::new(
@@ -149,6 +155,7 @@ impl Model {
         } else {
             return None;
         };
+
         Some(failure.shown_by(operation.at, "executed"))
     }
 
@@ -157,6 +164,7 @@ impl Model {
         let Transition { group, shard, before, after } = *change;
         let digest = state_digest(&self.keys);
         let cause = describe_cause(cx, record);
+
         if after.status == ShardStatus::Serving && after.digest != digest {
             let replaces = change.statuses().0 == ShardStatus::Serving;
             let verb = if replaces { "overwrote" } else { "began to serve" };
@@ -167,6 +175,7 @@ impl Model {
                 }
                 None => "does not match the writes that were executed on it".to_owned(),
             };
+
             let expected = if replaces {
                 format!(
                     "{group} should install a shard only once per configuration, and ignore \
@@ -184,10 +193,12 @@ impl Model {
             let lost = lost.map(|write| (write.at, "this write is lost"));
             return Some(failure.shown_by_all(lost).shown_by(record.at, "the wrong data"));
         }
+
         let was_held = before?.holding.status != ShardStatus::Absent;
         if !was_held || cx.shards.holders(shard).any(|(_, copy)| copy.holding.digest == digest) {
             return None;
         }
+
         let expected = expected_if_outdated(cx, record).unwrap_or_else(|| {
             format!(
                 "{group} should keep the shard until the new owner has confirmed its installation: \
@@ -225,6 +236,7 @@ impl Rule for ShardData {
                 _ if change.statuses() == (ShardStatus::Absent, ShardStatus::Absent) => continue,
                 _ => model.check_move(cx, record, change),
             };
+
             report(cx, failure, tally);
         }
     }

@@ -47,6 +47,7 @@ fn check_deleted(
     let mut holders = cx.shards.holders(shard);
     let (group, copy) =
         holders.find(|(group, _)| ![owner, layout.latest().owners[shard]].contains(group))?;
+
     if let Some((sent, step)) = rule.unanswered.get(&(shard, group)) {
         let sender = sent.node;
         let failure = Failure::new(
@@ -63,6 +64,7 @@ fn check_deleted(
             failure.shown_by(*sent, "never answered").shown_by(record.at, "the time is up"),
         );
     }
+
     let failure = Failure::new(
         format!(
             "{group} still holds shard {shard}, which belongs to {owner} in the completed \
@@ -87,6 +89,7 @@ fn check_arrival(
     let latest = layout.latest();
     let number = latest.number;
     let owner = latest.owners[shard];
+
     (owner != group).then(|| {
         let cause = describe_cause(cx, record);
         let failure = Failure::new(
@@ -117,6 +120,7 @@ impl Rule for Deletions {
             }
             return;
         }
+
         if let Event::ShardsSettled {} = record.event {
             let Some(layout) = layout(cx, tally) else { return };
             return report(
@@ -125,6 +129,7 @@ impl Rule for Deletions {
                 tally,
             );
         }
+
         for change in &cx.shards.transitions {
             if change.statuses() == (ShardStatus::Absent, ShardStatus::Frozen) {
                 let Some(layout) = layout(cx, tally) else { return };

@@ -31,6 +31,7 @@ struct OneLayoutAtATime;
 fn check_sequence(old: &StoredLayout, new: &StoredLayout) -> Option<Failure> {
     const CAS_HINT: &str = "It should use compare-and-swap: the layout can change between any read \
                             and the next write.";
+
     let author = new.by;
     let before = &old.layout;
     let after = &new.layout;
@@ -39,6 +40,7 @@ fn check_sequence(old: &StoredLayout, new: &StoredLayout) -> Option<Failure> {
         .next
         .as_ref()
         .is_none_or(|next| Some(next.number) == after.current.number.checked_add(1));
+
     let (message, expected) = if before == after {
         return None;
     } else if !is_consecutive {
@@ -97,6 +99,7 @@ fn check_sequence(old: &StoredLayout, new: &StoredLayout) -> Option<Failure> {
              complete the change.",
         )
     };
+
     Some(
         Failure::new(message, expected)
             .shown_by(old.at, "the earlier layout")
@@ -113,6 +116,7 @@ fn check_arrived(cx: &Context, old: &StoredLayout, new: &StoredLayout) -> Option
         copy.is_some_and(|copy| copy.holding.status == ShardStatus::Serving)
     };
     let shard = (0..SHARDS).filter(has_moved).find(|shard| !is_served(shard))?;
+
     let author = new.by;
     let number = config.number;
     let owner = config.owners[shard];
@@ -127,6 +131,7 @@ fn check_arrived(cx: &Context, old: &StoredLayout, new: &StoredLayout) -> Option
              no controller will."
         )
     };
+
     let message = format!(
         "{author} declared the change to configuration {number} complete, but {owner} does not \
          serve shard {shard} yet."

@@ -63,6 +63,7 @@ fn expected_if_outdated(cx: &Context, record: &Record) -> Option<String> {
     let stored = cx.shards.layout.as_ref()?;
     let current = stored.layout.current.number;
     let latest = stored.layout.latest().number;
+
     // A controller makes one change, so the one that stored the change in progress has sent no
     // delayed command for it.
     if from == stored.by
@@ -75,6 +76,7 @@ fn expected_if_outdated(cx: &Context, record: &Record) -> Option<String> {
              {latest}."
         ));
     }
+
     let was_deleted =
         cx.shards.transitions.iter().any(|change| change.statuses().0 == ShardStatus::Absent);
     let hint = if was_deleted {
@@ -97,6 +99,7 @@ fn expected_if_stray(cx: &Context, record: &Record) -> Option<String> {
         return None;
     };
     let stored = cx.shards.layout.as_ref()?;
+
     expected_if_outdated(cx, record).or(Some(if config > stored.layout.latest().number {
         format!("{from} should move shards only after their configuration has been stored, and \
                  {config} has not been.")

@@ -72,6 +72,7 @@ fn divergence_failure(
          instead of {expected}.",
         describe_cause(cx, record)
     );
+
     let restored = cx.shards.restore(server);
     let expected = match restored {
         Some((upto, _)) => format!(
@@ -80,6 +81,7 @@ fn divergence_failure(
         ),
         None => "A group's state should depend only on its log.".to_owned(),
     };
+
     Failure::new(message, expected)
         .shown_by(*at, "the group's state")
         .shown_by_all(restored.map(|(_, at)| (at, "the snapshot")))
@@ -93,10 +95,12 @@ impl Rule for Agreement {
             // This record defines the group's state.
             return;
         }
+
         if cx.shards.latest(group, 0).is_none() {
             return tally
                 .unknown(|| format!("the trace does not show which shards {group} started with"));
         }
+
         let (index, shards, verb) = match &record.event {
             Event::ShardState { index, shard, holding } => {
                 let difference = compare(cx, group, *index, *shard, *holding);
@@ -112,6 +116,7 @@ impl Rule for Agreement {
             Event::ShardsRestored { index, shards } => (*index, shards, "restored"),
             _ => return,
         };
+
         let difference =
             (0..SHARDS).find_map(|shard| compare(cx, group, index, shard, find(shards, shard)));
         let failure = difference.map(|Difference { shard, actual, expected, at }| {
@@ -124,6 +129,7 @@ impl Rule for Agreement {
             );
             failure.shown_by(at, "the group's state").shown_by(record.at, "the snapshot")
         });
+
         report(cx, failure, tally);
     }
 }

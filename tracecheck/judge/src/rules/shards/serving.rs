@@ -43,6 +43,7 @@ fn check_start(
         .find(|(other, copy)| *other != group && copy.holding.status == ShardStatus::Serving);
     let latest = layout.latest();
     let is_assigned = [&layout.current, latest].iter().any(|config| config.owners[shard] == group);
+
     let description =
         format!("{group} began to serve shard {shard} {}", describe_cause(cx, record));
     let failure = match other_owner {
@@ -66,6 +67,7 @@ fn check_start(
             }),
         ),
     };
+
     let other_owner =
         other_owner.map(|(other, copy)| (copy.since, format!("{other} serves it from here on")));
     Some(failure.shown_by_all(other_owner).shown_by(record.at, format!("{group} serves it")))
@@ -77,11 +79,13 @@ fn check_unserved_write(cx: &Context, record: &Record, change: &Transition) -> O
     let EntryKind::Operation { op, call, outcome, earlier } = &cx.shards.entry(record)?.kind else {
         return None;
     };
+
     // Repeating the result of an earlier execution changes nothing, so it is safe.
     let is_unchanged = before?.holding == after;
     if is_unchanged && (!outcome.is_ok() || earlier.is_some()) {
         return None;
     }
+
     let reason = match before?.holding.status {
         ShardStatus::Frozen => format!("it had frozen shard {shard}"),
         _ => format!("it does not serve shard {shard}"),
@@ -143,6 +147,7 @@ fn check_owner(
 ) -> Option<Failure> {
     let Transition { group, shard, before, .. } = *change;
     let is_staying = layout.current.owners[shard] == group;
+
     let description = match (change.statuses(), cx.shards.entry(record).map(|entry| &entry.kind)) {
         (
             (_, ShardStatus::Serving),
@@ -159,6 +164,7 @@ fn check_owner(
         }
         _ => return None,
     };
+
     let expected =
         expected_if_stray(cx, record).unwrap_or_else(|| format!("{group} should serve the shard."));
     let number = layout.latest().number;
